@@ -10,11 +10,14 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
 ]
 
-// What the server is made of, for those who use its inner parts: the simulator and the tests.
-let parts: [Target.Dependency] = [
-    "Raft", "Storage", "Machine", "Calls", "Transport", "Bolt", "Etcd", "Member", "Services",
-    "Settings", "Offline", "Server", "Query",
+// What the simulator runs. No socket, logger or process is among it, so a harness builds none of them.
+let simulated: [Target.Dependency] = [
+    "Raft", "Storage", "Calls", "Bolt", "Etcd", "Member", "Query", "Services", "Settings",
+    "Offline",
 ]
+
+// What the server is made of, for the tests of its inner parts.
+let parts = simulated + ["Machine", "Transport", "Server"]
 
 let fuzzed: [Target.Dependency] =
     parts + [
@@ -86,7 +89,7 @@ let package = Package(
         .target(
             name: "Machine", dependencies: ["Storage"], path: "Sources/Machine",
             swiftSettings: strict),
-        // What a call is: below Transport, which carries calls, and below all that answers them.
+        // What a client's call and a member's hello are: below Transport, which carries them, and all that answers.
         .target(name: "Calls", path: "Sources/Calls", swiftSettings: strict),
         .target(
             name: "Transport",
@@ -155,7 +158,7 @@ let package = Package(
             swiftSettings: strict),
         .target(
             name: "Simulation",
-            dependencies: parts + ["EtcdResponses", "Lab"],
+            dependencies: simulated + ["EtcdResponses", "Lab"],
             path: "Simulation", exclude: ["Responses", "Run", "Main", "Example", "Scenarios"],
             swiftSettings: strict),
         // Experiments on failover. It needs the core alone, so that a researcher builds it in seconds.
@@ -201,7 +204,7 @@ let package = Package(
             swiftSettings: strict),
         .testTarget(
             name: "SimulationTests",
-            dependencies: parts + ["Simulation"],
+            dependencies: simulated + ["Simulation"],
             swiftSettings: strict),
         // What the fuzzers do, without libFuzzer. Its folder `Linked` has links to files of ServerTests.
         .testTarget(

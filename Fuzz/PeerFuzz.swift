@@ -3,6 +3,7 @@
 // The mode's low bits choose: the accepting or the dialing side; bytes as they are, or a proper hello and then frames
 // whose lengths and checksums are put right; whole or in pieces.
 
+import Calls
 import NIOCore
 import NIOEmbedded
 

@@ -2,8 +2,6 @@
 // Belongs here: what it asks, one change at a time, each until it is known to be made. Never here: whether users were
 // served rightly (Checkers/GrantChecker.swift).
 
-import Transport
-
 @testable import Calls
 @testable import EtcdResponses
 @testable import Etcd

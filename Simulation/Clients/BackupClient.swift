@@ -2,8 +2,6 @@
 // Belongs here: asking, and that each backup is one state of the store. Never here: how members send it (Services/API).
 // Source: Rules.md M8: chunks of whole pages, then the SHA-256 of all of them.
 
-import Transport
-
 @testable import EtcdResponses
 @testable import Calls
 @testable import Etcd

@@ -1,8 +1,6 @@
 // ClientGroup+Plain.swift: calls of any method by its path, for clients of services that no history knows.
 // Belongs here: the public form. Never here: the call itself (ClientGroup.swift).
 
-import Transport
-
 @testable import Calls
 @testable import Etcd
 

@@ -2,8 +2,6 @@
 // Belongs here: starting and stopping clients, connections. Elsewhere: ClientWays.swift (clients that stall, ways
 // that are cut). Never here: what each kind does (KVClient and others).
 
-import Transport
-
 @testable import Calls
 @testable import Etcd
 @testable import Member

@@ -4,11 +4,9 @@
 
 import Raft
 import Storage
-import Transport
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 @testable import Settings
 
 /// The operators of one world; one change of the members at a time.

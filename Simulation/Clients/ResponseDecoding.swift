@@ -1,8 +1,6 @@
 // ResponseDecoding.swift: the bytes of an answer as a history has it.
 // Belongs here: the way out of etcd's messages. Never here: requests (RequestEncoding.swift).
 
-import Transport
-
 @testable import EtcdResponses
 @testable import Calls
 @testable import Etcd

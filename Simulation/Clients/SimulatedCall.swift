@@ -2,8 +2,6 @@
 // Belongs here: delays, what breaks it. Never here: what is asked (the clients), what is answered (Services/API).
 // Invariant: messages reach the client in order, and none after the end.
 
-import Transport
-
 @testable import Calls
 @testable import Etcd
 @testable import Member

@@ -1,8 +1,6 @@
 // TreeClient.swift: a client of API v2: keys, keys in order, lists, and waits that begin in the past.
 // Belongs here: what it asks, on which member, and what came of it. Never here: judging (Checkers/TreeChecker.swift).
 
-import Transport
-
 @testable import Calls
 @testable import Etcd
 @testable import Member

@@ -1,8 +1,6 @@
 // UserClient.swift: a user with a password who reads, writes and watches what it has permissions for, and what not.
 // Belongs here: logging in, what it asks, noting what came of it. Never here: judging (Checkers/GrantChecker.swift).
 
-import Transport
-
 @testable import Calls
 @testable import EtcdResponses
 @testable import Etcd

@@ -2,8 +2,6 @@
 // Belongs here: opening, resuming, canceling, noting what came. Never here: whether it is right (Checkers/).
 // Source: what etcd's client library does: its watches share a stream, and resume after the newest revision seen.
 
-import Transport
-
 @testable import EtcdResponses
 @testable import Etcd
 @testable import Member

@@ -6,7 +6,6 @@ import Raft
 import Storage
 
 @testable import Member
-@testable import Server
 
 extension FaultPlan {
     /// A disk that is slow, full or returns errors for a while.

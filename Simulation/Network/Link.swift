@@ -3,7 +3,7 @@
 // Invariant: what one end sends arrives in order, or the connection breaks and both ends learn of it in time;
 // single messages of the core lose their place where a scenario says so (`network reorder`).
 
-import Transport
+import Calls
 
 /// What travels on a connection.
 enum Packet {

@@ -2,11 +2,10 @@
 // Belongs here: the life of a link. Never here: what travels on it (Network.swift).
 // Source: Transport/Peer/PeerLink.swift and PeerLimits.swift; Server/Runtime/PeerNetwork.swift.
 
+import Calls
 import Storage
 
 @testable import Member
-@testable import Server
-@testable import Transport
 
 extension Network {
     /// Connects a member to those that there are now, and lets go of those that are gone.
@@ -105,14 +104,13 @@ extension Network {
     }
 
     private func meet(_ link: Link, _ dialer: MemberProcess, _ acceptor: MemberProcess) {
-        let said = PeerHello(
+        let hello = PeerHello(
             identity: PeerIdentity(
                 clusterID: dialer.node.identity.clusterID,
                 memberID: dialer.node.identity.memberID, name: dialer.node.memberName,
                 url: dialer.node.peerURL),
             history: PeerHistory(dialer.status), to: acceptor.node.identity.memberID,
             channel: link.channel == .log ? .log : .forward)
-        guard let hello = received(said) else { return }
         switch acceptor.directory.admits(hello) {
         case .accept:
             link.isUp = true
@@ -137,18 +135,6 @@ extension Network {
             world.end(dialer.node, .removed)
         case .refuse: retry(link)
         }
-    }
-
-    /// What the other end reads of a hello.
-    private func received(_ hello: PeerHello) -> PeerHello? {
-        var bytes = hello.encoded
-        do throws(PeerFault) {
-            if let body = try PeerWire.openEnvelope(&bytes) { return try PeerHello(body: body) }
-            world.fail("codec", "a hello is shorter than it says")
-        } catch {
-            world.fail("codec", "a hello can't be read back: \(error)")
-        }
-        return nil
     }
 
     /// A connection breaks; what was under way is lost, and each end that still lives is told.

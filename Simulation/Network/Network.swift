@@ -7,7 +7,6 @@ import Storage
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 
 /// How the network of a world behaves.
 struct NetworkSettings: Equatable {

@@ -2,11 +2,9 @@
 // Belongs here: when each works, and how long that takes. Never here: the work (Storage, CheckpointWork).
 // Source: Machine/LogWriter.swift and Server/Runtime/Checkpointer.swift.
 
-import Machine
 import Raft
 
 @testable import Member
-@testable import Server
 @testable import Storage
 
 extension MemberProcess {
@@ -58,7 +56,7 @@ extension MemberProcess {
     /// Begins to save what is queued, on a disk whose power is about to go.
     func writeInVain() { _ = write() }
 
-    private func write() -> LogWriter.Report? {
+    private func write() -> LogReport? {
         do throws(StorageError) {
             return try store.log.flush().map { .saved(through: $0) }
         } catch {
@@ -67,13 +65,13 @@ extension MemberProcess {
         }
     }
 
-    private func finishFlush(_ report: LogWriter.Report?) {
+    private func finishFlush(_ report: LogReport?) {
         isFlushing = false
         if let report { take(report) }
         scheduleFlush()
     }
 
-    private func take(_ report: LogWriter.Report) {
+    private func take(_ report: LogReport) {
         switch report {
         case .saved: if replica.node.term > .zero { node.hasTakenPart = true }
         case .full: waitsForSpace = true

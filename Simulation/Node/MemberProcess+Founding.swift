@@ -1,31 +1,32 @@
 // MemberProcess+Founding.swift: a founder without data asks the others whether they found the cluster too.
-// Belongs here: whom it asks, and when again. Never here: what an answer means (FounderCheck), what is held back
+// Belongs here: whom it asks, and when again. Never here: what an answer means (FounderAnswer), what is held back
 // meanwhile (Replica). Source: Server/Runtime/FounderCheck.swift.
 
 import Storage
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 @testable import Settings
 
 extension MemberProcess {
     /// Asks until this member may vote, or somebody has seen it before: then its disk was lost.
     func confirmFounding() {
-        var answers: [FounderCheck.Answer] = []
+        var answers: [FounderAnswer] = []
         for row in node.founders where row.id != node.identity.memberID {
             let word = answer(of: row)
-            if case .refuses(let reason) = word { return rejoin(because: reason) }
+            if let reason = BootstrapError(word, to: node.identity.memberID) {
+                return rejoin(because: reason)
+            }
             answers.append(word)
         }
-        if FounderCheck.isEnough(answers, needsAll: world.setup.organisesItself) {
+        if FounderAnswer.isEnough(answers, needsAll: world.setup.organisesItself) {
             noteVote()
             return add(.confirmed)
         }
         after(microseconds: .milliseconds(50)) { $0.confirmFounding() }
     }
 
-    private func answer(of founder: MemberRow) -> FounderCheck.Answer {
+    private func answer(of founder: MemberRow) -> FounderAnswer {
         guard let url = founder.peerURLs.first, let place = SimulatedNode.place(ofURL: url),
             world.network.isOpen(from: node.place, to: place),
             world.network.isOpen(from: place, to: node.place),
@@ -36,7 +37,7 @@ extension MemberProcess {
             world.fail(
                 "founding", "\(node.name) took part, lost no disk, and began again without data")
         }
-        return FounderCheck.Answer(response, to: node.identity)
+        return FounderAnswer(response, to: node.identity)
     }
 
     /// What one that starts without data reads of this member's answer; nil if there is none.

@@ -6,7 +6,6 @@
 import Storage
 
 @testable import Member
-@testable import Server
 
 /// One transfer between two processes.
 final class SnapshotTransfer {

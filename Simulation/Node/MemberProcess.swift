@@ -8,7 +8,6 @@ import Storage
 
 @testable import Member
 @testable import Offline
-@testable import Server
 @testable import Services
 
 /// How a process ends.

@@ -7,7 +7,6 @@ import Storage
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 
 /// Collects one turn's output; belongs to one process.
 final class ProcessOutput: ReplicaOutput {

@@ -7,7 +7,6 @@ import Storage
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 
 /// A member that looks for its cluster.
 final class Seeker {

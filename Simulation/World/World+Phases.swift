@@ -8,7 +8,6 @@ import Storage
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 
 extension World {
     private static func founderID(_ place: Int) -> UInt64 { 0xa1 + UInt64(place) }

@@ -4,7 +4,6 @@
 // Source: Server/Runtime/Bootstrapper.swift; Rules.md K10.
 
 import Storage
-import Transport
 
 @testable import Calls
 @testable import Etcd

@@ -3,7 +3,6 @@
 // Source: Server/Runtime/ServerNode.swift, `leave`; ClientPorts.swift; Transport/Listener/HandlerRegistry.swift.
 
 @testable import Member
-@testable import Server
 
 extension World {
     /// What calls have to end in once no more are taken.

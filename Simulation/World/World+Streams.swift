@@ -3,8 +3,6 @@
 // Source: Rules.md G9, K8. A client that loses its stream without need lists all of its keys anew, as those of
 // Kubernetes do; one that keeps it on a member without a leader hears of no change.
 
-import Transport
-
 @testable import Calls
 @testable import Member
 

@@ -8,16 +8,6 @@ package import Storage
 ///
 /// Owned by whoever started it, who calls `stop` before letting it go.
 package final class LogWriter: Sendable {
-    /// What the owner is told, on a thread of the log: it must only pass the news on.
-    package enum Report: Equatable, Sendable {
-        /// Everything up to this ticket is durable.
-        case saved(through: LogTicket)
-        /// There is no space, or no file descriptor; nothing is lost, and `LogStore.retry` makes it try again.
-        case full(DiskError)
-        /// The log is shut, and this is the last report.
-        case failed(StorageError)
-    }
-
     private let store: LogStore
     private let threads: [SystemThread]
 
@@ -25,7 +15,7 @@ package final class LogWriter: Sendable {
     ///
     /// - Parameter report: called on the log's threads, in order for the saves; it must not wait
     ///   for long.
-    package init(store: LogStore, report: @escaping @Sendable (Report) -> Void) {
+    package init(store: LogStore, report: @escaping @Sendable (LogReport) -> Void) {
         self.store = store
         threads = [
             SystemThread { Self.write(store, report) },
@@ -39,7 +29,7 @@ package final class LogWriter: Sendable {
         for thread in threads { thread.join() }
     }
 
-    private static func write(_ store: LogStore, _ report: (Report) -> Void) {
+    private static func write(_ store: LogStore, _ report: (LogReport) -> Void) {
         while true {
             do throws(StorageError) {
                 guard store.waitForWork() else {
@@ -57,7 +47,7 @@ package final class LogWriter: Sendable {
         }
     }
 
-    private static func keepHouse(_ store: LogStore, _ report: (Report) -> Void) {
+    private static func keepHouse(_ store: LogStore, _ report: (LogReport) -> Void) {
         while store.waitForHousekeeping() {
             do throws(StorageError) {
                 try store.housekeep()

@@ -3,6 +3,7 @@
 // Source: etcd 3.5.16's texts where it has them, each followed by what to do.
 
 package import Etcd
+package import Member
 
 /// A reason not to begin; nothing was written.
 package enum BootstrapError: Error, Equatable, CustomStringConvertible {
@@ -123,3 +124,14 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
 }
 
 private func list(_ urls: [String]) -> String { urls.joined(separator: ",") }
+
+extension BootstrapError {
+    /// Why another founder refuses a member without data; nil if it does not.
+    package init?(_ answer: FounderAnswer, to member: UInt64) {
+        switch answer {
+        case .knowsRemoval: self = .removed(member)
+        case .knowsPast: self = .alreadyBootstrapped(member)
+        case .none, .agrees, .undecided, .runs, .admits: return nil
+        }
+    }
+}

@@ -93,12 +93,12 @@ private struct Town {
     /// A founder asks the others, and votes if they are enough.
     mutating func check(_ place: Int) {
         guard let order = members[place].order, !members[place].votes else { return }
-        var answers: [FounderCheck.Answer] = []
+        var answers: [FounderAnswer] = []
         for id in order where id != Self.ids[place] {
             let other = member(id)
             answers.append(!chance(15) && other.order == order ? .agrees : .none)
         }
-        guard FounderCheck.isEnough(answers, needsAll: true) else { return }
+        guard FounderAnswer.isEnough(answers, needsAll: true) else { return }
         members[place].votes = true
         let voters = order.count { member($0).votes && member($0).order == order }
         if voters > order.count / 2 { begun.insert(order) }

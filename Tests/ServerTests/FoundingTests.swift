@@ -185,10 +185,10 @@ import Testing
 
     @Test("founder check: founders by order begin only when all of them have it")
     func all() {
-        #expect(FounderCheck.isEnough([.agrees, .none]))
-        #expect(!FounderCheck.isEnough([.agrees, .none], needsAll: true))
-        #expect(FounderCheck.isEnough([.agrees, .undecided], needsAll: true))
-        #expect(FounderCheck.isEnough([.admits, .none], needsAll: true))
-        #expect(!FounderCheck.isEnough([.agrees, .runs], needsAll: true))
+        #expect(FounderAnswer.isEnough([.agrees, .none]))
+        #expect(!FounderAnswer.isEnough([.agrees, .none], needsAll: true))
+        #expect(FounderAnswer.isEnough([.agrees, .undecided], needsAll: true))
+        #expect(FounderAnswer.isEnough([.admits, .none], needsAll: true))
+        #expect(!FounderAnswer.isEnough([.agrees, .runs], needsAll: true))
     }
 }

@@ -1,6 +1,7 @@
 // LoggingTests.swift: log lines: their layout, that nothing logged can forge another line, and
 // their outputs. Unhappy paths: hostile text, endless text, outputs that cannot be written.
 
+import Calls
 import Foundation
 import Logging
 import Testing
@@ -47,7 +48,7 @@ import Transport
         #expect(text(isDialed: true).hasPrefix(#"{"level":"info","#))
         #expect(text(isDialed: true).contains(#""msg":"\#(words) b2 at http://b:2380""#))
         #expect(!text(isDialed: false).contains(words))
-        let removed = line(PeerDirectory.removedText.description, level: .critical)
+        let removed = line(ServerNode.removedText.description, level: .critical)
         #expect(removed.hasPrefix(#"{"level":"fatal","#))
         #expect(removed.contains("the member has been permanently removed from the cluster"))
     }

@@ -1,7 +1,8 @@
 // PeerDirectoryTests.swift: who may connect, and what a newcomer is told.
-// Belongs here: Runtime/PeerDirectory.swift alone. Never here: connections.
+// Belongs here: Cluster/PeerDirectory.swift alone. Never here: connections.
 // Source: Rules.md K5, K10.
 
+import Calls
 import Raft
 import Storage
 import Testing
@@ -41,14 +42,14 @@ import Testing
             status: SharedStatus())
         let answer = try #require(founder.answer(to: BootstrapRequest(), by: Self.identity))
         #expect(answer.isFounding && answer.isUndecided)
-        guard case .undecided = FounderCheck.Answer(answer, to: Self.identity) else {
+        guard case .undecided = FounderAnswer(answer, to: Self.identity) else {
             Issue.record("\(answer)")
             return
         }
-        #expect(FounderCheck.isEnough([.agrees, .undecided, .undecided]))
-        #expect(FounderCheck.isEnough([.agrees, .agrees, .none]))
-        #expect(!FounderCheck.isEnough([.agrees, .undecided, .none]))
-        #expect(!FounderCheck.isEnough([.undecided, .none]))
+        #expect(FounderAnswer.isEnough([.agrees, .undecided, .undecided]))
+        #expect(FounderAnswer.isEnough([.agrees, .agrees, .none]))
+        #expect(!FounderAnswer.isEnough([.agrees, .undecided, .none]))
+        #expect(!FounderAnswer.isEnough([.undecided, .none]))
         founder.set([Self.row(1)], removed: [])
         #expect(founder.answer(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
     }
@@ -56,10 +57,10 @@ import Testing
     /// What a founder without data makes of a member's word, as it comes over the wire.
     private static func word(
         of directory: PeerDirectory, to id: UInt64
-    ) throws -> FounderCheck.Answer {
+    ) throws -> FounderAnswer {
         let response = try #require(
             directory.answer(to: BootstrapRequest(memberID: id), by: identity))
-        return FounderCheck.Answer(
+        return FounderAnswer(
             try BootstrapResponse(decoding: response.encoded()),
             to: Identity(clusterID: 0xc1, memberID: id))
     }
@@ -68,8 +69,8 @@ import Testing
     private static func isRefused(_ id: UInt64, by directory: PeerDirectory) throws -> Bool {
         switch try word(of: directory, to: id) {
         case .agrees, .runs: return false
-        case .refuses(let error):
-            #expect(error == .alreadyBootstrapped(id))
+        case .knowsPast:
+            #expect(BootstrapError(.knowsPast, to: id) == .alreadyBootstrapped(id))
             return true
         case let other:
             Issue.record("\(other)")
@@ -93,12 +94,13 @@ import Testing
         state.term = 2
         status.publish(state, freePages: 0)
         #expect(try Self.word(of: directory, to: 3) == .admits)
-        #expect(!FounderCheck.isEnough([.runs, .none]) && !FounderCheck.isEnough([.runs, .runs]))
+        #expect(
+            !FounderAnswer.isEnough([.runs, .none]) && !FounderAnswer.isEnough([.runs, .runs]))
         // Nor do two that both lost their disks confirm each other beside one that has its data.
-        #expect(!FounderCheck.isEnough([.runs, .agrees]))
+        #expect(!FounderAnswer.isEnough([.runs, .agrees]))
         // Who comes late to a cluster that serves needs nobody else.
-        #expect(FounderCheck.isEnough([.admits, .none]))
-        #expect(FounderCheck.isEnough([.runs, .admits, .none, .none]))
+        #expect(FounderAnswer.isEnough([.admits, .none]))
+        #expect(FounderAnswer.isEnough([.runs, .admits, .none, .none]))
     }
 
     private static func message(from id: UInt64, _ body: Message.Body) -> Message {

@@ -1,6 +1,7 @@
 // PeerNetworkTests.swift: whom a member speaks to, also while it is busy for long, and how clocks are compared.
 // Belongs here: two members' connections on loopback sockets, probes. Never here: frames and pings (TransportTests).
 
+import Calls
 import Glibc
 import Logging
 import NIOCore

@@ -1,6 +1,7 @@
 // ProductTests.swift: what this server says it is.
 // Belongs here: rules for its version. Never here: where it is told (MetricsTests.swift).
 
+import Calls
 import Testing
 
 @testable import Etcd
@@ -12,6 +13,6 @@ import Testing
     func version() {
         let numbers = Product.version.split(separator: ".").compactMap { UInt16($0) }
         #expect(numbers.count == 3)
-        #expect(numbers.dropFirst().first == PeerWire.versions.upperBound)
+        #expect(numbers.dropFirst().first == PeerHello.versions.upperBound)
     }
 }

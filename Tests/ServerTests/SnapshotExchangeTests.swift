@@ -1,6 +1,7 @@
 // SnapshotExchangeTests.swift: what a fetch that broke off leaves on the disk, and until when; who fetches too often.
 // Belongs here: one end of a transfer. Never here: pages (StorageTests), whole transfers (Tests/Conformance).
 
+import Calls
 import Foundation
 import Logging
 import NIOCore

@@ -7,7 +7,6 @@ import Testing
 
 @testable import Etcd
 @testable import Member
-@testable import Server
 @testable import Simulation
 
 @Suite("faults")

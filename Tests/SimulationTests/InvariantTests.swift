@@ -7,7 +7,6 @@ import Storage
 import Testing
 
 @testable import Member
-@testable import Server
 @testable import Settings
 @testable import Simulation
 

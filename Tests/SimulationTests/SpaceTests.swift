@@ -3,7 +3,6 @@
 
 import Storage
 import Testing
-import Transport
 
 @testable import Calls
 @testable import Etcd

@@ -12,23 +12,23 @@ final class WALReports: @unchecked Sendable {
     // @unchecked Sendable: `seen` is guarded by `monitor`.
     private let monitor = Monitor()
     private let arrived = MonitorCondition()
-    private var seen: [LogWriter.Report] = []
+    private var seen: [LogReport] = []
 
-    func add(_ report: LogWriter.Report) {
+    func add(_ report: LogReport) {
         monitor.lock()
         defer { monitor.unlock() }
         seen.append(report)
         arrived.signal()
     }
 
-    func wait(until isEnough: ([LogWriter.Report]) -> Bool) -> [LogWriter.Report] {
+    func wait(until isEnough: ([LogReport]) -> Bool) -> [LogReport] {
         monitor.lock()
         defer { monitor.unlock() }
         while !isEnough(seen) { arrived.wait(monitor) }
         return seen
     }
 
-    static func tickets(_ reports: [LogWriter.Report]) -> [LogTicket] {
+    static func tickets(_ reports: [LogReport]) -> [LogTicket] {
         reports.compactMap { if case .saved(let ticket) = $0 { ticket } else { nil } }
     }
 }

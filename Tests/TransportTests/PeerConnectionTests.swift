@@ -1,6 +1,7 @@
 // PeerConnectionTests.swift: two members on loopback sockets: frames, order, bounds, loss, return.
 // Source: the promises of PeerHandler.swift and PeerConnection.swift.
 
+import Calls
 import NIOCore
 import NIOEmbedded
 import Synchronization
@@ -54,7 +55,7 @@ struct PeerConnectionTests {
         #expect(hello.from == 1 && hello.to == 2 && hello.clusterID == 7)
         #expect(hello.name == "member 1" && hello.url == "http://m1:2380")
         #expect(accepted.hello == hello && dialed.hello == nil)
-        let newest = PeerWire.versions.upperBound
+        let newest = PeerHello.versions.upperBound
         #expect(accepted.version == newest && dialed.version == newest)
         try one.stop()
         try two.stop()

@@ -1,6 +1,7 @@
 // PeerFrameTests.swift: frames and hellos as bytes: whole, in pieces, and broken.
 // Source: the layouts in PeerWire.swift.
 
+import Calls
 import NIOCore
 import Testing
 

@@ -1,6 +1,7 @@
 // PeerNamesTests.swift: members found by name while DNS answers late, wrongly or not at all.
 // Belongs here: lookups as connections need them, with a DNS of the test's own. Never here: the C library's answers.
 
+import Calls
 import NIOCore
 import Synchronization
 import Testing

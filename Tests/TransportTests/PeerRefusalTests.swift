@@ -1,6 +1,7 @@
 // PeerRefusalTests.swift: who may not connect, who breaks the protocol, who falls silent; both ways.
 // Raw sockets play the other side where a member of ours would not misbehave.
 
+import Calls
 import NIOCore
 import NIOEmbedded
 import NIOPosix
@@ -120,7 +121,7 @@ struct PeerRefusalTests {
     func versions() throws {
         let two = try PeerTestMember(2)
         let raw = try BlockingClient(port: two.listen().port)
-        let newest = PeerWire.versions.upperBound
+        let newest = PeerHello.versions.upperBound
         try raw.write(
             hello {
                 $0.oldestVersion = newest + 1
@@ -140,7 +141,7 @@ struct PeerRefusalTests {
         try raw.write(hello { $0.newestVersion = 9 })
         let answer = try answer(raw.read())
         #expect(answer?.refusal == nil && answer?.memberID == 2)
-        #expect(answer?.version == PeerWire.versions.upperBound)
+        #expect(answer?.version == PeerHello.versions.upperBound)
         try two.stop()
     }
 
@@ -378,7 +379,7 @@ struct PeerRefusalTests {
         #expect(try refusedByUs(error(to: reply(cluster: 0))) == .wrongCluster)
         #expect(try refusedByUs(error(to: reply(member: 3))) == .wrongMember)
         #expect(
-            try refusedByUs(error(to: reply(version: PeerWire.versions.upperBound + 1)))
+            try refusedByUs(error(to: reply(version: PeerHello.versions.upperBound + 1)))
                 == .versionMismatch)
     }
 

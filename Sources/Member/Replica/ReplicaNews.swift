@@ -57,3 +57,14 @@ extension Replica {
         }
     }
 }
+
+extension ReplicaNews {
+    /// What the log's writer says.
+    package init(_ report: LogReport) {
+        switch report {
+        case .saved(let ticket): self = .saved(ticket)
+        case .full: self = .logFull
+        case .failed(let error): self = .logFailed(error)
+        }
+    }
+}

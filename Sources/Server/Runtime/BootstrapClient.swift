@@ -1,6 +1,7 @@
 // BootstrapClient.swift: one question to another member, on a connection of its own.
 // Belongs here: connecting, the time limit. Never here: what is asked and why (Bootstrapper, FounderCheck).
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Machine

@@ -3,6 +3,7 @@
 // Why: who asks a port that is closed behind a proxy, which takes the connection all the same, waits for nothing until
 // its time is over; and members that come from etcd have to speak with each other first.
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Member

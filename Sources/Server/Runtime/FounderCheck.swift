@@ -1,5 +1,6 @@
 // FounderCheck.swift: a founder without data makes sure that the others are founding too.
-// Belongs here: asking until that is known. Never here: what is held back meanwhile (Replica).
+// Belongs here: asking until that is known. Never here: what answers mean (FounderAnswer.swift), what is held back
+// meanwhile (Replica).
 // Why: a member whose disk was lost, started by its old command while the others are down, would vote as if
 // it had never acknowledged anything, and what was committed could be lost.
 
@@ -35,39 +36,6 @@ final class FounderCheck: @unchecked Sendable {
     /// Between two lines that tell whom this member waits for.
     private static let reportNanoseconds: UInt64 = 5_000_000_000
 
-    /// What another founder's word means for one without data.
-    enum Answer: Equatable {
-        /// Nothing: there is none, or it is of another cluster.
-        case none
-        /// It founds the cluster too.
-        case agrees
-        /// It was restarted while the cluster was founded, and can't tell whether that came to an end.
-        case undecided
-        /// It runs the cluster, but its tables may be older than this member's first vote.
-        case runs
-        /// It leads the cluster, and has never seen this member.
-        case admits
-        case refuses(BootstrapError)
-
-        init(_ response: BootstrapResponse, to own: Identity) {
-            let hasPublished = response.members.contains {
-                $0.id == own.memberID && !$0.clientURLs.isEmpty
-            }
-            if response.isRemoved {
-                self = .refuses(.removed(own.memberID))
-            } else if hasPublished || response.hasTakenPart {
-                // Also of a cluster that was restored: its id is another one.
-                self = .refuses(.alreadyBootstrapped(own.memberID))
-            } else if response.clusterID != own.clusterID {
-                self = .none
-            } else if response.isFounding {
-                self = response.isUndecided ? .undecided : .agrees
-            } else {
-                self = response.mayBeOld ? .runs : .admits
-            }
-        }
-    }
-
     init(
         _ stored: StoredIdentity, client: BootstrapClient, needsAll: Bool = false,
         directory: DataDirectory, logger: Logger
@@ -99,41 +67,21 @@ final class FounderCheck: @unchecked Sendable {
         thread?.join()
     }
 
-    /// Whether a founder without data may vote by what the others say.
-    ///
-    /// A quorum with it founds, or nobody at all knows more. Once there is a cluster only its leader can tell.
-    ///
-    /// All have been asked by then: before this member has published its client URLs, only those that it voted for,
-    /// followed or led know that it took part.
-    ///
-    /// Those that are undecided count only if all answer: whoever does not may have committed much with this member,
-    /// before its disk was lost. So may whoever is missing where some run the cluster and nobody leads. A leader has a
-    /// quorum that did without this member, and that has all that was ever committed.
-    ///
-    /// - Parameters:
-    ///   - answers: one of each other founder; none refuses.
-    ///   - needsAll: whether no founder may be missing until there is a cluster.
-    static func isEnough(_ answers: [Answer], needsAll: Bool = false) -> Bool {
-        if answers.contains(.admits) { return true }
-        if answers.contains(.runs) { return false }
-        guard !needsAll else { return !answers.contains(.none) }
-        let agreeing = answers.count { $0 == .agrees }
-        return agreeing >= (answers.count + 1) / 2 || !answers.contains(.none)
-    }
-
     /// True once this member may vote; false when the node stops before.
     private func run() throws(BootstrapError) -> Bool {
         let others = stored.founders.filter { $0.id != stored.identity.memberID }
         let began = MonotonicClock.nanoseconds
         var reported = began
         while true {
-            var answers: [Answer] = []
+            var answers: [FounderAnswer] = []
             for other in others {
                 let answer = ask(other)
-                if case .refuses(let error) = answer { throw error }
+                if let refusal = BootstrapError(answer, to: stored.identity.memberID) {
+                    throw refusal
+                }
                 answers.append(answer)
             }
-            if Self.isEnough(answers, needsAll: needsAll) { return true }
+            if FounderAnswer.isEnough(answers, needsAll: needsAll) { return true }
             let now = MonotonicClock.nanoseconds
             if now - reported >= Self.reportNanoseconds {
                 reported = now
@@ -145,7 +93,7 @@ final class FounderCheck: @unchecked Sendable {
         }
     }
 
-    private func tellWhatIsMissing(_ answers: [Answer]) {
+    private func tellWhatIsMissing(_ answers: [FounderAnswer]) {
         if answers.contains(.runs) {
             return logger.warning(
                 "waiting for the other founders: the cluster runs, but has no leader to let this member in"
@@ -165,7 +113,7 @@ final class FounderCheck: @unchecked Sendable {
             metadata: ["found": "\(agreeing)", "needed": "\(stored.founders.count / 2)"])
     }
 
-    private func ask(_ other: MemberRow) -> Answer {
+    private func ask(_ other: MemberRow) -> FounderAnswer {
         let own = stored.identity
         let question = BootstrapRequest.with { $0.memberID = own.memberID }.encoded()
         for text in other.peerURLs {
@@ -173,7 +121,7 @@ final class FounderCheck: @unchecked Sendable {
                 let bytes = client.ask(url, .bootstrapQuestion, question),
                 let response = BootstrapResponse(valid: bytes)
             else { continue }
-            let answer = Answer(response, to: own)
+            let answer = FounderAnswer(response, to: own)
             if case .none = answer {
                 // Somebody else's member at that place: it says nothing of this cluster.
                 note(.otherCluster(running: response.clusterID, own: own.clusterID))

@@ -173,28 +173,3 @@ final class LoopDispatcher: ReplicaOutput {
         }
     }
 }
-
-/// What one turn of the replica has for one member.
-struct PeerTraffic {
-    let member: UInt64
-    var messages: [Message] = []
-    var requests: [ForwardedRequest] = []
-    var answers: [ForwardedAnswer] = []
-    /// Behind all that, the connections with the member are broken.
-    var isLast = false
-
-    /// Adds a message, in the place of the one before if that is worth nothing any more.
-    mutating func add(_ message: Message) {
-        if let last = messages.last, message.supersedes(last) { messages.removeLast() }
-        messages.append(message)
-    }
-
-    var isEmpty: Bool { messages.isEmpty && requests.isEmpty && answers.isEmpty && !isLast }
-
-    mutating func removeAll() {
-        messages.removeAll(keepingCapacity: true)
-        requests.removeAll(keepingCapacity: true)
-        answers.removeAll(keepingCapacity: true)
-        isLast = false
-    }
-}

@@ -3,6 +3,7 @@
 // what a message means (Replica), bytes on wires (Transport/Peer).
 // Source: Replication.md, "Peers": log traffic, forwarded requests and snapshots never delay each other.
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Member
@@ -274,7 +275,7 @@ final class PeerNetwork: @unchecked Sendable {
         onLoop { [self] in
             guard !isRemoved else { return }
             isRemoved = true
-            logger.critical(PeerDirectory.removedText)
+            logger.critical(ServerNode.removedText)
             removed()
         }
     }
@@ -469,3 +470,5 @@ extension PeerNetwork: PeerHandler {
         answer(refusals, on: connection, metrics.counts(of: connection.member))
     }
 }
+
+extension PeerCertificate: HostCertificate {}

@@ -12,17 +12,6 @@ extension MonotonicClock {
     static var now: Tick { Tick(milliseconds: nanoseconds / 1_000_000) }
 }
 
-extension ReplicaNews {
-    /// What the log's writer says.
-    init(_ report: LogWriter.Report) {
-        switch report {
-        case .saved(let ticket): self = .saved(ticket)
-        case .full: self = .logFull
-        case .failed(let error): self = .logFailed(error)
-        }
-    }
-}
-
 /// Runs the replica on an event loop until stopped.
 final class ReplicaLoop: MemberHost, @unchecked Sendable {
     // @unchecked Sendable: everything but the constants is touched on `loop` alone.

@@ -1,6 +1,7 @@
 // ServerNode+Log.swift: what a member's log says of its replica and its store, and how loud its connections are.
 // Belongs here: words and levels. Never here: what is done about it (ServerNode.swift).
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Member
@@ -8,6 +9,14 @@ internal import Storage
 internal import Transport
 
 extension ServerNode {
+    /// What a member says that learns of its removal; up to the colon in etcd's words, which start scripts look for.
+    static let removedText: Logger.Message =
+        """
+        the member has been permanently removed from the cluster: stopping. If you removed it, it can join again by \
+        "etcdctl member add", with an empty directory. If nobody did, do not add it: see "A disk that is not mounted" \
+        in Operations.md
+        """
+
     static func log(_ event: ReplicaEvent, _ logger: Logger) {
         switch event {
         case .readable: logger.debug("the store can be read")
@@ -39,7 +48,7 @@ extension ServerNode {
                 Operations.md
                 """, metadata: ["member": "\(member.idText)"])
         case .removed:
-            logger.critical(PeerDirectory.removedText)
+            logger.critical(removedText)
         case .requestFailed(let error):
             logger.error(
                 "requests failed on an error of the store", metadata: ["error": "\(error)"])

@@ -1,6 +1,7 @@
 // ServerNode+Opening.swift: what a member reads and opens before it is put together.
 // Belongs here: files, and what their errors become. Never here: parts that run (ServerNode.swift).
 
+internal import Calls
 internal import Logging
 internal import Member
 internal import NIOPosix

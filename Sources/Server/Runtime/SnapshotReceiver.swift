@@ -3,6 +3,7 @@
 // (Member/Transfer), pages and files (Storage).
 // Invariant: at most `waitingBytesMax` and one frame wait in memory: then nothing more is read.
 
+internal import Calls
 internal import DequeModule
 internal import Etcd
 internal import Logging

@@ -2,6 +2,7 @@
 // Belongs here: the ports and clients that it takes, what follows for this member. Never here: the vote
 // (TakeoverVote.swift), where the data comes from (EtcdTakeover.swift, K8sDqliteStart.swift).
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Machine

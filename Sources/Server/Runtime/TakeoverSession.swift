@@ -1,6 +1,7 @@
 // TakeoverSession.swift: asks the other members that come from etcd, and answers them, until a cluster is founded.
 // Belongs here: threads, saving before speaking. Never here: what is asked and answered (TakeoverVote.swift), files.
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Machine

@@ -2,6 +2,7 @@
 // Belongs here: the order of checks, the answer. Never here: membership (the caller's
 // `peerAdmits`), counting (PeerRegistry.swift).
 
+import Calls
 import NIOCore
 
 final class PeerAcceptingGreeter: PeerGreeter {
@@ -58,7 +59,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
         if case .refuse(let refusal, let text) = judge(hello) {
             return refuse(hello, refusal, text)
         }
-        let version = min(hello.newestVersion, PeerWire.versions.upperBound)
+        let version = min(hello.newestVersion, PeerHello.versions.upperBound)
         let connection = make(
             PeerIntroduction(
                 channel: hello.channel, member: hello.from, version: version, hello: hello,
@@ -74,7 +75,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
     /// The checks in the order in which their answers help: protocol, certificate, cluster, member.
     private func judge(_ hello: PeerHello) -> PeerAdmission {
         let own = settings.identity
-        let versions = PeerWire.versions
+        let versions = PeerHello.versions
         guard hello.oldestVersion <= hello.newestVersion else {
             return .refuse(.malformed, "the oldest version is newer than the newest")
         }
@@ -129,7 +130,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
                 .refused(
                     member: hello.from, channel: hello.channel, address: address, refusal, text))
         }
-        return .close(reply: answer(refusal, version: PeerWire.versions.upperBound, text))
+        return .close(reply: answer(refusal, version: PeerHello.versions.upperBound, text))
     }
 
     private func answer(_ refusal: PeerRefusal?, version: UInt16, _ text: String) -> ByteBuffer {
@@ -141,7 +142,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
         switch fault {
         // Whoever does not say the magic words would not understand the answer.
         case .notAPeer, .tlsOnPlain: nil
-        default: answer(.malformed, version: PeerWire.versions.upperBound, "\(fault)")
+        default: answer(.malformed, version: PeerHello.versions.upperBound, "\(fault)")
         }
     }
 

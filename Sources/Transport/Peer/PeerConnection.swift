@@ -1,6 +1,7 @@
 // PeerConnection.swift: one connection to another member, as the server holds it.
 // Belongs here: what may be done with it. Never here: bytes (PeerSession.swift).
 
+public import Calls
 public import NIOCore
 
 /// What is known of the other side once its hello or answer is believed.

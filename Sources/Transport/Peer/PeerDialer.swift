@@ -2,6 +2,7 @@
 // Belongs here: TCP, and one answer for every attempt. Never here: trying again (PeerLink.swift), DNS
 // (PeerNames.swift).
 
+public import Calls
 import NIOCore
 import NIOPosix
 

@@ -2,6 +2,7 @@
 // Belongs here: what is said, and whether the answer comes from the member meant. Never here:
 // connecting (PeerDialer.swift).
 
+import Calls
 import NIOCore
 
 final class PeerDialingGreeter: PeerGreeter {
@@ -44,7 +45,7 @@ final class PeerDialingGreeter: PeerGreeter {
             return .close(reply: nil)
         }
         let own = settings.identity
-        guard PeerWire.versions.contains(answer.version) else {
+        guard PeerHello.versions.contains(answer.version) else {
             return refuse(.versionMismatch, "it chose peer protocol \(answer.version)")
         }
         guard dial.member == 0 || dial.member == answer.memberID else {

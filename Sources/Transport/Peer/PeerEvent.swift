@@ -2,6 +2,8 @@
 // Belongs here: one case per kind of report, with text that says what to do. Never here: secrets,
 // contents of frames.
 
+public import Calls
+
 /// Something an operator may want to know about connections between members.
 public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
     /// A connection stands; `isDialed` tells which side asked for it.

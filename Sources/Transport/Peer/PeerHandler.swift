@@ -2,6 +2,7 @@
 // Belongs here: the protocol and what every connection has in common. Never here: an
 // implementation.
 
+public import Calls
 public import NIOCore
 
 /// Handles the connections of this member.

@@ -1,6 +1,8 @@
 // PeerLimits.swift: every bound of a connection between members, with its reason.
 // Belongs here: numbers. Never here: the code that enforces them.
 
+public import Calls
+
 /// The bounds of connections between members; times in nanoseconds.
 public struct PeerLimits: Sendable {
     /// How long TCP may take to connect, and then TLS and hello together.

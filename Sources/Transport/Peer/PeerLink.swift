@@ -6,6 +6,7 @@
 //                     dialing --failed--> waiting --timer, dialNow--> dialing
 //     any --stop--> stopped
 
+public import Calls
 import NIOCore
 
 /// A lasting connection to one member for one channel.

@@ -3,6 +3,7 @@
 // Owner: the listener. Its connections call it on their loop, and whoever stops the listener from another thread: hence
 // the lock.
 
+import Calls
 import NIOCore
 import Synchronization
 
@@ -88,4 +89,9 @@ final class PeerRegistry: Sendable {
     }
 
     var count: Int { state.withLock { $0.connections.count } }
+}
+
+extension PeerChannel {
+    /// Whether a newer connection of the same member takes the place of the older one.
+    fileprivate var isReplaced: Bool { self == .log || self == .forward }
 }

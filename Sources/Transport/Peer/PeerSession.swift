@@ -5,6 +5,7 @@
 // Silence is counted in pings, so that a loop which stalled for long does not take the silence
 // for the other side's.
 
+import Calls
 import DequeModule
 import NIOCore
 

@@ -44,7 +44,6 @@ import NIOCore
 enum PeerWire {
     static let magic: StaticString = "MARTPEER"
     static let applicationProtocol: StaticString = "martlet-peer/1"
-    static let versions: ClosedRange<UInt16> = 1...5
     static let envelopeHeadBytes = 14
     static let helloBodyBytesMax = 4_096
     /// A name or URL; longer ones are cut off, so that a hello always fits.

@@ -2,6 +2,7 @@
 // down what it is told. Belongs here: set-up, waiting, and what holds at the end of every test. Never
 // here: other expectations.
 
+import Calls
 import Glibc
 import NIOCore
 import NIOPosix

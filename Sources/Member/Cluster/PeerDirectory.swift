@@ -5,15 +5,13 @@
 // A member that joins repeats the log from its beginning: until its own addition its tables are those of a time before
 // it, and who told it of the cluster knew better.
 
-internal import Etcd
-internal import Logging
-internal import Member
-internal import Raft
-internal import Storage
-internal import Transport
+package import Calls
+package import Etcd
+package import Raft
+package import Storage
 
 /// The members that may connect to this one; confined to the loop of their connections.
-final class PeerDirectory {
+package final class PeerDirectory {
     private var rows: [MemberRow]
     /// Whom this member was told of when it joined, as long as its tables are older than that.
     private var told: [MemberRow]
@@ -37,14 +35,6 @@ final class PeerDirectory {
 
     private static let strangersMax = 8
 
-    /// What a member says that learns of its removal; up to the colon in etcd's words, which start scripts look for.
-    static let removedText: Logger.Message =
-        """
-        the member has been permanently removed from the cluster: stopping. If you removed it, it can join again by \
-        "etcdctl member add", with an empty directory. If nobody did, do not add it: see "A disk that is not mounted" \
-        in Operations.md
-        """
-
     /// - Parameters:
     ///   - rows: whom this member founds the cluster with, or was told of when it joined.
     ///   - ownID: this member.
@@ -66,7 +56,7 @@ final class PeerDirectory {
     }
 
     /// What a member knows at its start, by the two halves of its directory.
-    convenience init(
+    package convenience init(
         _ stored: StoredIdentity, beginningWith store: OpenedStore, status: SharedStatus
     ) {
         let isFounder = !stored.founders.isEmpty
@@ -77,10 +67,10 @@ final class PeerDirectory {
     }
 
     /// The members now, by ascending id.
-    var members: [MemberRow] { rows }
+    package var members: [MemberRow] { rows }
 
     /// Whom this member connects to: the members it knows, and those that it was only told of or only met.
-    var reachable: [MemberRow] {
+    package var reachable: [MemberRow] {
         var found = rows
         for row in told where !found.contains(where: { $0.id == row.id }) { found.append(row) }
         for row in strangers {
@@ -93,7 +83,7 @@ final class PeerDirectory {
         return found
     }
 
-    func set(_ rows: [MemberRow], removed: [UInt64]) {
+    package func set(_ rows: [MemberRow], removed: [UInt64]) {
         self.rows = rows
         self.removed = removed
         isKnown = true
@@ -111,7 +101,7 @@ final class PeerDirectory {
     ///
     /// A vote and the word that entries were accepted leave once they are on the disk, and a leader speaks once its own
     /// vote is. To be called for every message; it is one look at a flag once all founders have published their URLs.
-    func note(_ message: Message) {
+    package func note(_ message: Message) {
         guard awaitsFounders else { return }
         switch message.body {
         case .voteAnswer(granted: true), .append, .committed, .heartbeat: break
@@ -126,7 +116,7 @@ final class PeerDirectory {
     }
 
     /// What this member tells one that starts without data (K10); nil if it knows nothing itself.
-    func answer(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse? {
+    package func answer(to request: BootstrapRequest, by identity: Identity) -> BootstrapResponse? {
         let hasTakenPart = participants.contains(request.memberID)
         // A table of the past may lack a member, or have one as not started that has since lost its disk.
         let mayTell = told.isEmpty && (isKnown || isFounding || isUndecided)
@@ -147,7 +137,7 @@ final class PeerDirectory {
 
     /// What this member tells one that looks for a cluster; nil as long as it knows no more than what it was told
     /// itself.
-    func seat(of identity: Identity, named name: String, challenge: Bytes) -> SeatAnswer? {
+    package func seat(of identity: Identity, named name: String, challenge: Bytes) -> SeatAnswer? {
         guard let known = answer(to: .empty, by: identity) else { return nil }
         return .with {
             $0.state = known.isFounding ? .founding : .running
@@ -161,7 +151,9 @@ final class PeerDirectory {
     /// Whether a member that introduces itself may stay.
     ///
     /// - Parameter certificate: what it showed; nil where certificates don't tell members apart.
-    func admits(_ hello: PeerHello, showing certificate: PeerCertificate? = nil) -> PeerAdmission {
+    package func admits(_ hello: PeerHello, showing certificate: (any HostCertificate)? = nil)
+        -> PeerAdmission
+    {
         if hello.channel == .bootstrap { return .accept }
         let id = hello.from.idText
         guard status.isOfOurs(hello.history.incarnation) else {
@@ -189,7 +181,7 @@ final class PeerDirectory {
     }
 
     /// What to tell a member that was removed, whomever it wants to speak to; nil if it was not, as far as is known.
-    func removal(of hello: PeerHello) -> String? {
+    package func removal(of hello: PeerHello) -> String? {
         guard hello.channel != .bootstrap, status.isOfOurs(hello.history.incarnation) else {
             return nil
         }
@@ -202,7 +194,7 @@ final class PeerDirectory {
     }
 
     /// Whether a machine that asks for a member's place showed that member's certificate.
-    func isMember(_ id: UInt64, showing certificate: PeerCertificate?) -> Bool {
+    package func isMember(_ id: UInt64, showing certificate: (any HostCertificate)?) -> Bool {
         guard let certificate, let row = members.first(where: { $0.id == id }) else { return true }
         return certificate.isForMember(at: row.peerURLs)
     }
@@ -258,28 +250,34 @@ final class PeerDirectory {
     }
 
     /// Whether a member that connected names a URL at which this one does not look for it.
-    func isElsewhere(_ hello: PeerHello) -> Bool {
+    package func isElsewhere(_ hello: PeerHello) -> Bool {
         guard !hello.url.isEmpty, !removed.contains(hello.from) else { return false }
         let met = strangers.filter { $0.id == hello.from }.flatMap(\.peerURLs)
         return !(urls(of: hello.from) + met).contains(hello.url)
     }
 
     /// Whether one that was admitted is not among the members known, or not at that URL.
-    func isStranger(_ member: UInt64) -> Bool {
+    package func isStranger(_ member: UInt64) -> Bool {
         return strangers.contains { $0.id == member }
     }
 }
 
-extension PeerCertificate {
+/// What a member showed when it connected.
+package protocol HostCertificate {
+    /// Whether it is for a host name or an IP address.
+    func isFor(_ host: String) -> Bool
+}
+
+extension HostCertificate {
     /// Whether it is for a host of these peer URLs.
-    func isForMember(at urls: [String]) -> Bool {
+    package func isForMember(at urls: [String]) -> Bool {
         urls.contains { EndpointURL(valid: $0).map { isFor($0.certifiedHost) } ?? false }
     }
 }
 
 extension PeerHistory {
     /// What other members are told of this one's data.
-    init(_ status: SharedStatus) {
+    package init(_ status: SharedStatus) {
         let last = status.last
         self.init(
             incarnation: status.incarnation, lastTerm: last.term.rawValue,

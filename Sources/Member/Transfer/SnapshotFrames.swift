@@ -1,13 +1,11 @@
 // SnapshotFrames.swift: questions and answers of a transfer as frames of a peer connection.
-// Belongs here: which frame is what. Never here: their order (Member/Transfer), bytes of pages (Storage/Snapshot).
+// Belongs here: which frame is what. Never here: their order (SnapshotFetch.swift), bytes of pages (Storage).
 
-internal import Member
 internal import Storage
-internal import Transport
 
 extension SnapshotQuestion {
     /// Nil if a frame is no such question.
-    init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
+    package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {
         case .pagesWanted:
             guard let request = PageRequest(decoding: bytes) else { return nil }
@@ -19,7 +17,7 @@ extension SnapshotQuestion {
         }
     }
 
-    var frame: (kind: PeerFrame, bytes: [UInt8]) {
+    package var frame: (kind: PeerFrame, bytes: [UInt8]) {
         switch self {
         case .pages(let request): (.pagesWanted, request.encoded())
         case .state(let have): (.snapshotHave, have.encoded())
@@ -29,7 +27,7 @@ extension SnapshotQuestion {
 
 extension TransferPiece {
     /// Nil if a frame is no part of an answer.
-    init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
+    package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {
         case .pageCopies: self = .copies(bytes)
         case .pageCopiesEnd: self = .copiesEnd
@@ -42,7 +40,7 @@ extension TransferPiece {
         }
     }
 
-    var frame: (kind: PeerFrame, bytes: [UInt8]) {
+    package var frame: (kind: PeerFrame, bytes: [UInt8]) {
         switch self {
         case .copies(let bytes): (.pageCopies, bytes)
         case .copiesEnd: (.pageCopiesEnd, [])
