@@ -127,10 +127,7 @@ extension RaftNode {
         let isAnyLate = leader.peers.contains { leader.ticks - $0.heardAt > longest }
         guard !isAnyLate else { return false }
         return quorum.isMet { voter in
-            voter == id
-                || leader.peers.indices.contains {
-                    leader.peers[$0].member == voter && isTurn(of: $0, in: leader)
-                }
+            voter == id || leader.position(of: voter).map { isTurn(of: $0, in: leader) } == true
         }
     }
 
