@@ -441,9 +441,8 @@ def test_any_flipped_byte_is_harmless_or_refused(damaged: Callable, ending: int,
     whole = tmp_path / "whole"
     copy(server.data_dir, whole)
     chance = random.Random(11)
-    used = [(path.relative_to(whole), max(i for i, byte in enumerate(content) if byte) + 1)
-            for path in sorted(whole.rglob("*")) if path.is_file()
-            and any(content := path.read_bytes())]
+    used = [(path.relative_to(whole), size) for path in sorted(whole.rglob("*"))
+            if path.is_file() and (size := len(path.read_bytes().rstrip(b"\0")))]
     outcomes = []
     for number in range(24):
         name, size = used[number % len(used)]
