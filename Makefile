@@ -19,12 +19,18 @@ RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization 
     -Xswiftc -enforce-exclusivity=unchecked
 # A target may import only what it declares.
 IMPORTS := --explicit-target-dependency-import-check error
+# `make unit` compiles each module in one go: in batches of files each batch reads the whole module again, and expands
+# the macros of all its tests. So it has a folder of its own, and `swift test` keeps compiling only what changed. Line
+# tables are all that a backtrace needs, and LLVM need not check what the compiler hands it.
+UNIT_FLAGS := --scratch-path .build-unit $(IMPORTS) $(addprefix -Xswiftc ,-DSIMULATION \
+    -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo \
+    -gline-tables-only -index-ignore-system-modules -Xfrontend -disable-llvm-verify)
 
 # Tools and Python environments of the conformance tests; they stay between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
 PYTHON = $(MARTLET_TOOLS)/venv/bin/python
 PYTEST = ./as_root.sh $(PYTHON) -m pytest
-UNIT := .build/debug/martletPackageTests.xctest --testing-library swift-testing
+UNIT := .build-unit/debug/martletPackageTests.xctest --testing-library swift-testing
 # The conformance tests mostly wait, for elections and restarts: four times as many as processors keep two busy.
 JOBS ?= 8
 ROUNDS ?= 200
@@ -126,9 +132,9 @@ unit: unit-build
 	@$(MAKE) --no-print-directory unit-run
 
 unit-build: setup lint
-	MARTLET_UNIT=1 swift build --build-tests $(IMPORTS) -Xswiftc -DSIMULATION
+	MARTLET_UNIT=1 swift build --build-tests $(UNIT_FLAGS)
 
-# Not by `swift test`: nothing else could be built meanwhile.
+# Not by `swift test`, which would need the build's flags once more.
 unit-run:
 	$(UNIT)
 	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
@@ -144,16 +150,19 @@ conformance: conformance-ready
 conformance-ready: build
 	Tests/Conformance/tools.sh --etcd
 
-# The unit tests only compute, and a release build leaves a processor idle at its end: so they run at the same time, the
-# unit tests behind the others. Their output comes when they have ended: all of it if one failed, and last which. Unit
-# tests that are built beside the conformance tests take longer in all: eight of those keep two processors busy.
-# Installing tools mostly waits, too, so it begins with the first build, if it need not ask for a password;
-# `conformance-ready` waits for it, and says what went wrong. It is never broken off: half a package could be left.
+# A build of whole modules often has work for one processor only, so the two builds run at the same time. The release
+# build stays behind, and the unit tests, which only compute, run beside its end. Their output comes when they have
+# ended: all of it if one failed, and last which. Installing tools mostly waits, so it begins at once, if it need not
+# ask for a password. It is never broken off: half a package could be left. `conformance-ready` repeats both steps whose
+# output was not shown, and so says what went wrong.
 test: setup
 	@{ if [ "$$(id -u)" = 0 ] || sudo -n true; then Tests/Conformance/tools.sh --etcd; fi; } >/dev/null 2>&1 &
-	@$(MAKE) --no-print-directory unit-build
-	@nice -n 5 $(MAKE) --no-print-directory unit-run > .build/unit.txt 2>&1 & unit=$$!; \
-	trap 'kill $$unit 2>/dev/null || true' EXIT; \
+	swift package resolve
+	@nice -n 5 $(MAKE) build >/dev/null 2>&1 & release=$$!; \
+	trap 'kill $$(jobs -p) 2>/dev/null || true' EXIT; \
+	$(MAKE) --no-print-directory unit-build; \
+	nice -n 5 $(MAKE) --no-print-directory unit-run > .build/unit.txt 2>&1 & unit=$$!; \
+	wait $$release || true; \
 	failed=; \
 	$(MAKE) --no-print-directory conformance BESIDE=$$unit || failed=yes; \
 	if wait $$unit; then grep 'Test run with' .build/unit.txt; else \

@@ -234,12 +234,13 @@ if Context.environment["MARTLET_FUZZ"] != nil {
     }
 }
 
-// `make unit` optimises what its tests spend their time in, above all the simulated members: the tests take 40 % of
-// their time, and building an eighth more. A package with such flags can't be a dependency, so they are not above.
+// `make unit` optimises what its tests spend their time in, above all the simulated members and the disk that fails.
+// The other modules would take longer to build than they save. A package with such flags can't be a dependency, so they
+// are not above.
 if Context.environment["MARTLET_UNIT"] != nil {
     let busy = [
-        "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Query", "Services", "EtcdResponses",
-        "Lab", "Simulation",
+        "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "EtcdResponses",
+        "Simulation", "TestSupport",
     ]
     for target in package.targets where busy.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
