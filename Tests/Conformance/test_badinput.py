@@ -235,11 +235,10 @@ def test_one_huge_header_field(server: Server) -> None:
 def test_streams_opened_and_reset(server: Server) -> None:
     """The rapid reset of 2023."""
     before = memory(server)
+    # Made first: on a busy machine Python makes fewer in a second than a client may send.
+    flood = b"".join(headers(s) + frame(RST_STREAM, 0, s, b"\0\0\0\x08") for s in range(1, 20_000, 2))
     with Wire(server) as wire:
-        wire.send(HELLO)
-        for first in range(1, 20_000, 200):
-            wire.send(b"".join(headers(s) + frame(RST_STREAM, 0, s, b"\0\0\0\x08")
-                               for s in range(first, first + 200, 2)))
+        wire.send(HELLO + flood)
         if not is_etcd():
             wire.frames()  # fails unless the server ends the connection
     assert memory(server) < before + 64
