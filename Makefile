@@ -140,36 +140,32 @@ unit-run:
 	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
 
 # What failed runs once more with the machine for itself, and counts if it fails again: beside seven others on two cores
-# a process can be late for a limit of time. Both outputs are shown. BESIDE is a process that computes meanwhile.
-BESIDE ?=
+# a process can be late for a limit of time. Both outputs are shown.
 conformance: conformance-ready
 	cd Tests/Conformance && { $(PYTEST) -q -n $(JOBS) --dist worksteal || \
-	    { $(if $(BESIDE),tail --pid=$(BESIDE) -f /dev/null;) \
-	    $(PYTEST) -q --last-failed --last-failed-no-failures none; }; }
+	    $(PYTEST) -q --last-failed --last-failed-no-failures none; }
 
 conformance-ready: build
 	Tests/Conformance/tools.sh --etcd
 
-# A build of whole modules often has work for one processor only, so the two builds run at the same time. The release
-# build stays behind, and the unit tests, which only compute, run beside its end. Their output comes when they have
-# ended: all of it if one failed, and last which. Installing tools mostly waits, so it begins at once, if it need not
-# ask for a password. It is never broken off: half a package could be left. `conformance-ready` repeats both steps whose
-# output was not shown, and so says what went wrong.
+# A build of whole modules often has work for one processor only: the release build takes what that of the unit tests
+# leaves, and ends beside their run. The output of that run comes last: all of it if a test failed, and then which.
+# Installing tools mostly waits, so it begins at once, if it need not ask for a password. It is never broken off: half a
+# package could be left. `conformance-ready` repeats both steps whose output is not shown, and so says what went wrong.
 test: setup
 	@{ if [ "$$(id -u)" = 0 ] || sudo -n true; then Tests/Conformance/tools.sh --etcd; fi; } >/dev/null 2>&1 &
 	swift package resolve
-	@nice -n 5 $(MAKE) build >/dev/null 2>&1 & release=$$!; \
+	@nice -n 15 $(MAKE) build >/dev/null 2>&1 & release=$$!; \
 	trap 'kill $$(jobs -p) 2>/dev/null || true' EXIT; \
 	$(MAKE) --no-print-directory unit-build; \
-	nice -n 5 $(MAKE) --no-print-directory unit-run > .build/unit.txt 2>&1 & unit=$$!; \
+	unit=0; nice -n 15 $(MAKE) --no-print-directory unit-run > .build/unit.txt 2>&1 || unit=$$?; \
 	wait $$release || true; \
-	failed=; \
-	$(MAKE) --no-print-directory conformance BESIDE=$$unit || failed=yes; \
-	if wait $$unit; then grep 'Test run with' .build/unit.txt; else \
+	conformance=0; $(MAKE) --no-print-directory conformance || conformance=$$?; \
+	if [ $$unit = 0 ]; then grep 'Test run with' .build/unit.txt; else \
 	    cat .build/unit.txt; echo 'What failed of the unit tests:'; \
-	    grep '✘.* recorded' .build/unit.txt || echo 'a process, see above'; failed=yes; \
+	    grep '✘.* recorded' .build/unit.txt || echo 'a process, see above'; \
 	fi; \
-	[ -z "$$failed" ]
+	[ $$unit$$conformance = 00 ]
 
 crash: build
 	Tests/Conformance/tools.sh
