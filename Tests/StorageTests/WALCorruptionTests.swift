@@ -121,14 +121,32 @@ struct WALCorruptionTests {
         #expect(again.recovered.lastIndex == 11)
     }
 
-    @Test("a last segment that lost its end with the file is cut at the last whole frame")
+    @Test("a truncated last segment is refused, wherever it was cut")
     func shortenedFile() throws {
         let (disk, _) = try Self.threeSegments()
         let frame = Self.lastFrame(disk)
         let bytes = disk.contents(Self.third)
-        for count in [frame.lowerBound, frame.lowerBound + 5, frame.upperBound - 300] {
+        for count in [0, 63, 64, frame.lowerBound, frame.upperBound - 300, bytes.count - 1] {
             disk.plant(Self.third, Array(bytes[..<count]))
-            #expect(try WALFound(disk).recovered.lastIndex == 11)
+            guard case .failure(.corrupt(let file, _, let reason)) = Self.reopened(disk) else {
+                Issue.record("opened with \(count) bytes")
+                continue
+            }
+            #expect(file == Self.third && reason.hasPrefix("the segment is truncated"))
+        }
+    }
+
+    @Test("the loss of the last segment in use shows by the prepared one behind it")
+    func missingLastSegment() throws {
+        let (disk, _) = try Self.threeSegments()
+        try LogStore.open(disk: disk, directory: "wal", options: WALRun.options).store.housekeep()
+        for path in [Self.third, Self.second, Self.first] {
+            try disk.remove(path)
+            guard case .failure(.corrupt(_, _, let reason)) = Self.reopened(disk) else {
+                Issue.record("opened without \(path)")
+                continue
+            }
+            #expect(reason == "the segment before it is missing")
         }
     }
 

@@ -165,7 +165,7 @@ struct LogFrameHeader: Equatable {
 /// 24 u64 salt of the log
 /// 32 u64 index of the last entry before this segment   40 u64 its term
 /// 48 u64 where the previous segment ends, 0 if there never was one
-/// 56 u64 zero
+/// 56 u64 size of the file, 0 if the release that wrote it did not record it
 /// ```
 struct LogSegmentHeader: Equatable {
     static let bytes = 64
@@ -177,6 +177,7 @@ struct LogSegmentHeader: Equatable {
     var baseIndex: UInt64
     var baseTerm: UInt64
     var previousEnd: UInt64
+    var fileBytes: UInt64
 
     func encode(to buffer: UnsafeMutableRawBufferPointer) {
         buffer.store(Self.magic, at: 0, as: UInt64.self)
@@ -186,7 +187,7 @@ struct LogSegmentHeader: Equatable {
         buffer.store(baseIndex, at: 32, as: UInt64.self)
         buffer.store(baseTerm, at: 40, as: UInt64.self)
         buffer.store(previousEnd, at: 48, as: UInt64.self)
-        buffer.store(0, at: 56, as: UInt64.self)
+        buffer.store(fileBytes, at: 56, as: UInt64.self)
         let crc = Self.checksum(UnsafeRawBufferPointer(buffer))
         buffer.store(crc, at: 12, as: UInt32.self)
     }
@@ -211,7 +212,8 @@ struct LogSegmentHeader: Equatable {
                 salt: bytes.load(at: 24, as: UInt64.self),
                 baseIndex: bytes.load(at: 32, as: UInt64.self),
                 baseTerm: bytes.load(at: 40, as: UInt64.self),
-                previousEnd: bytes.load(at: 48, as: UInt64.self)))
+                previousEnd: bytes.load(at: 48, as: UInt64.self),
+                fileBytes: bytes.load(at: 56, as: UInt64.self)))
     }
 
     private static func checksum(_ bytes: UnsafeRawBufferPointer) -> UInt32 {

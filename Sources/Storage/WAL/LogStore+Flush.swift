@@ -182,7 +182,8 @@ extension LogStore {
         let previousEnd = segments.last?.end ?? 0
         let header = LogSegmentHeader(
             sequence: segment.sequence, salt: salt, baseIndex: table.last,
-            baseTerm: table.lastTerm, previousEnd: UInt64(previousEnd))
+            baseTerm: table.lastTerm, previousEnd: UInt64(previousEnd),
+            fileBytes: UInt64(segment.size))
         segment.baseIndex = table.last
         let (hardState, intent) = (savedHardState, savedIntent)
         monitor.unlock()

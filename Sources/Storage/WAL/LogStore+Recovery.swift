@@ -70,10 +70,12 @@ extension LogStore {
         let used = lastUsed.map { scans[...$0] } ?? []
         var unused = Array(scans[used.count...])
         try checkOrder(used)
+        try checkPrepared(unused, after: used.last?.sequence)
         for position in unused.indices { try unused[position].checkUnused() }
         for (position, scan) in used.enumerated() {
             let next = position + 1 < used.count ? used[position + 1].header : nil
             do throws(StorageError) {
+                try checkSize(scan, options)
                 try recover(scan, next: next, &found)
             } catch {
                 if case .incompatible = error { throw error }
@@ -122,6 +124,30 @@ extension LogStore {
             }
             previous = scan
         }
+    }
+
+    /// Refuses a segment that was truncated: it had its full size before it got its name, so no crash explains that.
+    private static func checkSize(_ scan: SegmentScan, _ options: LogOptions) throws(StorageError) {
+        let recorded = scan.header?.fileBytes ?? 0
+        let expected = recorded > 0 ? recorded : UInt64(options.segmentBytes)
+        guard UInt64(scan.size) < expected else { return }
+        throw .corrupt(
+            file: scan.path, offset: UInt64(scan.size),
+            reason: "the segment is truncated: it was created with \(expected) bytes")
+    }
+
+    /// Refuses prepared segments that hide the loss of one that was in use.
+    ///
+    /// Segments are numbered without gaps, from 1 in a new log, and a file too short for a header may have had one.
+    private static func checkPrepared(
+        _ unused: [SegmentScan], after last: UInt64?
+    ) throws(StorageError) {
+        if let short = unused.first(where: { $0.size < LogSegmentHeader.bytes }) {
+            throw .corrupt(
+                file: short.path, offset: UInt64(short.size), reason: "the segment is truncated")
+        }
+        guard let first = unused.first, first.sequence != (last ?? 0) + 1 else { return }
+        throw .corrupt(file: first.path, offset: 0, reason: "the segment before it is missing")
     }
 
     /// Takes in one segment; `next` is the header of the one after it.
@@ -223,6 +249,7 @@ extension LogStore {
         _ unused: [SegmentScan], after last: UInt64?, _ found: inout RecoveredState
     ) throws(StorageError) {
         var expected = last.map { $0 + 1 } ?? unused.first?.sequence
+        var surplus: [String] = []
         for scan in unused {
             if scan.sequence == expected && scan.size == options.segmentBytes
                 && found.spares.count < LogLimits.sparesMax, try scan.isFresh()
@@ -231,11 +258,26 @@ extension LogStore {
                     LogSegment(sequence: scan.sequence, file: scan.file, size: scan.size))
                 expected = scan.sequence + 1
             } else {
-                try onDisk { () throws(DiskError) in try disk.remove(scan.path) }
+                surplus.append(scan.path)
             }
         }
-        try onDisk { () throws(DiskError) in try disk.remove(directory + "/prepare.tmp") }
+        try onDisk { () throws(DiskError) in
+            // The newest goes first, durably, so that a crash leaves no gap in the numbers.
+            while let path = surplus.popLast() {
+                try disk.remove(path)
+                if !surplus.isEmpty { try disk.syncDirectory(directory) }
+            }
+            try disk.remove(directory + "/prepare.tmp")
+        }
     }
+
+    /// Whether a file name is that of a segment.
+    public static func isSegment(_ name: String) -> Bool {
+        LogSegment.sequence(ofName: name) != nil
+    }
+
+    /// Whether a log creates files of this name.
+    public static func creates(_ name: String) -> Bool { isSegment(name) || name == "prepare.tmp" }
 
     private static func parent(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/") else { return "." }
