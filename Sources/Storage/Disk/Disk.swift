@@ -112,6 +112,11 @@ extension DiskError {
         return code == EISDIR
     }
 
+    /// The error of opening a directory as a file.
+    static func isDirectory(_ path: String) -> DiskError {
+        .failed(path: path, operation: "open", code: EISDIR)
+    }
+
     /// Whether the same call may succeed later: there was only no room.
     public var isPassing: Bool {
         if case .full = self { return true }

@@ -10,25 +10,48 @@ import Glibc
 /// Files get mode 0600, directories 0700, and no descriptor is inherited by a child process.
 public final class PosixDisk: Disk {
     private let skipsSync: Bool
+    /// Who gets the files and directories that are created; nil for the user of this process.
+    public let owner: FileOwner?
 
     /// Creates the disk; paths are those of the process.
     ///
-    /// - Parameter skipsSync: leaves out every sync, as `--unsafe-no-fsync` asks: what a crash of the
-    ///   machine then loses may have been acknowledged.
-    public init(skipsSync: Bool = false) {
+    /// - Parameters:
+    ///   - skipsSync: leaves out every sync, as `--unsafe-no-fsync` asks: what a crash of the
+    ///     machine then loses may have been acknowledged.
+    ///   - owner: who gets what is created, when root works in the directory of another user.
+    public init(skipsSync: Bool = false, owner: FileOwner? = nil) {
         self.skipsSync = skipsSync
+        self.owner = owner
     }
 
     /// Opens a file for reading and writing; its mode is 0600 if it is new.
     public func open(_ path: String, create: Bool) throws(DiskError) -> any DiskFile {
-        try PosixFile(
+        if create { owner?.createFile(path) }
+        return try PosixFile(
             path: path, flags: O_RDWR | (create ? O_CREAT : 0), skipsSync: skipsSync)
+    }
+
+    /// Opens a file for reading only.
+    func openForReading(_ path: String) throws(DiskError) -> any DiskFile {
+        try PosixFile(path: path, flags: O_RDONLY, skipsSync: true)
+    }
+
+    /// Takes a shared flock(2) on an existing lock file, without writing to it.
+    func lockForReading(_ path: String) throws(DiskError) -> any DiskLock {
+        let file = try PosixFile(path: path, flags: O_RDONLY, skipsSync: true)
+        // On a file system without locks no server can be running.
+        guard flock(file.descriptor, LOCK_SH | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
+            throw .locked(path: path)
+        }
+        return PosixLock(file: file)
     }
 
     /// Whether access(2) finds it.
     public func exists(_ path: String) throws(DiskError) -> Bool {
         guard access(path, F_OK) != 0 else { return true }
-        guard errno == ENOENT else { throw DiskError(errno, path: path, operation: "access") }
+        guard errno == ENOENT || errno == ENOTDIR else {
+            throw DiskError(errno, path: path, operation: "access")
+        }
         return false
     }
 
@@ -56,7 +79,11 @@ public final class PosixDisk: Disk {
 
     /// Creates a directory with mkdir(2), mode 0700.
     public func createDirectory(_ path: String) throws(DiskError) {
-        guard mkdir(path, 0o700) != 0, errno != EEXIST else { return }
+        guard mkdir(path, 0o700) != 0 else {
+            owner?.give(path)
+            return
+        }
+        guard errno != EEXIST else { return }
         throw DiskError(errno, path: path, operation: "mkdir")
     }
 
@@ -94,6 +121,7 @@ public final class PosixDisk: Disk {
     /// Takes an exclusive flock(2), which conflicts with one in this process too, and writes our
     /// process number.
     public func lock(_ path: String) throws(DiskError) -> any DiskLock {
+        owner?.createFile(path)
         let file = try PosixFile(path: path, flags: O_RDWR | O_CREAT, skipsSync: skipsSync)
         guard flock(file.descriptor, LOCK_EX | LOCK_NB) == 0 else {
             guard errno != EWOULDBLOCK else { throw .locked(path: path) }
@@ -236,7 +264,7 @@ private final class PosixLock: DiskLock {
 
 extension DiskError {
     /// Sorts an errno into the cases that callers treat apart.
-    fileprivate init(_ code: Int32, path: String, operation: String) {
+    package init(_ code: Int32, path: String, operation: String) {
         switch code {
         case ENOENT: self = .notFound(path: path)
         case ENOSPC, EDQUOT: self = .full(path: path)
