@@ -4,22 +4,31 @@
 
 internal import Etcd
 internal import Member
+internal import Settings
 internal import Storage
 
 /// An etcd member whose data is to be taken over alone.
 struct EtcdSurvivor {
-    private let path: String
+    private let layout: DataLayout
+    private let etcd: EtcdFiles
     private let member: EtcdMember
-    private let disk = PosixDisk()
+    private var path: String { layout.root }
 
-    /// Opens the directory, and changes nothing; nil if it has no etcd member's data, or Martlet has taken that over.
-    init?(_ path: String, logFolder: String) throws(OfflineError) {
-        guard TakeoverFiles.hasEtcdData(in: path), !InputFile.isFile("\(path)/identity") else {
-            return nil
+    /// Opens the directory, and changes nothing; nil unless a start would migrate etcd's data in it.
+    ///
+    /// - Throws: `refused` if a start would refuse etcd's files.
+    init?(_ path: String, _ configuration: Configuration) throws(OfflineError) {
+        layout = try DataLayout(path)
+        etcd = EtcdFiles(layout, walDirectory: configuration.walDirectory)
+        guard InputFile.isDirectory(etcd.snap) else { return nil }
+        try layout.checkSettled()
+        let found = try layout.survey(etcd: etcd, logFolder: nil)
+        switch StartDecision(StartFacts(store: found.store, etcd: found.etcd, joins: false)) {
+        case .migrate: member = try etcd.open()
+        case .refuse(let refusal):
+            throw .refused(layout.text(of: refusal, walDirectory: configuration.walDirectory))
+        default: return nil
         }
-        self.path = path
-        member = try EtcdMember(
-            EtcdDirectory(path, logFolder: logFolder, disk: disk), disk: disk)
     }
 
     /// What the directory holds: of several the one with the highest term has most, and of equal terms that with the
@@ -37,9 +46,7 @@ struct EtcdSurvivor {
     ///
     /// - Returns: what is worth a word.
     func takeOver() throws(OfflineError) -> [String] {
-        let directory = try storing(in: path) { () throws(StorageError) in
-            try DataDirectory(path: path, disk: disk)
-        }
+        let directory = try layout.open(logFolder: nil, on: layout.disk())
         let files = TakeoverFiles(directory)
         var state =
             try storing(in: path) { () throws(StorageError) in try files.state() }
@@ -50,8 +57,11 @@ struct EtcdSurvivor {
         try storing(in: path) { () throws(StorageError) in try files.save(state) }
         var generator = SystemRandomNumberGenerator()
         try files.install(image, identity: member.identity, seed: generator.next())
-        let command = try storing(in: path) { () throws(StorageError) in try files.putAway() }
-        let wayBack = command.map { "took over etcd's data; the way back to it: \($0)" }
-        return [member.oldKeys.remark, wayBack].compactMap(\.self)
+        let command = try onFiles(of: path) { () throws(DiskError) in
+            try etcd.putAside(on: directory.disk)
+        }
+        try storing(in: path) { () throws(StorageError) in try files.dropImages() }
+        let rollback = command.map { "migrated etcd's data; this command rolls back to it: \($0)" }
+        return [member.oldKeys.remark, rollback].compactMap(\.self)
     }
 }

@@ -99,7 +99,7 @@ package enum ExportCommand {
     private static func withMember(
         in source: String, _ body: (Connection) throws(OfflineError) -> Void
     ) throws(OfflineError) {
-        let store = try StoppedStore(source)
+        let store = try StoppedStore(source, writes: false)
         _ = try store.applyRest()
         try store.checkPages()
         let reader = try storing(in: source) { () throws(StorageError) in

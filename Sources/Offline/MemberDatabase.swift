@@ -14,13 +14,8 @@ enum MemberDatabase {
     /// - Throws: `refused` if the log has more than the file, or can't be read; `store` if the member runs, or if a
     ///   page is damaged.
     static func lock(_ path: String) throws(OfflineError) -> DataDirectory? {
-        let disk = PosixDisk()
-        let directory = DataDirectory.parent(of: path)
-        guard path == "db" || path.hasSuffix("/db"),
-            // What was copied away has `db.meta` at the most.
-            try InputFile.exists("\(directory)/db.meta", disk),
-            try InputFile.exists("\(directory)/identity", disk)
-        else { return nil }
+        guard let directory = try folder(of: path) else { return nil }
+        let disk = OverlayDisk()
         let member: DataDirectory
         let opened: OpenedStore
         do throws(StorageError) {
@@ -38,12 +33,29 @@ enum MemberDatabase {
                     + "db alone to another place, and give that")
         }
         guard !opened.hasNewsInLog else {
+            let root = try DataLayout(directory).root
             throw .refused(
-                "the log beside \(path) has more than the file: nothing was changed. \"martlet export \(directory) "
+                "the log beside \(path) has more than the file: nothing was changed. \"martlet export \(root) "
                     + "--output FILE\" writes all of it into a file that \"martlet snapshot restore\" takes"
             )
         }
         try opened.pages.checkAll(in: directory)
         return member
+    }
+
+    /// The folder of the store that a database file belongs to; nil if there is none.
+    private static func folder(of path: String) throws(OfflineError) -> String? {
+        for name in [path, Paths.resolved(path) ?? path] where "/\(name)".hasSuffix("/db") {
+            let layout = try DataLayout(DataDirectory.parent(of: name))
+            try layout.checkSettled()
+            let folder = layout.folder
+            // What was copied away has `db.meta` at the most.
+            if Paths.resolved("\(folder)/db") == Paths.resolved(path),
+                InputFile.isFile("\(folder)/db.meta"), InputFile.isFile("\(folder)/identity")
+            {
+                return folder
+            }
+        }
+        return nil
     }
 }

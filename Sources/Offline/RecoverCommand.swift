@@ -37,9 +37,8 @@ package enum RecoverCommand {
         let bump = try flags.bump()
         let isDry = try flags.boolean("dry-run")
         var isConfirmed = try flags.boolean("yes")
-        if let survivor = try EtcdSurvivor(
-            configuration.dataDirectory, logFolder: configuration.walDirectory)
-        {
+        let path = try DefaultDataDirectory.path(configuration)
+        if let survivor = try EtcdSurvivor(path, configuration) {
             Console.say(survivor.report)
             guard !isDry else { return }
             isConfirmed =
@@ -49,7 +48,7 @@ package enum RecoverCommand {
             for word in try survivor.takeOver() { Console.say(word) }
         }
         let recovery = try Recovery(
-            StoppedStore(configuration.dataDirectory),
+            StoppedStore(path, writes: !isDry),
             name: flags.isGiven("name") ? configuration.name : nil,
             peerURLs: flags.isGiven("initial-advertise-peer-urls")
                 ? configuration.initialAdvertisePeerURLs.map(\.description) : nil)

@@ -25,7 +25,7 @@ final class Recovery {
     ///   - peerURLs: where it can be reached from now on; nil for where it was.
     init(_ store: StoppedStore, name: String?, peerURLs: [String]?) throws(OfflineError) {
         self.store = store
-        path = store.directory.path
+        path = store.directory.root
         state = store.opened.pages.committedState
         let clusterInTables: UInt64
         (members, clusterInTables) = try store.read { (connection) throws(StorageError) in

@@ -54,13 +54,13 @@ struct StorePlan {
     init(_ flags: CommandFlags) throws(OfflineError) {
         let configuration = try flags.configuration()
         cluster = try NewCluster(configuration)
-        directory = configuration.dataDirectory
+        directory = try DefaultDataDirectory.path(configuration, isForNewStore: true)
         logFolder = configuration.logFolder
         bump = try flags.bump()
     }
 
     func begin() throws(OfflineError) -> StoreBuilder {
-        try StoreBuilder(path: directory, logFolder: logFolder, disk: PosixDisk())
+        try DataLayout(directory).beginStore(logFolder: logFolder)
     }
 
     /// Makes the store of a file whose checksum was compared, if it has to have one.

@@ -13,30 +13,28 @@ final class StoppedStore {
 
     /// Whether a directory has a store, or the beginnings of one.
     static func lies(in directory: String) throws(OfflineError) -> Bool {
-        let disk = PosixDisk()
-        // The marker of one that is half made.
-        for path in ["\(directory)/identity", DataDirectory.marker(directory)]
-        where try InputFile.exists(path, disk) {
-            return true
-        }
-        return false
+        try DataLayout(directory).hasStore
     }
 
     /// Opens it, as a start of the server does.
-    convenience init(_ path: String) throws(OfflineError) {
+    ///
+    /// - Parameter writes: false to leave every file as it is.
+    convenience init(_ path: String, writes: Bool = true) throws(OfflineError) {
         guard InputFile.isDirectory(path) else { throw .refused("\(path) is not a directory") }
-        let disk = PosixDisk()
+        let layout = try DataLayout(path)
+        try layout.checkSettled()
+        let folder = layout.hasStore ? layout.folder : path
         // Looked for first: a directory that is none of ours gets no lock file.
-        guard try Self.lies(in: path) else {
+        guard
+            ["\(folder)/identity", DataDirectory.marker(folder)].contains(where: InputFile.isFile),
+            layout.hasStore
+        else {
             throw .refused(
-                try InputFile.exists("\(path)/db", disk)
-                    ? "\(BootstrapError.identityMissing(directory: path))"
+                InputFile.isFile("\(folder)/db")
+                    ? "\(BootstrapError.identityMissing(directory: folder))"
                     : "\(path) is no data directory of Martlet")
         }
-        try self.init(
-            storing(in: path) { () throws(StorageError) in
-                try DataDirectory(path: path, disk: disk)
-            })
+        try self.init(try layout.openStopped(writes: writes))
     }
 
     /// Opens that of a directory which this process has locked.

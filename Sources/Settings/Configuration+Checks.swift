@@ -12,6 +12,7 @@ extension Configuration {
         with given: inout GivenSettings, opensPorts: Bool
     ) throws(ConfigurationError) {
         guard !name.isEmpty else { throw .conflict(text: "--name must not be empty") }
+        isDataDirectoryGiven = !dataDirectory.isEmpty
         if dataDirectory.isEmpty { dataDirectory = "\(name).martlet" }
         try discovery.check(beside: initialCluster, seeds)
         // Whether there is a cluster is found out each time.

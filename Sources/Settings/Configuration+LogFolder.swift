@@ -13,7 +13,7 @@ extension Configuration {
     }
 
     /// A path that means the same wherever the process is started.
-    private static func wholePath(_ path: String) -> String {
+    package static func wholePath(_ path: String) -> String {
         var start = ""
         if !path.hasPrefix("/"), let folder = getcwd(nil, 0) {
             start = String(cString: folder) + "/"

@@ -14,6 +14,8 @@ package struct Configuration: Sendable, Equatable {
     // Identity and places.
     package var name = ""
     package var dataDirectory = ""
+    /// Whether a setting names it; otherwise `DefaultDataDirectory` chooses.
+    package var isDataDirectoryGiven = false
     /// Where the log is to lie; empty for the data directory.
     package var walDirectory = ""
     package var listenClientURLs: [EndpointURL] = []

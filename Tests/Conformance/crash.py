@@ -343,7 +343,7 @@ class Verifier:
 
 def integrity(data_dir: Path) -> None:
     """SQLite's own word on Martlet's database file."""
-    files = [path for path in data_dir.glob("**/db") if path.is_file()]
+    files = [path for path in data_dir.glob("**/db") if path.is_file() and not path.is_symlink()]
     demand(len(files) == 1, f"one database file expected below {data_dir}: {files}")
     said = subprocess.run(["sqlite3", "-readonly", str(files[0]), "PRAGMA integrity_check"],
                           capture_output=True, text=True)

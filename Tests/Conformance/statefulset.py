@@ -257,7 +257,7 @@ class StatefulSet:
 
     def _look(self, number: int) -> None:
         """There may be one cluster only, for ever."""
-        for identity in self.volume(number).glob("*/identity"):
+        for identity in self.volume(number).glob("*/member/martlet/identity"):
             with suppress(FileNotFoundError):  # the volume is being lost
                 self.clusters |= {line for line in identity.read_text().splitlines() if line.startswith("cluster ")}
         if len(self.clusters) > 1:

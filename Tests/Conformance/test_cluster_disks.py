@@ -282,7 +282,7 @@ def test_a_member_that_meets_another_history_stops(tmp_path: Path) -> None:
         three.check_same()
         for member in older:  # one at a time, so that the leader stays
             member.pause()
-            shutil.copytree(member.data_dir, tmp_path / member.name)
+            shutil.copytree(member.data_dir, tmp_path / member.name, symlinks=True)
             member.resume()
         for number in range(15):
             client.put(b"k", b"first %d" % number)
@@ -293,7 +293,7 @@ def test_a_member_that_meets_another_history_stops(tmp_path: Path) -> None:
             member.wait_exit()
         for member in older:
             member.wipe()
-            shutil.copytree(tmp_path / member.name, member.data_dir)
+            shutil.copytree(tmp_path / member.name, member.data_dir, symlinks=True)
             member.start(wait=False)
         # Two elections, so that its terms are others even if the first history had one more, too.
         leader = three.members[three.wait_agreed(older)]

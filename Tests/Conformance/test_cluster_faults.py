@@ -184,13 +184,13 @@ def test_the_harness_sees_a_cluster_rolled_back(cluster, tmp_path):
         load.warm_up()
         stop_all()
         for member in cluster.members:
-            shutil.copytree(member.data_dir, tmp_path / member.name)
+            shutil.copytree(member.data_dir, tmp_path / member.name, symlinks=True)
         start_all()
         load.warm_up()
         stop_all()
         for member in cluster.members:
             member.wipe()
-            shutil.copytree(tmp_path / member.name, member.data_dir)
+            shutil.copytree(tmp_path / member.name, member.data_dir, symlinks=True)
         start_all()
         load.recover()
         load.stopped.set()

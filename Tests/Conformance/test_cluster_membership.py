@@ -369,14 +369,14 @@ def test_K10_a_wiped_founder_takes_no_part_while_the_others_are_away(three):
         member.start(wait=False)
     assert victim.wait_exit() != 0
     assert "has already been bootstrapped" in victim.log()
-    assert (victim.data_dir / "REFUSED").exists()
+    assert (victim.data_dir / "member/martlet/REFUSED").exists()
     three.wait_agreed(three.members[:2])
     assert three.client(0).get(b"kept").value == b"v"
     victim.state = "existing"
     victim.start(wait=False)
     wait_until_it_votes(three, victim)
     three.check_same()
-    assert not (victim.data_dir / "REFUSED").exists()
+    assert not (victim.data_dir / "member/martlet/REFUSED").exists()
     # Two more lose their disks, and it refuses them. Once it is down they must not begin anew.
     lost = three.members[:2]
     for member in lost:

@@ -127,4 +127,4 @@ def test_a_refused_flag_ends_the_first_start_and_names_itself(name, tmp_path):
         capture_output=True, text=True, env={}, timeout=20, cwd=tmp_path)
     assert done.returncode == 2
     assert f"--{name} is not supported: " in done.stderr
-    assert not (tmp_path / "data" / "identity").exists()
+    assert not (tmp_path / "data/member/martlet/identity").exists()

@@ -152,7 +152,7 @@ def test_a_start_in_place_serves_the_keys_once_it_is_told_to(release: str) -> No
         etcd.start()
         assert "keys of API v2 came along" in etcd.log()
         # The next start need not look for more.
-        assert (etcd.data_dir / "member.v2").exists()
+        assert (etcd.data_dir / "member/martlet/member.v2").exists()
         etcd.stop()
         etcd.flags = flags
         etcd.start()

@@ -155,7 +155,7 @@ def test_restore_needs_no_certificates_for_a_cluster_with_tls(snapshot: Path, tm
     url = "https://127.0.0.1:31311"
     martlet("snapshot", "restore", snapshot, "--name=n1", f"--data-dir={tmp_path / 'd'}",
             f"--initial-cluster=n1={url},n2=https://127.0.0.1:31312", f"--initial-advertise-peer-urls={url}")
-    assert f"{url} n1" in (tmp_path / "d" / "identity").read_text()
+    assert f"{url} n1" in (tmp_path / "d/member/martlet/identity").read_text()
 
 
 def test_restore_finds_every_flipped_byte(snapshot: Path, tmp_path: Path) -> None:
@@ -315,8 +315,8 @@ def test_a_killed_restore_leaves_nothing_that_serves(snapshots: Path, tmp_path: 
             outcomes.add("nothing")
             server.data_dir.mkdir()
             continue
-        is_owned = (server.data_dir / "identity").exists()
-        if (server.data_dir / "UNFINISHED").exists() and not is_owned:
+        is_owned = (server.data_dir / "member/martlet/identity").exists()
+        if (server.data_dir / "member/martlet/UNFINISHED").exists() and not is_owned:
             outcomes.add("half")
             server.start(wait=False)
             assert server.wait_exit() == 1 and "half of a store" in server.log()
@@ -363,11 +363,11 @@ def test_a_survivor_becomes_a_cluster_that_strangers_cannot_join() -> None:
         shown = martlet("recover", f"--data-dir={survivor.data_dir}", "--dry-run").stdout
         assert re.search(r"last entry: term \d+, index \d+", shown) and "may be lost" in shown
         assert all(name in shown for name in ("n0", "n1", "n2"))
-        identity = (survivor.data_dir / "identity").read_bytes()
+        identity = (survivor.data_dir / "member/martlet/identity").read_bytes()
         # Only a "yes" counts.
         done = martlet("recover", f"--data-dir={survivor.data_dir}", stdin="no\n", status=1)
         assert "nothing was changed" in done.stderr
-        assert (survivor.data_dir / "identity").read_bytes() == identity
+        assert (survivor.data_dir / "member/martlet/identity").read_bytes() == identity
         done = martlet("recover", f"--data-dir={survivor.data_dir}", stdin="yes\n")
         assert "only member of a new cluster" in done.stdout
         assert f"the revision becomes {old_revision + BUMP}" in done.stdout
@@ -459,7 +459,7 @@ def test_force_new_cluster_drops_lost_members_once() -> None:
         first.kill()
         first.flags.remove(flag)
         first.start(wait=False)
-        wait_until(lambda: not (first.data_dir / "FORCED").exists(), "the flag is forgotten")
+        wait_until(lambda: not (first.data_dir / "member/martlet/FORCED").exists(), "the flag is forgotten")
         first.kill()
         # Given anew it counts.
         first.flags.append(flag)
@@ -509,20 +509,20 @@ def test_a_killed_recovery_is_done_again_or_had_not_begun(tmp_path: Path) -> Non
         server.stop()
     copy = tmp_path / "copy"
     command = [str(binary()), "recover", f"--data-dir={copy}", "--yes"]
-    shutil.copytree(tmp_path / "origin", copy)
+    shutil.copytree(tmp_path / "origin", copy, symlinks=True)
     began = time.monotonic()
     subprocess.run(command, check=True, capture_output=True)
     whole = time.monotonic() - began
     outcomes = set()
     for _ in range(25):
         shutil.rmtree(copy)
-        shutil.copytree(tmp_path / "origin", copy)
-        before = (copy / "identity").read_bytes()
+        shutil.copytree(tmp_path / "origin", copy, symlinks=True)
+        before = (copy / "member/martlet/identity").read_bytes()
         process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         time.sleep(dice.random() * whole * 1.1)
         process.kill()
         process.wait()
-        is_old = (copy / "identity").read_bytes() == before
+        is_old = (copy / "member/martlet/identity").read_bytes() == before
         server = Server(data_dir=copy, start=False)
         server.start(wait=False)
         try:

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import grpc
 import pytest
 
 from client import Client
@@ -58,7 +59,7 @@ def contents(client: Client) -> tuple:
 
 def way_back(server: Server) -> str:
     """The command that the log names."""
-    lines = [json.loads(line) for line in server.log().splitlines() if "the way back" in line]
+    lines = [json.loads(line) for line in server.log().splitlines() if "this command rolls back" in line]
     return lines[-1]["command"]
 
 
@@ -250,7 +251,7 @@ def test_a_member_alone_waits_and_serves_nothing_until_a_majority_is_there() -> 
         first, second, third = cluster.members
         become_martlet(first, wait=False)
         wait_until(lambda: WAITING in first.log(), "it says what it waits for")
-        with pytest.raises(Exception):
+        with pytest.raises(grpc.RpcError):
             Client(first.endpoint, seconds=1).get(b"k")
         # Until now nothing was promised: etcd can go on as if nothing had been.
         first.kill()
@@ -281,7 +282,7 @@ def test_the_most_complete_member_comes_last() -> None:
         # What only the leader's log has was acknowledged to nobody.
         for member in others:
             member.pause()
-        with pytest.raises(Exception):
+        with pytest.raises(grpc.RpcError):
             cluster.connect(late, 1).put(b"k", b"w")
         for member in others:
             member.kill()

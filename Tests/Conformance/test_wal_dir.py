@@ -44,7 +44,7 @@ def refuses(server: Server, *words: str) -> None:
 
 def test_the_log_lies_there_and_is_found_without_the_flag(member: Server, tmp_path: Path) -> None:
     log = tmp_path / "wal" / "martlet-log"
-    assert list(log.glob("*.wal")) and (member.data_dir / "log").is_file()
+    assert list(log.glob("*.wal")) and (member.data_dir / "member/martlet/log").is_file()
     member.start()
     assert value(member) == b"1"
     member.kill()
@@ -73,7 +73,7 @@ def test_a_disk_that_is_not_there_is_named_and_nothing_is_founded(member: Server
     data = tmp_path / "data"
     data.rename(away)
     refuses(member, "has the log of a member", "is its disk mounted?")
-    shutil.rmtree(data)
+    assert not data.exists()
     away.rename(data)
     member.start()
     assert value(member) == b"1"
@@ -97,7 +97,7 @@ def test_the_log_moves_as_the_warning_says(tmp_path: Path) -> None:
         server.stop()
         server.flags = [f"--wal-dir={tmp_path / 'wal'}"]
         server.start()
-        source, target = tmp_path / "data" / "log", tmp_path / "wal" / "martlet-log"
+        source, target = tmp_path / "data/member/martlet/log", tmp_path / "wal" / "martlet-log"
         assert f"run mkdir -p {target.parent} && mv {source} {target}," in server.log() and source.is_dir()
         assert value(server) == b"1"
         server.stop()

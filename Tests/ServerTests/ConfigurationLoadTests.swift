@@ -2,6 +2,7 @@
 // Belongs here too: which flag an error of a port or a file names.
 // Source of the rules: etcd 3.5.16, observed.
 
+import Logging
 import Testing
 import Transport
 
@@ -305,7 +306,11 @@ import Transport
     @Test("start: a file in place of the data directory is called one")
     func fileAsDirectory() throws {
         let configuration = try loadConfiguration("--data-dir=/proc/self/exe").configuration
-        let error = #expect(throws: NodeError.self) { try ServerNode.open(configuration) }
+        let error = #expect(throws: NodeError.self) {
+            try StartPreparation(
+                configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            ).open().directory
+        }
         #expect(error?.description == "--data-dir: /proc/self/exe is a file, not a directory")
     }
 

@@ -109,11 +109,17 @@ import Testing
     func databaseAlone() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         let database = directory.path + "/db"
-        let member = try MemberDatabase.lock(database)
+        var member = try MemberDatabase.lock(database)
         #expect(member?.path == directory.path)
-        // As while the member runs
-        #expect(throws: OfflineError.self) { try MemberDatabase.lock(database) }
+        func start() throws -> DataDirectory {
+            try DataDirectory(path: directory.path, disk: PosixDisk())
+        }
+        #expect(throws: StorageError.self) { try start() }
         withExtendedLifetime(member) {}
+        member = nil
+        let running = try start()
+        #expect(throws: OfflineError.self) { try MemberDatabase.lock(database) }
+        withExtendedLifetime(running) {}
         #expect(try MemberDatabase.lock(directory.path + "/backup.db")?.path == nil)
     }
 

@@ -25,7 +25,9 @@ final class RunningNode {
             // How long a node takes is not to depend on what else uses the disk.
             "--unsafe-no-fsync"
         ).configuration
-        directory = try ServerNode.open(configuration)
+        directory = try StartPreparation(
+            configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        ).open().directory
         node = try ServerNode(
             configuration: configuration, directory: directory,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },

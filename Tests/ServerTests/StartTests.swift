@@ -31,7 +31,9 @@ import Transport
             "--advertise-client-urls=https://127.0.0.1:2379",
             "--listen-peer-urls=http://127.0.0.1:0"
         ).configuration
-        let directory = try ServerNode.open(configuration)
+        let directory = try StartPreparation(
+            configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        ).open().directory
         defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: path) } }
         let sink = try LogSink([])
         do throws(NodeError) {
@@ -112,7 +114,9 @@ import Transport
             "--initial-advertise-peer-urls=http://127.0.0.1:1",
             "--initial-cluster=default=http://127.0.0.1:1\(cluster)", "--unsafe-no-fsync"
         ).configuration
-        let directory = try ServerNode.open(configuration)
+        let directory = try StartPreparation(
+            configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        ).open().directory
         defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: path) } }
         // When probes come while it waits for them
         let targets = ["/livez", "/health?serializable=true", "/health", "/readyz", "/metrics"]

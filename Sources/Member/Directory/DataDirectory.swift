@@ -4,16 +4,19 @@
 internal import Etcd
 package import Storage
 
-/// A data directory, locked for this process.
+/// The folder that holds a member's store, locked for this process: DIR is DATA/member/martlet (`DataLayout`).
 ///
 ///     DIR/LOCK       held while a process uses the directory
 ///     DIR/identity   member id, cluster id and the members at the start, as text
 ///     DIR/db         the database, an SQLite file; db.pages its checksums, db.meta where it stands
 ///     DIR/log/       the Raft log, or a file that says where it lies (`LogDirectory`)
 ///     DIR/UNFINISHED there while a restore or an import makes the directory: nobody may use it
+///     DIR/NEW        there until the log has its first segment
 ///     DIR/REFUSED    there once another member has said that the data is gone: nobody founds a cluster here
 package struct DataDirectory {
     package let path: String
+    /// The directory that `--data-dir` names.
+    package var root: String
     package let disk: any Disk
     package let log: LogDirectory
     private let lock: any DiskLock
@@ -27,6 +30,7 @@ package struct DataDirectory {
     {
         let path = Self.trimmed(given)
         self.path = path
+        root = path
         self.disk = disk
         let isMarked: Bool
         let isOwned: Bool
@@ -57,6 +61,7 @@ package struct DataDirectory {
     {
         let path = Self.trimmed(given)
         self.path = path
+        root = path
         self.disk = disk
         try onDisk { () throws(DiskError) in try Self.make(path, disk) }
         guard try Self.isFree(path, disk) else { throw .occupied(directory: path) }
@@ -86,10 +91,11 @@ package struct DataDirectory {
     }
 
     private static let markerName = "UNFINISHED"
+    static let newName = "NEW"
     private static let refusalName = "REFUSED"
     private static let forcedName = "FORCED"
     /// What every new file system has at its top.
-    static let lostAndFound = "lost+found"
+    package static let lostAndFound = "lost+found"
 
     /// The file that says so.
     package static func marker(_ path: String) -> String { "\(path)/\(markerName)" }
@@ -101,14 +107,14 @@ package struct DataDirectory {
         guard !names.contains(markerName) else { return !names.contains("identity") }
         // A server that was refused leaves a lock, an empty log, certificates that it made for itself, and why.
         let harmless = [
-            "LOCK", "log", "log.new", "fixtures", refusalName, forcedName, lostAndFound,
+            "LOCK", "log", "log.new", "fixtures", newName, refusalName, forcedName, lostAndFound,
         ]
         guard names.allSatisfy({ harmless.contains($0) }) else { return false }
         return try LogDirectory.isEmpty(of: path, disk)
     }
 
     /// Creates a directory, and those above it that are missing, as etcd does.
-    static func make(_ path: String, _ disk: any Disk) throws(DiskError) {
+    package static func make(_ path: String, _ disk: any Disk) throws(DiskError) {
         let parent = parent(of: path)
         if parent != ".", parent != "/", try !disk.exists(parent) { try make(parent, disk) }
         try disk.createDirectory(path)
@@ -130,7 +136,7 @@ package struct DataDirectory {
     }
 
     /// A path without slashes at its end, behind which its parent would not be found.
-    private static func trimmed(_ path: String) -> String {
+    package static func trimmed(_ path: String) -> String {
         guard let end = path.lastIndex(where: { $0 != "/" }) else { return path }
         return String(path[...end])
     }

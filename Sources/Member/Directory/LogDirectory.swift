@@ -164,10 +164,9 @@ package struct LogDirectory {
         }
     }
 
-    /// Removes all files of the log.
+    /// Removes the files that the log created, and no others.
     func clear() throws(DiskError) {
-        for name in try disk.list(path)
-        where name != DataDirectory.lostAndFound && !Self.ownNames.contains(name) {
+        for name in try disk.list(path) where LogStore.creates(name) {
             try disk.remove("\(path)/\(name)")
         }
         try disk.syncDirectory(path)

@@ -12,7 +12,7 @@ package struct EtcdDirectory {
     let database: String
     let logFolder: String
 
-    private init(database: String, logFolder: String) {
+    init(database: String, logFolder: String) {
         (self.database, self.logFolder) = (database, logFolder)
     }
 
@@ -20,15 +20,20 @@ package struct EtcdDirectory {
     ///
     /// - Parameter given: where the log lies, if not beside the database.
     package init(_ path: String, logFolder given: String, disk: any Disk) throws(OfflineError) {
-        var found: String?
-        for place in [path, "\(path)/member"] where try InputFile.exists("\(place)/snap/db", disk) {
-            found = place
+        let places = ["\(path)/snap", "\(path)/member/snap", path]
+        // The last is the folder that a migration moved aside; its WAL stayed beside it.
+        let isKept = path.split(separator: "/").last?.hasPrefix("snap.etcd") == true
+        guard
+            let snap = places.prefix(isKept ? 3 : 2).first(where: { InputFile.isFile("\($0)/db") })
+        else {
+            throw .refused(
+                try DataLayout(path).hasStore
+                    ? "\(path) is a data directory of Martlet, not of etcd: \"martlet export\" writes a snapshot of it"
+                    : "\(path) is no data directory of etcd: it has no member/snap/db")
         }
-        guard let member = found else {
-            throw .refused("\(path) is no data directory of etcd: it has no member/snap/db")
-        }
-        database = "\(member)/snap/db"
-        logFolder = given.isEmpty ? "\(member)/wal" : given
+        database = "\(snap)/db"
+        logFolder =
+            given.isEmpty ? "\(DataDirectory.parent(of: DataDirectory.trimmed(snap)))/wal" : given
         guard try InputFile.exists(logFolder, disk) else {
             throw .refused(
                 "\(logFolder) does not exist: give --source-wal-dir, or import the file "
@@ -36,14 +41,9 @@ package struct EtcdDirectory {
         }
     }
 
-    /// Whether etcd began in a directory and wrote nothing down: it was ended during its first start.
-    ///
-    /// - Parameter given: where the log lies, if not beside the database.
-    package static func isUnused(
-        _ path: String, logFolder given: String, disk: any Disk
-    ) throws(OfflineError) -> Bool {
-        let database = try InputFile("\(path)/member/snap/db")
-        try keepEtcdOut(of: database)
+    /// Whether etcd began here and persisted nothing: it was stopped during its first start.
+    func isUnused(disk: any Disk) throws(OfflineError) -> Bool {
+        let database = try openDatabase()
         let hasContent = try reading(database.path) { () throws(BoltError) in
             let bolt = try BoltDatabase(database)
             for name in ["key", "members"] {
@@ -51,10 +51,13 @@ package struct EtcdDirectory {
             }
             return false
         }
-        let folder = given.isEmpty ? "\(path)/member/wal" : given
-        guard !hasContent, try InputFile.exists(folder, disk) else { return !hasContent }
-        let layout = Self(database: database.path, logFolder: folder)
-        let log = try EtcdLog(layout.files(from: 1, andOneBefore: false, disk: disk), after: 0)
+        guard !hasContent else { return false }
+        let names = try onFiles(of: logFolder) { () throws(DiskError) in
+            try Paths.names(in: logFolder)
+        }
+        let sequences = names.compactMap { EtcdLogFile.numbers(ofName: $0)?.sequence }
+        guard sequences == [0] else { return sequences.isEmpty }
+        let log = try EtcdLog(files(from: 1, andOneBefore: false, disk: disk), after: 0)
         return log.entries.isEmpty && log.outline.committed == 0
     }
 
@@ -66,7 +69,7 @@ package struct EtcdDirectory {
         try keepEtcdOut(of: database)
         let folder = DataDirectory.parent(of: database.path)
         let member = folder.hasSuffix("/snap") ? DataDirectory.parent(of: folder) : "\(folder)/.."
-        guard try InputFile.exists("\(member)/snap/db", disk),
+        guard InputFile.isFile("\(member)/snap/db"),
             try InputFile.exists("\(member)/wal", disk)
         else { return }
         throw .refused(
@@ -76,9 +79,26 @@ package struct EtcdDirectory {
 
     /// Opens the database; an etcd that is started meanwhile waits until the result is gone.
     func openStore() throws(OfflineError) -> EtcdStore {
-        let file = try InputFile(database)
-        try Self.keepEtcdOut(of: file)
-        return try EtcdStore(file)
+        try EtcdStore(try openDatabase())
+    }
+
+    /// Opens the database file, or an empty database if it is missing or has no bytes: the WAL may rebuild it.
+    private func openDatabase() throws(OfflineError) -> InputFile {
+        guard Paths.status(ofFile: database)?.byteCount ?? 0 == 0 else {
+            let file = try InputFile(database)
+            try Self.keepEtcdOut(of: file)
+            return file
+        }
+        let writer = BoltWriter()
+        for _ in 0..<2 {
+            writer.bucket("key").finish()
+            _ = writer.finishPass()
+        }
+        let scratch = try ScratchFile(for: database, beside: logFolder)
+        try writer.output.withUnsafeBufferPointer { (bytes) throws(OfflineError) in
+            try scratch.write(UnsafeRawBufferPointer(bytes), at: 0)
+        }
+        return try scratch.reading()
     }
 
     /// Locks a database before anything of it is read: etcd would write over pages that are still to be read.
@@ -109,6 +129,13 @@ package struct EtcdDirectory {
     /// The requests of a log that follows on a database.
     func replay(_ log: EtcdLog, on store: EtcdStore) throws(OfflineError) -> EtcdReplay {
         let index = store.consistentIndex
+        // A restore puts its keys into the database alone, and a leader's snapshot does the same.
+        guard index > 0 || log.snapshotIndex == 0 || store.hasKeys else {
+            throw .refused(
+                "\(database) is missing or empty, and the WAL in \(logFolder) can't rebuild it, because it follows a "
+                    + "snapshot at entry \(log.snapshotIndex). Put the database back, or restore a backup"
+            )
+        }
         let alarms = try reading(database) { () throws(BoltError) in
             try EtcdAlarms.read(store.bolt)
         }

@@ -63,6 +63,8 @@ struct EtcdLog {
     private(set) var outline = EtcdLogOutline.empty
     /// Whose log it is; nil if it does not say.
     private(set) var owner: Identity?
+    /// The entry at which etcd last saved or received a snapshot; 0 if it never did.
+    private(set) var snapshotIndex: UInt64 = 0
     /// A record at the very end that a crash cut off.
     private(set) var hasTornEnd = false
     private let after: UInt64
@@ -249,7 +251,9 @@ struct EtcdLog {
         case EtcdLogRecord.ownerType:
             let owner = try EtcdLogOwner(decoding: data.array)
             self.owner = Identity(clusterID: owner.clusterID, memberID: owner.memberID)
-        default: return EtcdLogRecord.otherTypes.contains(type)
+        case EtcdLogRecord.snapshotType:
+            snapshotIndex = try EtcdLogSnapshot(decoding: data.array).index
+        default: return type == EtcdLogRecord.checksumType
         }
         return true
     }
@@ -273,14 +277,29 @@ private struct EtcdLogOwner: WireDecodable {
     }
 }
 
+/// A place from which the log can be read (walpb.Snapshot).
+private struct EtcdLogSnapshot: WireDecodable {
+    var index: UInt64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: index = try reader.uint64(field)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
 /// A record of the log (walpb.Record).
 struct EtcdLogRecord: WireDecodable {
     static let ownerType: Int64 = 1
     static let entryType: Int64 = 2
     static let stateType: Int64 = 3
     static let checksumType: Int64 = 4
-    /// A checksum, a place from which the log can be read.
-    static let otherTypes: Set<Int64> = [checksumType, 5]
+    static let snapshotType: Int64 = 5
 
     var type: Int64 = 0
     var checksum: UInt32 = 0

@@ -15,6 +15,8 @@ package final class EtcdMember {
     package let byteCount: UInt64
     /// What became of the keys of API v2, once everything was copied.
     package private(set) var oldKeys = EtcdV2Outcome.taken(keys: 0)
+    /// Whether the database has applied entries that the WAL does not have.
+    let isAheadOfLog: Bool
     private let store: EtcdStore
     private let replay: EtcdReplay
     private let oldContent: EtcdV2Content
@@ -54,6 +56,7 @@ package final class EtcdMember {
         (self.store, identity, self.members, outline) = (store, owner, members, log.outline)
         replay = try directory.replay(log, on: store)
         byteCount = store.file.byteCount
+        isAheadOfLog = store.consistentIndex > max(log.outline.last, log.snapshotIndex)
     }
 
     /// Makes the tables of a new store, with all that the member had.

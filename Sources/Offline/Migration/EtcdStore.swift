@@ -14,6 +14,8 @@ final class EtcdStore {
     let bolt: BoltDatabase
     /// The last Raft entry whose effect is in the file; 0 if it does not say.
     let consistentIndex: UInt64
+    /// Whether it has any revision of a key.
+    let hasKeys: Bool
     /// Of 3.6 and later; nil of older releases.
     let storageVersion: String?
     /// The compacted revision, whether its rows are gone or not; nil if there was no compaction.
@@ -56,6 +58,9 @@ final class EtcdStore {
             }
         }
         consistentIndex = index
+        hasKeys = try reading(file.path) { () throws(BoltError) in
+            try bolt.bucket("key")?.next() ?? false
+        }
         storageVersion = version
         compacted = [scheduled, finished].compactMap { $0 }.max()
         isCompacting = (scheduled ?? 0) > (finished ?? 0)

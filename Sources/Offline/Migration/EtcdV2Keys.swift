@@ -114,6 +114,7 @@ struct EtcdV2Keys {
     private static func snapshot(
         in folder: String, _ disk: any Disk
     ) throws(OfflineError) -> (EtcdV2Snapshot, UInt64) {
+        guard InputFile.isDirectory(folder) else { return (EtcdV2Snapshot(), 0) }
         for name in try names(in: folder, disk).reversed() where name.hasSuffix(".snap") {
             let parts = name.dropLast(5).split(separator: "-")
             guard parts.count == 2, let index = UInt64(parts[1], radix: 16) else { continue }

@@ -1,14 +1,13 @@
-// TakeoverFiles.swift: what lies beside an etcd member's files while its data is taken over, and what is left of them.
-// Belongs here: names, the order of files, what a crash leaves. Never here: who decides on whose pages (TakeoverVote).
+// TakeoverFiles.swift: the files in a store's folder while a migration builds it, and what is left of them.
+// Belongs here: names, the order of files, what a crash leaves. Never here: who decides on whose pages (TakeoverVote),
+// etcd's own files (EtcdFiles.swift).
 //
-//   DIR/member/              etcd's; nothing in it is ever changed
-//   DIR/takeover             what this member has promised, and since then that it came from etcd (TakeoverState)
-//   DIR/takeover-DIGEST.db   pages to go on with, whole; ….part while they are being fetched
-//   DIR/member.etcd/         where etcd's files are from then on, and DIR/member is a text that says so
-//   DIR/member.v2            says that keys of API v2 in there were looked for
+//   DIR/takeover             what this member has promised, and later that it was migrated (TakeoverState)
+//   DIR/takeover-DIGEST.db   the database to continue with; ….part while it is being fetched
+//   DIR/member.v2            says that keys of API v2 in etcd's files were looked for
 //
-// Until the file `identity` is there the directory is etcd's, and the next start begins again with what `takeover`
-// says. From then on it is Martlet's, and the next start only ends what was left to do.
+// Until the file `identity` is there, the next start begins again with what `takeover` says. From then on the store is
+// Martlet's, and the next start only cleans up.
 
 internal import Etcd
 package import Member
@@ -30,10 +29,15 @@ package struct TakeoverFiles: Sendable {
     private var statePath: String { "\(path)/takeover" }
 
     /// Where etcd has its files.
-    package var etcdPath: String { "\(path)/member" }
+    package var etcdPath: String { "\(directory.root)/member" }
 
-    /// Where they are once they are no longer needed.
-    var keptPath: String { "\(path)/member.etcd" }
+    /// Where a migration in layout 1 left etcd's files.
+    var keptPath: String { "\(directory.root)/member.etcd" }
+
+    /// Whether a file name is that of a database which a migration made or is fetching.
+    static func isImage(_ name: String) -> Bool {
+        name.hasPrefix(imagePrefix) && (name.hasSuffix(".db") || name.hasSuffix(".db.part"))
+    }
 
     private func imagePath(_ image: TakeoverImage) -> String {
         "\(path)/\(Self.imagePrefix)\(image.digest.prefix(16)).db"
@@ -188,28 +192,6 @@ package struct TakeoverFiles: Sendable {
         }
     }
 
-    /// Puts etcd's files aside, so that nothing starts etcd on them by itself, and removes what is not needed any more.
-    ///
-    /// - Returns: the command that makes the directory etcd's again; nil if the files were put aside before.
-    package func putAway() throws(StorageError) -> String? {
-        var command: String?
-        if hasEtcdData {
-            let kept = try freePath()
-            command = Self.wayBack(kept, etcdPath)
-            try onDisk { () throws(DiskError) in
-                try disk.rename(etcdPath, to: kept)
-                try disk.syncDirectory(path)
-            }
-        }
-        try onDisk { () throws(DiskError) in
-            if try !disk.exists(etcdPath) {
-                try disk.replace(etcdPath, with: note(command ?? Self.wayBack(keptPath, etcdPath)))
-            }
-        }
-        try dropImages()
-        return command
-    }
-
     private var keysSeenPath: String { "\(path)/member.v2" }
 
     /// Whether etcd's files were put aside, and nobody has looked yet whether all keys of API v2 came along.
@@ -228,63 +210,10 @@ package struct TakeoverFiles: Sendable {
     /// Removes the pages that the store was made of.
     package func dropImages() throws(StorageError) {
         try onDisk { () throws(DiskError) in
-            for name in try disk.list(path) where name.hasPrefix(Self.imagePrefix) {
+            for name in try disk.list(path) where Self.isImage(name) {
                 try disk.remove("\(path)/\(name)")
             }
             try disk.syncDirectory(path)
         }
-    }
-
-    private static func wayBack(_ kept: String, _ place: String) -> String {
-        "rm \(place.shellWord) && mv \(kept.shellWord) \(place.shellWord)"
-    }
-
-    /// Where nothing lies yet: somebody may have kept a copy.
-    private func freePath() throws(StorageError) -> String {
-        try onDisk { () throws(DiskError) in
-            var place = keptPath
-            var number = 1
-            while try disk.exists(place) {
-                number += 1
-                place = "\(keptPath)-\(number)"
-            }
-            return place
-        }
-    }
-
-    private func note(_ command: String) -> String {
-        """
-        Martlet has taken over the data that an etcd member had here. etcd's own files lie beside this, as they were.
-
-        To go back to etcd, stop Martlet on all members, and run this on each:
-
-            \(command)
-
-        What was written since the takeover is not in them: "martlet export" makes a file for etcd that has it.
-
-        """
-    }
-
-    /// Whether an etcd member has written something down where etcd looks for it.
-    package var hasEtcdData: Bool { Self.hasEtcdData(in: path) }
-
-    /// The same of a directory that nobody has opened.
-    static func hasEtcdData(in directory: String) -> Bool {
-        InputFile.isFile("\(directory)/member/snap/db")
-    }
-}
-
-extension String {
-    /// The text as one word of a shell's command.
-    fileprivate var shellWord: String {
-        let isPlain = utf8.allSatisfy {
-            $0 > 0x7f || UInt8(ascii: "a")...UInt8(ascii: "z") ~= $0
-                || UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0
-                || UInt8(ascii: "-")...UInt8(ascii: "9") ~= $0 || $0 == UInt8(ascii: "_")
-        }
-        guard !isPlain else { return self }
-        return "'"
-            + split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''")
-            + "'"
     }
 }

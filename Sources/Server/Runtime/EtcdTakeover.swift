@@ -14,48 +14,49 @@ struct EtcdTakeover {
     let configuration: Configuration
     let directory: DataDirectory
     let logger: Logger
+    private let etcd: EtcdFiles
     private let files: TakeoverFiles
 
     /// Bytes of etcd's database that are taken over in a second, about, for people who wait.
     private static let bytesPerSecond: UInt64 = 60 << 20
 
-    init(_ configuration: Configuration, _ directory: DataDirectory, _ logger: Logger) {
+    init(
+        _ configuration: Configuration, _ directory: DataDirectory, _ etcd: EtcdFiles,
+        _ logger: Logger
+    ) {
         self.configuration = configuration
         self.directory = directory
+        self.etcd = etcd
         self.logger = logger
         files = TakeoverFiles(directory)
     }
 
-    /// Takes over what etcd left in the directory, which has to be there (`TakeoverFiles.hasEtcdData`).
-    ///
-    /// Returns once the directory is a member's of a cluster that is founded, or free for a new one. Blocks until then.
-    func run() throws(NodeError) {
+    /// Migrates etcd's data; blocks until a majority takes part and the directory is a member's.
+    func migrate() throws(NodeError) {
         do throws(OfflineError) {
-            let owner = try storing(in: directory.path) { () throws(StorageError) in
-                try directory.identity()
-            }
-            if owner != nil {
-                try checkUnchanged()
-            } else if try EtcdDirectory.isUnused(
-                directory.path, logFolder: configuration.walDirectory, disk: directory.disk)
-            {
-                logger.warning("an etcd began here and wrote nothing down: this is a first start")
-                try storing(in: directory.path) { () throws(StorageError) in
-                    try files.noteKeysSeen()
-                }
-            } else {
-                try takeOver()
-            }
-            let command = try storing(in: directory.path) { () throws(StorageError) in
-                try files.putAway()
-            }
-            guard let command else { return }
-            logger.info(
-                "etcd's own files are put aside; the way back to them, without what is written from now on",
-                metadata: ["command": "\(command)"])
+            try takeOver()
         } catch {
             throw .takeover(error)
         }
+    }
+
+    /// Keeps etcd from starting in this directory, and removes what a migration no longer needs.
+    func keepEtcdOut() throws(NodeError) {
+        guard directory.path != directory.root else { return }
+        do throws(DiskError) {
+            if let command = try etcd.putAside(on: directory.disk) {
+                logger.info(
+                    "moved etcd's database aside; this command rolls back to it, without the writes made from now on",
+                    metadata: ["command": "\(command)"])
+            }
+        } catch .full(let path) {
+            // A member on a full disk has to start, so that space can be reclaimed.
+            logger.warning(
+                "no space for \(path): until the next start, nothing keeps etcd from starting here")
+        } catch {
+            throw .storage(.disk(error), directory: directory.root)
+        }
+        try ServerNode.storing(in: directory) { () throws(StorageError) in try files.dropImages() }
     }
 
     /// Adds the keys of API v2 that a takeover by an earlier release left out, if they are to be served.
@@ -69,27 +70,9 @@ struct EtcdTakeover {
         }
     }
 
-    private func openEtcd() throws(OfflineError) -> EtcdMember {
-        let disk = directory.disk
-        return try EtcdMember(
-            EtcdDirectory(
-                directory.path, logFolder: configuration.walDirectory, disk: disk), disk: disk)
-    }
-
-    /// Refuses to choose between two members' data.
-    private func checkUnchanged() throws(OfflineError) {
-        let outline = try openEtcd().outline
-        let state = try storing(in: directory.path) { () throws(StorageError) in try files.state() }
-        guard state?.outline.isAlike(outline) != true else { return }
-        throw .refused(
-            "etcd has run in \(directory.path) since Martlet took its data over, and both have data now. To go on with "
-                + "Martlet's, move \(files.etcdPath) away. To go on with etcd's, on every member, remove all else"
-        )
-    }
-
     private func takeOver() throws(OfflineError) {
         let agreement = TakeoverAgreement(configuration, directory, from: .etcd, logger)
-        let member = try openEtcd()
+        let member = try etcd.open()
         let stored = try agreement.earlierState(member.outline)
         guard member.members.rows.contains(where: { $0.id == member.identity.memberID }) else {
             throw .refused(
@@ -127,16 +110,5 @@ struct EtcdTakeover {
             throw .refused("\(remark). To go on without them, start once without --enable-v2")
         }
         logger.warning("\(remark)")
-    }
-}
-
-extension Configuration {
-    /// Takes the directory in which etcd has its data without `--data-dir`, if this member has none in its own.
-    mutating func findEtcdsDirectory() {
-        let theirs = "\(name).etcd"
-        guard dataDirectory == "\(name).martlet", !InputFile.isDirectory(dataDirectory),
-            InputFile.isDirectory("\(theirs)/member") || InputFile.isFile("\(theirs)/identity")
-        else { return }
-        dataDirectory = theirs
     }
 }

@@ -67,9 +67,9 @@ extension Configuration {
 extension DataDirectory {
     /// The directory of the certificates of a kind, made if need be.
     fileprivate func makeFixtures(_ kind: String) throws(TransportError) -> String {
-        let path = "\(path)/fixtures/\(kind)"
+        let path = "\(root)/fixtures/\(kind)"
         do {
-            try disk.createDirectory("\(self.path)/fixtures")
+            try disk.createDirectory("\(root)/fixtures")
             try disk.createDirectory(path)
         } catch {
             throw .tlsFile(path: path, reason: "\(error)")

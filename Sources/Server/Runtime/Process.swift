@@ -41,7 +41,7 @@ public func runMartlet() -> Never {
         say(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full(), to: STDOUT_FILENO)
         exit(0)
     case .run(let configuration, let warnings):
-        run(configuration, warnings)
+        run(configuration, warnings, isCalledEtcd: isEtcd(program))
     }
 }
 
@@ -51,9 +51,10 @@ public func runMartlet() -> Never {
 func versionText(calledBy path: String) -> String {
     let own = "martlet Version: \(Product.version)"
     let served = "etcd Version: \(Product.etcdVersion)"
-    let isEtcd = path.split(separator: "/").last == "etcd"
-    return isEtcd ? "\(served)\n\(own)" : "\(own)\n\(served)"
+    return isEtcd(path) ? "\(served)\n\(own)" : "\(own)\n\(served)"
 }
+
+private func isEtcd(_ program: String) -> Bool { program.split(separator: "/").last == "etcd" }
 
 /// Opens /dev/null in the place of standard input, output and error that the process was started without.
 ///
@@ -91,7 +92,8 @@ private func runK8sDqliteCommand(_ arguments: inout [String]) {
     }
 }
 
-private func run(_ configuration: Configuration, _ warnings: [String]) -> Never {
+private func run(_ configuration: Configuration, _ warnings: [String], isCalledEtcd: Bool) -> Never
+{
     let signals = StopSignals(
         takesHangup: configuration.writesFiles,
         also: configuration.k8sDqlite.isOn ? [SIGQUIT, SIGPWR] : [])
@@ -118,7 +120,7 @@ private func run(_ configuration: Configuration, _ warnings: [String]) -> Never 
     }
     do throws(NodeError) {
         let (directory, settings) = try signals.stoppable(by: stopped) { () throws(NodeError) in
-            try prepare(configuration, logger)
+            try StartPreparation(configuration, isCalledEtcd: isCalledEtcd, logger: logger).run()
         }
         while true {
             let (forced, node) = try signals.stoppable(by: stopped) { () throws(NodeError) in
@@ -150,6 +152,8 @@ private func run(_ configuration: Configuration, _ warnings: [String]) -> Never 
             // A leader may have come since.
             case .node(.leaderless) where node.status.hadNoLeader:
                 try signals.stoppable(by: stopped) { () throws(NodeError) in
+                    let probes = WaitingProbes(settings)
+                    defer { probes?.close() }
                     try ForcedStart.force(in: directory, logger)
                 }
             case .node(.leaderless), .node(.reinstall): logger.info("starting anew")
@@ -169,32 +173,6 @@ private func reopen(_ sink: LogSink, _ audit: AuditLog?, _ logger: Logger) {
     }
     audit?.reopen()
     logger.info("opened the log files anew")
-}
-
-/// Locks the data directory, and finds out what the settings leave open.
-private func prepare(
-    _ given: Configuration, _ logger: Logger
-) throws(NodeError) -> (DataDirectory, Configuration) {
-    var configuration = given
-    configuration.findEtcdsDirectory()
-    let directory = try ServerNode.open(configuration)
-    if configuration.k8sDqlite.isOn {
-        configuration = try K8sDqliteStart(
-            configuration: configuration, directory: directory, logger: logger
-        ).run()
-    }
-    let comesFromEtcd = TakeoverFiles(directory).hasEtcdData
-    if comesFromEtcd {
-        // Whoever has data asks no DNS who the members are.
-        try configuration.makeCertificates(in: directory, logger: logger)
-        try EtcdTakeover(configuration, directory, logger).run()
-    } else {
-        try EtcdTakeover(configuration, directory, logger).addRest()
-    }
-    try configuration.heedObjections(in: directory, logger: logger)
-    try configuration.discoverCluster(in: directory, by: SystemNames(), logger: logger)
-    if !comesFromEtcd { try configuration.makeCertificates(in: directory, logger: logger) }
-    return (directory, configuration)
 }
 
 /// Waits until the node has to end, and looks after its loops meanwhile.

@@ -12,24 +12,6 @@ internal import Storage
 internal import Transport
 
 extension ServerNode {
-    /// Locks the data directory for as long as the process runs.
-    static func open(_ configuration: Configuration) throws(NodeError) -> DataDirectory {
-        let path = configuration.dataDirectory
-        guard !InputFile.isFile(path) else {
-            throw .configuration(
-                .conflict(text: "--data-dir: \(path) is a file, not a directory"))
-        }
-        let disk = PosixDisk(skipsSync: configuration.unsafeNoFsync)
-        do throws(StorageError) {
-            let directory = try DataDirectory(
-                path: path, logFolder: configuration.logFolder, disk: disk)
-            try directory.log.renew()
-            return directory
-        } catch {
-            throw .storage(error, directory: path)
-        }
-    }
-
     /// What members speak to each other with; nil if that is plain.
     ///
     /// What clients are served with is tried as well: a member that can't serve must not found or join a cluster.
@@ -66,10 +48,16 @@ extension ServerNode {
         _ configuration: Configuration, _ directory: DataDirectory, _ beginning: MembersStart?,
         _ client: BootstrapClient, _ logger: Logger
     ) throws(NodeError) -> StoredIdentity {
+        // A removed member that joins again gets a new log.
+        try storing(in: directory) { () throws(StorageError) in
+            if try directory.wasRemoved() { try directory.markNew() }
+        }
         try beginning?.run()
-        return try Bootstrapper(
+        let stored = try Bootstrapper(
             configuration: configuration, directory: directory, ask: client.ask, logger: logger
         ).claim()
+        try storing(in: directory) { () throws(StorageError) in try directory.createLog() }
+        return stored
     }
 
     /// What a founder without data has to find out before it votes; nil for everybody else.

@@ -1,0 +1,65 @@
+// DataDirectory+State.swift: which of a member's files are there, as the start decision needs to know it.
+// Belongs here: the marker NEW, and classifying the files. Never here: what follows from it (Start/).
+// An identity without a log is normal only for a moment of the first start. NEW marks that moment, so that in any
+// other case a missing log counts as lost, whichever other files went with it.
+
+package import Storage
+
+extension DataDirectory {
+    private var newMark: String { "\(path)/\(Self.newName)" }
+
+    /// Classifies the files; this may repair the log as a start does.
+    package func state() throws(StorageError) -> StoreFinding {
+        let isNew = try has(newMark)
+        if try identity() != nil {
+            if try wasRemoved() { return .member }
+            return try hasSegment() || isNew ? .member : .logMissing
+        }
+        // What a removed member left is not needed, and a new one has nothing but what a migration has built so far.
+        if try wasRemoved() { return .none }
+        if !isNew, try hasData() { return .identityMissing }
+        if try wasRefused() { return .refused }
+        // Until the first checkpoint the database is empty, and all data is in the log.
+        if !isNew, try has("\(path)/db.meta"), try !hasSegment() { return .identityMissing }
+        return try has("\(path)/takeover") ? .migrating : .none
+    }
+
+    /// Marks a directory that is about to get an identity.
+    package func markNew() throws(StorageError) {
+        guard try !has(newMark) else { return }
+        try onDisk { () throws(DiskError) in
+            _ = try disk.open(newMark, create: true)
+            try disk.syncDirectory(path)
+        }
+    }
+
+    /// Gives the log of a new member its first segment; from then on a missing log is refused.
+    package func createLog() throws(StorageError) {
+        guard try has(newMark) else { return }
+        if try !hasSegment() {
+            let (log, _) = try LogStore.open(
+                disk: disk, directory: logPath, options: LogOptions(salt: 0))
+            do throws(StorageError) {
+                try log.housekeep()
+            } catch .disk(.full) {
+                // The member starts and reports the full disk; the next start tries again.
+                return
+            }
+        }
+        try onDisk { () throws(DiskError) in
+            try disk.remove(newMark)
+            try disk.syncDirectory(path)
+        }
+    }
+
+    private func hasSegment() throws(StorageError) -> Bool {
+        try onDisk { () throws(DiskError) in
+            guard try disk.exists(logPath) else { return false }
+            return try disk.list(logPath).contains(where: LogStore.isSegment)
+        }
+    }
+
+    private func has(_ file: String) throws(StorageError) -> Bool {
+        try onDisk { () throws(DiskError) in try disk.exists(file) }
+    }
+}

@@ -1,0 +1,177 @@
+// DataLayout+Open.swift: creating and locking the store's folder, for a server and for commands.
+// Belongs here: directories, the marker, the links, and who owns them. Never here: moving a store (LayoutMove.swift).
+
+package import Member
+package import Storage
+
+extension DataLayout {
+    /// The disk to write with: what root creates goes to the owner of the data directory.
+    ///
+    /// - Parameter inheritsFromParent: whether a data directory that is missing gets the owner of the one above it.
+    package func disk(skipsSync: Bool = false, inheritsFromParent: Bool = false) -> PosixDisk {
+        var places = [folder, member, root]
+        while inheritsFromParent, let last = places.last, last != ".", last != "/" {
+            places.append(DataDirectory.parent(of: last))
+        }
+        return PosixDisk(skipsSync: skipsSync, owner: FileOwner(ofFirst: places))
+    }
+
+    /// Finishes an upgrade or downgrade of the layout that was interrupted, by upgrading.
+    package func settled(on disk: PosixDisk) throws(OfflineError) -> DataLayout {
+        guard marker == .moving else { return self }
+        try LayoutMove(self, on: disk).upgrade()
+        return try DataLayout(root)
+    }
+
+    /// Locks the store for a server, after creating its folder or upgrading the layout.
+    ///
+    /// - Parameters:
+    ///   - logFolder: where a new log is to lie; nil for the store's folder.
+    ///   - upgrades: false to keep, or begin with, layout 1.
+    ///   - tell: gets what is worth a line in the log, and whether it is a warning.
+    package func open(
+        logFolder: String?, on disk: PosixDisk, upgrades: Bool = true,
+        tell: (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
+    ) throws(OfflineError) -> DataDirectory {
+        var isOld = upgrades ? hasOldStore : !hasNewStore && !marker.isCurrent
+        if isOld, upgrades {
+            do throws(OfflineError) {
+                try LayoutMove(self, on: disk).upgrade()
+                tell(
+                    "moved the store to \(newFolder); run \"martlet downgrade\" before starting a release that "
+                        + "looks for it in \(root)", false)
+                isOld = false
+            } catch {
+                guard case .store(.disk(.full(let path)), _) = error,
+                    try DataLayout(root).hasOldStore
+                else { throw error }
+                // A member on a full disk has to start, so that space can be reclaimed.
+                tell(
+                    "the store stays in \(root) for now, because there is no space for \(path)",
+                    true)
+            }
+        }
+        let path = isOld ? root : newFolder
+        try createFolders(for: path, logFolder: logFolder, on: disk)
+        let directory = try storing(in: path) { () throws(StorageError) in
+            var directory = try DataDirectory(path: path, logFolder: logFolder, disk: disk)
+            directory.root = root
+            if try directory.identity() == nil { try directory.markNew() }
+            return directory
+        }
+        guard !isOld else { return directory }
+        do throws(DiskError) {
+            try mark(on: disk)
+        } catch {
+            tell("\(markerPath) or the links beside it can't be written: \(error)", true)
+        }
+        if Paths.status(ofFile: "\(root)/db") != nil,
+            Paths.resolved("\(root)/db") != Paths.resolved("\(path)/db")
+        {
+            tell("\(root)/db is not this member's database, which is \(path)/db", true)
+        }
+        return directory
+    }
+
+    /// Creates the store's folder; parents outside the data directory let any user through.
+    func createFolders(for path: String, logFolder: String?, on disk: PosixDisk)
+        throws(OfflineError)
+    {
+        try onFiles(of: root) { () throws(DiskError) in
+            try Paths.createParents(of: root, on: disk)
+            if path != root, try hasMigrationNote() { try disk.remove(member) }
+            if try !Paths.exists(path) { try DataDirectory.make(path, disk) }
+            if let logFolder, !InputFile.isFile("\(path)/log") {
+                try Paths.createParents(of: logFolder, on: disk)
+            }
+        }
+    }
+
+    /// Writes the marker and the links, and leaves alone any name that somebody else has taken.
+    func mark(on disk: PosixDisk) throws(DiskError) {
+        let found = try LayoutMarker(reading: markerPath)
+        let wanted = LayoutMarker.current(isMounted: isMemberMounted)
+        if found != wanted, found != .unknown, found != .identity {
+            try disk.replace(markerPath, with: wanted.text)
+        }
+        for name in Self.linkNames {
+            // An older release would follow a link to the file that names a log elsewhere, and rewrite that log's mark.
+            let isWanted = name != "log" || InputFile.isDirectory("\(newFolder)/log")
+            if isWanted, try !Paths.exists("\(root)/\(name)") {
+                try Paths.link("\(root)/\(name)", to: "\(Self.storeSuffix)/\(name)", on: disk)
+            } else if !isWanted, try isOwnLink(name) {
+                try disk.remove("\(root)/\(name)")
+            }
+        }
+    }
+
+    /// The names in the data directory that are links into the store.
+    static let linkNames = ["db", "log"]
+
+    func isOwnLink(_ name: String) throws(DiskError) -> Bool {
+        try PathKind("\(root)/\(name)") == .link(to: "\(Self.storeSuffix)/\(name)")
+    }
+
+    // MARK: commands
+
+    /// Locks the store of a stopped member in the layout that it has.
+    ///
+    /// - Parameter writes: false to leave every file as it is; that works on a read-only mount too.
+    func openStopped(writes: Bool) throws(OfflineError) -> DataDirectory {
+        try checkSettled()
+        return try storing(in: folder) { () throws(StorageError) in
+            var directory = try DataDirectory(path: folder, disk: writes ? disk() : OverlayDisk())
+            directory.root = root
+            return directory
+        }
+    }
+
+    /// Refuses a directory in which a command could see only a part of the data.
+    func checkSettled() throws(OfflineError) {
+        guard marker != .moving else {
+            throw .refused(
+                "an upgrade or downgrade of \(root) was interrupted: start the member once, or run \"martlet "
+                    + "downgrade --data-dir \(root.shellWord)\"")
+        }
+        guard !(hasOldStore && hasNewStore) else { throw .refused(duplicateText) }
+    }
+
+    /// Begins a new store, for a restore or an import.
+    ///
+    /// - Throws: `occupied` unless the directory is empty but for what Martlet leaves there without a store.
+    func beginStore(logFolder: String?) throws(OfflineError) -> StoreBuilder {
+        try checkSettled()
+        let disk = disk(inheritsFromParent: true)
+        // What an older release left unfinished is finished in its layout, and upgraded by the first start.
+        guard !hasOldStore else {
+            return try StoreBuilder(path: root, logFolder: logFolder, disk: disk)
+        }
+        let etcd = EtcdFiles(self, walDirectory: "")
+        guard try onFiles(of: root, { () throws(DiskError) in try isFree(etcd) }) else {
+            throw .store(.occupied(directory: root), directory: root)
+        }
+        try createFolders(for: newFolder, logFolder: logFolder, on: disk)
+        let builder = try StoreBuilder(path: newFolder, logFolder: logFolder, disk: disk)
+        try onFiles(of: root) { () throws(DiskError) in
+            try etcd.putAside(on: disk)
+            try mark(on: disk)
+        }
+        return builder
+    }
+
+    private func isFree(_ etcd: EtcdFiles) throws(DiskError) -> Bool {
+        guard !InputFile.isDirectory(etcd.snap), !InputFile.isFile(member) else { return false }
+        if try !Paths.exists(etcd.snap) {
+            let own = ["martlet", "snap.new", DataDirectory.lostAndFound]
+            guard try Paths.names(in: member).allSatisfy(own.contains) else { return false }
+        }
+        // A start that failed leaves these; beside the marker, other files belong to a data directory anyway.
+        let harmless = ["member", "LOCK", "fixtures", "identity.new", DataDirectory.lostAndFound]
+        for name in try Paths.names(in: root) where !marker.isCurrent && !harmless.contains(name) {
+            guard name == "log", try PathKind("\(root)/log") == .directory,
+                try Paths.names(in: "\(root)/log").allSatisfy(harmless.contains)
+            else { return false }
+        }
+        return true
+    }
+}

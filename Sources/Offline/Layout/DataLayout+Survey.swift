@@ -1,0 +1,79 @@
+// DataLayout+Survey.swift: what is on disk before a start, found without changing anything.
+// Belongs here: turning files into `StartFacts`. Never here: the decision (Member/Start), texts (StartRefusal+Text).
+
+package import Member
+internal import Storage
+
+extension DataLayout {
+    /// Classifies Martlet's and etcd's files.
+    ///
+    /// - Parameters:
+    ///   - etcd: etcd's files in this directory.
+    ///   - logFolder: where `--wal-dir` wants Martlet's log; nil for the data directory.
+    /// - Throws: if another process uses the directory, or the store and its log in `--wal-dir` do not belong together.
+    package func survey(
+        etcd: EtcdFiles, logFolder: String?
+    ) throws(OfflineError) -> (store: StoreFinding, etcd: EtcdFinding) {
+        if try isUnmounted() { return (.unmounted, .none) }
+        if hasOldStore, hasNewStore { return (.duplicate, .none) }
+        var (store, origin) = try storeState(logFolder: logFolder)
+        var etcdState = try etcd.state(besideStore: store == .member)
+        if store == .member, etcdState == .complete, let origin,
+            try origin.outline.isAlike(etcd.open().outline)
+        {
+            etcdState = .migrated
+        }
+        // Layout 1 did not mark the database that a migration was still building.
+        if store == .identityMissing, hasOldStore, origin != nil { store = .migrating }
+        if store == .none, !hasStore { store = try traces(etcd, etcdState) }
+        return (store, etcdState)
+    }
+
+    private func storeState(logFolder: String?) throws(OfflineError) -> (
+        StoreFinding, TakeoverState?
+    ) {
+        try storing(in: folder) { () throws(StorageError) in
+            let directory: DataDirectory
+            do throws(StorageError) {
+                directory = try DataDirectory(
+                    path: folder, logFolder: logFolder, disk: OverlayDisk())
+            } catch .unfinished {
+                return (.unfinished, nil)
+            }
+            return (try directory.state(), try TakeoverFiles(directory).state())
+        }
+    }
+
+    private func isUnmounted() throws(OfflineError) -> Bool {
+        let (kind, isNote) = try onFiles(of: root) { () throws(DiskError) in
+            (try PathKind(member), try hasMigrationNote())
+        }
+        guard InputFile.isDirectory(member) || !InputFile.isFile(member) || isNote else {
+            throw .refused("\(member) is a file, but a member's state belongs there: move it away")
+        }
+        if kind.isLink, !InputFile.isDirectory(member) { return true }
+        guard marker == .current(isMounted: true), !hasStore, !isMemberMounted else { return false }
+        return !InputFile.isDirectory("\(member)/snap")
+    }
+
+    /// What a directory without a store shows of an earlier one.
+    private func traces(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(OfflineError)
+        -> StoreFinding
+    {
+        try onFiles(of: root) { () throws(DiskError) in
+            let names = try Paths.names(in: newFolder)
+            // A start that has not got an identity yet leaves the guard too.
+            guard !names.contains("NEW") else { return .none }
+            guard !InputFile.isDirectory(etcd.snap) else { return .none }
+            if try etcd.keptFolder() != nil || InputFile.isFile(etcd.snap) { return .deleted }
+            // With the marker, `member` was deleted as a whole: that is how etcd is reset.
+            guard !marker.isCurrent else { return .none }
+            if try hasMigrationNote() || InputFile.isDirectory(etcd.oldKeptFolder) {
+                return .deleted
+            }
+            let hasDatabase = Paths.status(ofFile: "\(root)/db")?.byteCount ?? 0 > 0
+            return etcdState == .none && (hasDatabase || marker == .unknown)
+                ? .identityMissing : .none
+        }
+    }
+}

@@ -1,0 +1,41 @@
+// DefaultDataDirectory.swift: the data directory of a member that was given none.
+// Belongs here: the choice between NAME.martlet and etcd's NAME.etcd. Never here: what lies in them.
+
+package import Settings
+
+/// Chooses a directory without `--data-dir`.
+package enum DefaultDataDirectory {
+    /// The directory to use.
+    ///
+    /// NAME.etcd is often an empty volume that only etcd's default would fill. A store in NAME.martlet comes first.
+    /// - Parameters:
+    ///   - isCalledEtcd: whether the program runs under etcd's name.
+    ///   - isForNewStore: whether a command is to create a store, which it can't do over data in NAME.etcd.
+    package static func path(
+        _ configuration: Configuration, isCalledEtcd: Bool = false, isForNewStore: Bool = false
+    ) throws(OfflineError) -> String {
+        let (own, etcds) = (configuration.dataDirectory, "\(configuration.name).etcd")
+        guard !configuration.isDataDirectoryGiven, try !hasData(own) else { return own }
+        guard InputFile.isDirectory(etcds) else {
+            return isCalledEtcd && !InputFile.isDirectory(own) ? etcds : own
+        }
+        let isEtcdData = InputFile.isDirectory("\(etcds)/member/snap")
+        return isForNewStore && isEtcdData ? own : etcds
+    }
+
+    /// A warning if both defaults hold data; nil otherwise.
+    package static func warning(_ configuration: Configuration) throws(OfflineError) -> String? {
+        let (own, etcds) = (configuration.dataDirectory, "\(configuration.name).etcd")
+        guard !configuration.isDataDirectoryGiven, try hasData(own), try hasData(etcds) else {
+            return nil
+        }
+        return "both \(own) and \(etcds) hold data, and \(own) is used: choose one with --data-dir"
+    }
+
+    private static func hasData(_ path: String) throws(OfflineError) -> Bool {
+        guard InputFile.isDirectory(path) else { return false }
+        let snap = "\(path)/member/snap"
+        return try DataLayout(path).hasStore || InputFile.isDirectory(snap)
+            || InputFile.isFile(snap)
+    }
+}

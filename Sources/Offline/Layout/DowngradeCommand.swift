@@ -1,0 +1,48 @@
+// DowngradeCommand.swift: returns a stopped member's data directory to the layout that older releases read.
+// Belongs here: what is checked and said. Never here: moving files (LayoutMove.swift).
+
+internal import Settings
+internal import Storage
+
+/// `martlet downgrade --data-dir DIR`.
+package enum DowngradeCommand {
+    package static let command = Command(
+        words: ["downgrade"],
+        form: CommandForm(
+            usage: "downgrade",
+            summary: """
+                Moves the store of a stopped member from DATA/member/martlet back to DATA, where releases with
+                layout 1 look for it. No data is lost. If the command is interrupted, run it again. The next
+                start of this release upgrades the directory again.
+                """,
+            fileCount: 0, flags: [], shared: ["data-dir", "name"]),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+        let layout = try DataLayout(DefaultDataDirectory.path(try flags.configuration()))
+        let root = layout.root
+        if layout.marker != .moving { try layout.checkSettled() }
+        guard !layout.hasOldStore else {
+            return Console.say("\(root) already has layout 1: nothing was changed")
+        }
+        guard
+            ["identity", "identity.moving"].contains(where: {
+                InputFile.isFile("\(layout.newFolder)/\($0)")
+            })
+        else {
+            throw .refused(
+                layout.hasStore
+                    ? "the member in \(root) has no identity yet: let it finish its first start, or delete the "
+                        + "directory's contents"
+                    : "\(root) is no data directory of Martlet")
+        }
+        guard !layout.isMemberMounted else {
+            throw .refused(
+                "\(layout.member) is a volume of its own, and a downgrade would move the data off it. Nothing was "
+                    + "changed. Start the older release with --data-dir=\(layout.newFolder) instead"
+            )
+        }
+        try LayoutMove(layout, on: layout.disk()).downgrade()
+        Console.say("\(root) has layout 1 now: start the older release with its usual flags")
+    }
+}

@@ -1,0 +1,63 @@
+// LayoutMarker.swift: the file DATA/identity, which says which layout a data directory has.
+// Belongs here: its text. Never here: moving files (LayoutMove.swift).
+// In layout 1 this file is the member's identity. Releases that know only that layout refuse any other text in it,
+// so the marker keeps them from starting an empty store beside the real one.
+
+internal import Member
+internal import Storage
+
+/// What DATA/identity holds.
+enum LayoutMarker: Equatable {
+    case missing
+    /// The identity of a store in layout 1.
+    case identity
+    /// Files are being moved between the layouts; some may be in either place.
+    case moving
+    /// The store is below DATA/member, which was on another mount than DATA or was not.
+    case current(isMounted: Bool)
+    /// A layout of a later release.
+    case newer
+    /// Somebody else's file, or a corrupt identity.
+    case unknown
+
+    private static let prefix = "martlet layout "
+
+    init(reading path: String) throws(DiskError) {
+        guard try Paths.exists(path) else {
+            self = .missing
+            return
+        }
+        let text = InputFile.isFile(path) ? try OverlayDisk().text(of: path, bytesMax: 256) : ""
+        let line = String(text.prefix { $0 != "\n" })
+        let known: [Self] = [.moving, .current(isMounted: false), .current(isMounted: true)]
+        if let marker = known.first(where: { $0.firstLine == line }) {
+            self = marker
+        } else if line == "martlet 1" {
+            self = .identity
+        } else {
+            self = line.hasPrefix(Self.prefix) ? .newer : .unknown
+        }
+    }
+
+    /// Whether it says that the store is below DATA/member.
+    var isCurrent: Bool { if case .current = self { true } else { false } }
+
+    private var firstLine: String {
+        switch self {
+        case .moving: "\(Self.prefix)2 moving"
+        case .current(isMounted: true): "\(Self.prefix)2 mounted"
+        default: "\(Self.prefix)2"
+        }
+    }
+
+    /// The file's text.
+    var text: String {
+        """
+        \(firstLine)
+
+        This member's state is in member/martlet. This file keeps releases of Martlet that look for it here from
+        starting with an empty store. To go back to such a release, stop the member and run "martlet downgrade".
+
+        """
+    }
+}

@@ -1,0 +1,108 @@
+// StartPreparation.swift: from the settings to a locked data directory that a node can run on.
+// Belongs here: gathering the facts, and the order of the steps. Never here: the decision (Member/Start), files.
+
+internal import Logging
+internal import Member
+internal import Offline
+internal import Settings
+internal import Storage
+
+/// What a process does once, before its first node.
+struct StartPreparation {
+    private let given: Configuration
+    private let isCalledEtcd: Bool
+    private let logger: Logger
+
+    /// A locked directory, and what is to be done with it.
+    struct Opened {
+        let directory: DataDirectory
+        let etcd: EtcdFiles
+        let decision: StartDecision
+    }
+
+    init(_ configuration: Configuration, isCalledEtcd: Bool = false, logger: Logger) {
+        (given, self.isCalledEtcd, self.logger) = (configuration, isCalledEtcd, logger)
+    }
+
+    /// Locks the data directory, migrates what is in it, and finds out what the settings leave open.
+    func run() throws(NodeError) -> (DataDirectory, Configuration) {
+        var configuration = given
+        var probes = WaitingProbes(configuration)
+        defer { probes?.close() }
+        let opened = try open()
+        let directory = opened.directory
+        configuration.dataDirectory = directory.root
+        if configuration.k8sDqlite.isOn {
+            configuration = try K8sDqliteStart(
+                configuration: configuration, directory: directory, logger: logger
+            ).run()
+        }
+        // A member with data asks no DNS who the members are; one without needs the answer for its certificates.
+        let migrates = opened.decision == .migrate && !configuration.k8sDqlite.isOn
+        if migrates {
+            try configuration.makeCertificates(in: directory, logger: logger)
+            probes = probes ?? WaitingProbes(configuration)
+        }
+        let takeover = EtcdTakeover(configuration, directory, opened.etcd, logger)
+        if migrates { try takeover.migrate() }
+        try takeover.keepEtcdOut()
+        try takeover.addRest()
+        try configuration.heedObjections(in: directory, logger: logger)
+        try configuration.discoverCluster(in: directory, by: SystemNames(), logger: logger)
+        if !migrates { try configuration.makeCertificates(in: directory, logger: logger) }
+        return (directory, configuration)
+    }
+
+    /// Decides by what is on disk, and locks the directory for as long as the process runs.
+    ///
+    /// A directory that is refused stays as it was.
+    func open() throws(NodeError) -> Opened {
+        guard !InputFile.isFile(given.dataDirectory) else {
+            throw .configuration(
+                .conflict(text: "--data-dir: \(given.dataDirectory) is a file, not a directory"))
+        }
+        do throws(OfflineError) {
+            let found = try DataLayout(try path())
+            let disk = found.disk(skipsSync: given.unsafeNoFsync)
+            let layout = try found.settled(on: disk)
+            let etcd = EtcdFiles(layout, walDirectory: given.walDirectory)
+            let logFolder = layout.logFolder(for: given)
+            let decision = try decide(layout, etcd, logFolder)
+            // k8s-dqlite's directory is no part of etcd's interface.
+            let directory = try layout.open(
+                logFolder: logFolder, on: disk, upgrades: !given.k8sDqlite.isOn
+            ) { text, isWarning in logger.log(level: isWarning ? .warning : .info, "\(text)") }
+            try storing(in: directory.path) { () throws(StorageError) in try directory.log.renew() }
+            return Opened(directory: directory, etcd: etcd, decision: decision)
+        } catch {
+            throw .takeover(error)
+        }
+    }
+
+    private func path() throws(OfflineError) -> String {
+        guard !given.k8sDqlite.isOn else { return given.dataDirectory }
+        if let warning = try DefaultDataDirectory.warning(given) { logger.warning("\(warning)") }
+        return try DefaultDataDirectory.path(given, isCalledEtcd: isCalledEtcd)
+    }
+
+    private func decide(
+        _ layout: DataLayout, _ etcd: EtcdFiles, _ logFolder: String?
+    ) throws(OfflineError) -> StartDecision {
+        let found = try layout.survey(etcd: etcd, logFolder: logFolder)
+        var facts = StartFacts(
+            store: found.store, etcd: found.etcd, joins: given.initialClusterState == .existing)
+        // There the source of a migration is dqlite's data, which `K8sDqliteStart` checks.
+        if given.k8sDqlite.isOn, facts.store == .migrating { facts.etcd = .complete }
+        let decision = StartDecision(facts)
+        if case .refuse(let refusal) = decision {
+            throw .refused(layout.text(of: refusal, walDirectory: given.walDirectory))
+        }
+        if facts.etcd == .unused {
+            logger.warning("etcd was started in this directory, but persisted nothing")
+        }
+        if decision == .askPeers, layout.wasReset {
+            logger.warning("\(layout.root)/member was deleted or emptied: starting without data")
+        }
+        return decision
+    }
+}

@@ -1,0 +1,61 @@
+"""test_rolling_upgrade.py: three members of an older release are upgraded and downgraded under load, one at a time.
+
+Belongs here: two releases in one cluster, and what the older one does on a newer directory. It needs that release's
+binary in MARTLET_OLD, so it is no part of the gate. Never here: interrupted upgrades (test_layout_upgrade.py).
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from cluster import Cluster
+from history import Load
+from layout import served, write
+from migration import martlet
+from server import Server, binary
+
+pytestmark = [pytest.mark.martlet, pytest.mark.slow]
+
+
+@pytest.fixture
+def old() -> Path:
+    assert os.environ.get("MARTLET_OLD"), "MARTLET_OLD has to name the binary of an older release"
+    return Path(os.environ["MARTLET_OLD"]).resolve()
+
+
+@pytest.mark.cluster
+@pytest.mark.parametrize("has_wal_dir", [False, True])
+def test_nothing_is_lost(old, has_wal_dir):
+    with Cluster(3, start=False) as cluster:
+        for member in cluster.members:
+            member.executable = old
+            member.flags += [f"--wal-dir={member.folder / 'wal'}"] * has_wal_dir
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members)
+        with Load(cluster) as load:
+            for release in (binary(), old, binary()):
+                for member in cluster.members:
+                    load.warm_up()
+                    member.stop()
+                    if release == old:
+                        martlet("downgrade", f"--data-dir={member.data_dir}")
+                    member.executable = release
+                    member.start()
+                    load.recover()
+        print(load.verify())
+        cluster.check_same()
+
+
+@pytest.mark.parametrize("has_wal_dir", [False, True])
+@pytest.mark.parametrize("kill", [False, True])
+def test_the_older_release_refuses_the_new_layout(old, has_wal_dir, kill):
+    with Server(start=False) as server:
+        server.flags = [f"--wal-dir={server.folder / 'wal'}"] * has_wal_dir
+        write(server, b"v", kill=kill)
+        server.executable = old
+        server.start(wait=False)
+        assert server.wait_exit() == 1
+        assert served(server) == b"v"
