@@ -60,6 +60,19 @@ def test_stored_text_stays_text(server):
     assert objects[0] == {"key": "/odd/\\x1b[2J", "value": '=1+1,"a"\n'}
 
 
+@pytest.mark.parametrize("value, cell", [
+    ("x'f80d7e07'", "'+A1+Bw=="), ("x'000d7e07'", "AA1+Bw=="), ("'  =1+1'", "'  =1+1"), ("-9e999", "'-inf"),
+    ("char(65309) || 'A1'", "'\uff1dA1"), ("-1", "-1")])
+def test_no_csv_cell_is_a_formula(server, value, cell):
+    assert list(csv.reader(io.StringIO(shell(server, "-f", "csv", f"SELECT {value} AS a")))) == [["a"], [cell]]
+
+
+def test_an_error_that_quotes_a_value_stays_one_line(server):
+    sql = "SELECT json_extract('{}', 'x' || char(13) || 'Error: forged' || char(10, 27))"
+    lines = martlet("shell", f"--endpoints={server.endpoint}", stdin=sql, status=1).stderr.splitlines()
+    assert len(lines) == 1 and "x\\x0dError: forged\\x0a\\x1b" in lines[0]
+
+
 def test_commands_from_a_pipe(server):
     text = shell(server, stdin="SELECT 1 AS a; SELECT ';' AS b\r\n.cluster\n")
     member = Client(server.endpoint).members().members[0]

@@ -114,7 +114,8 @@ struct EndpointFlags {
         do throws(ClientError) {
             return try body()
         } catch {
-            throw .refused("\(error)")
+            // A member's error may quote stored bytes, and older releases do not escape them.
+            throw .refused(RowText.line("\(error)"))
         }
     }
 }

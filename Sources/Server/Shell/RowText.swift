@@ -111,24 +111,35 @@ struct RowText {
         }
     }
 
-    /// Texts stand in quotes; one that a spreadsheet would compute gets an apostrophe, by which it knows text.
+    /// Texts are quoted; a cell that a spreadsheet would evaluate gets an apostrophe, which marks it as text.
     private static func csv(_ value: QueryValue) -> String {
         switch value {
         case .null: return ""
+        case .real(let number) where number == -.infinity: return csvText(cell(value))
         case .integer, .real: return cell(value)
-        case .blob(let bytes): return base64(bytes)
-        case .text(let bytes):
-            let text = readable(bytes, keepsLines: true)
-            let isFormula =
-                text.unicodeScalars.first.map { "=+-@\t\r\n".unicodeScalars.contains($0) } ?? false
-            // By scalars: a quote with an accent behind it is another character, but ends the text as well.
-            let quoted = text.unicodeScalars.split(
-                separator: "\"", omittingEmptySubsequences: false
-            )
-            .map { String($0) }.joined(separator: "\"\"")
-            return "\"" + (isFormula ? "'" : "") + quoted + "\""
+        case .blob(let bytes):
+            // Base64 can begin with a plus sign.
+            let text = base64(bytes)
+            return isFormula(text) ? csvText(text) : text
+        case .text(let bytes): return csvText(readable(bytes, keepsLines: true))
         }
     }
+
+    private static func csvText(_ text: String) -> String {
+        // By scalars: a quote with an accent behind it is another character, but ends the text as well.
+        let quoted = text.unicodeScalars.split(separator: "\"", omittingEmptySubsequences: false)
+            .map { String($0) }.joined(separator: "\"\"")
+        return "\"" + (isFormula(text) ? "'" : "") + quoted + "\""
+    }
+
+    /// Spreadsheets may skip leading spaces, and some accept the full-width forms of the signs.
+    private static func isFormula(_ text: String) -> Bool {
+        guard let first = text.unicodeScalars.first(where: { $0 != " " }) else { return false }
+        return "=+-@\t\r\n\u{ff1d}\u{ff0b}\u{ff0d}\u{ff20}".unicodeScalars.contains(first)
+    }
+
+    /// The text on one line, with nothing in it that controls a terminal.
+    static func line(_ text: String) -> String { readable(Bytes(text), keepsLines: false) }
 
     static func readable(_ bytes: Bytes, keepsLines: Bool) -> String {
         String(

@@ -207,7 +207,7 @@ final class ShellSession {
 
 extension WireMember {
     /// Its address for other members, HOST:PORT.
-    fileprivate var nodeAddress: String { addresses.first ?? "" }
+    fileprivate var nodeAddress: String { RowText.line(addresses.first ?? "") }
 
     /// All by which it can be named.
     fileprivate var addresses: [String] {
