@@ -47,6 +47,9 @@ extension MemberFigures {
     private static let prefixesMax = 100_000
     /// Longer ones are counted together.
     private static let prefixBytesMax = 256
+    private static let others = Array("(others)".utf8)
+    /// Keys whose sizes are read in one pass over the values: 16 MiB of memory.
+    private static let batchKeysMax = 1 << 20
 
     /// Adds the tables to a connection that has the views.
     ///
@@ -73,28 +76,49 @@ extension MemberFigures {
 
     private func addPrefixes(to connection: Connection) throws(StorageError) {
         // Of each: keys, bytes, and changes of late.
-        var prefixes: [[UInt8]: SIMD4<Int64>] = [:]
-        func prefix(_ key: UnsafeRawBufferPointer) -> [UInt8] {
+        var sums: [SIMD4<Int64>] = []
+        var indexes: [[UInt8]: Int] = [:]
+        func index(of key: UnsafeRawBufferPointer) -> Int {
             let length = Functions.prefixLength(of: key, parts: 2)
-            let prefix = length > Self.prefixBytesMax ? [] : Array(key[..<length])
-            return length <= Self.prefixBytesMax
-                && (prefixes.count < Self.prefixesMax || prefixes[prefix] != nil)
-                ? prefix : Array("(others)".utf8)
+            var prefix = length > Self.prefixBytesMax ? Self.others : Array(key[..<length])
+            if indexes.count >= Self.prefixesMax, indexes[prefix] == nil { prefix = Self.others }
+            if let known = indexes[prefix] { return known }
+            indexes[prefix] = sums.count
+            sums.append(.zero)
+            return sums.count - 1
         }
-        let keys = connection.statement("SELECT key_bytes, size FROM keys")
+        // Values are stored by revision. Reading their sizes in that order lets read-ahead batch the pages.
+        var batch: [(revision: Int64, index: Int)] = []
+        let size = connection.statement("SELECT length(val) FROM log WHERE rev = ?1")
+        func addSizes() throws(StorageError) {
+            batch.sort { $0.revision < $1.revision }
+            for (revision, index) in batch {
+                size.bind(1, revision)
+                if try size.step() { sums[index][1] += size.integer(0) }
+                size.reset()
+            }
+            batch.removeAll(keepingCapacity: true)
+        }
+        let keys = connection.statement("SELECT key_bytes, rowid FROM keys")
         while try keys.step() {
             let key = keys.bytes(0)
-            let size = Int64(key.count) + keys.integer(1)
-            prefixes[prefix(key), default: .zero] &+= SIMD4(1, size, 0, 0)
+            let index = index(of: key)
+            sums[index] &+= SIMD4(1, Int64(key.count), 0, 0)
+            batch.append((keys.integer(1), index))
+            if batch.count == Self.batchKeysMax { try addSizes() }
         }
+        try addSizes()
         let writes = connection.statement(
             "SELECT key_bytes FROM history WHERE mod_revision > \(revision)")
-        while try writes.step() { prefixes[prefix(writes.bytes(0)), default: .zero][2] += 1 }
+        while try writes.step() {
+            let index = index(of: writes.bytes(0))
+            sums[index][2] += 1
+        }
         let insert = connection.statement(
             "INSERT INTO prefixes VALUES(CAST(?1 AS TEXT), ?2, ?3, round(?4 / \(seconds), 1))")
-        for (prefix, sum) in prefixes {
+        for (prefix, index) in indexes {
             prefix.withUnsafeBytes { insert.bind(1, copying: $0) }
-            for index in 0..<3 { insert.bind(Int32(index + 2), sum[index]) }
+            for column in 0..<3 { insert.bind(Int32(column + 2), sums[index][column]) }
             try insert.run()
         }
     }
