@@ -77,6 +77,8 @@ let package = Package(
         .systemLibrary(name: "CResolver", path: "Sources/CResolver"),
         // Timers that can be put off without a wake-up. Part of the C library.
         .systemLibrary(name: "CTimer", path: "Sources/CTimer"),
+        // Starting and confining the worker processes of SQL. Part of the C library.
+        .systemLibrary(name: "CProcess", path: "Sources/CProcess"),
         .target(name: "Raft", path: "Sources/Raft", swiftSettings: strict),
         .target(
             name: "Storage",
@@ -139,7 +141,7 @@ let package = Package(
                 "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
                 "Calls", "Query",
-                "Etcd", "Bolt", "CMalloc", "CResolver", "CTimer",
+                "Etcd", "Bolt", "CMalloc", "CProcess", "CResolver", "CTimer",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),

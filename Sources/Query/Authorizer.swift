@@ -1,5 +1,5 @@
 // Authorizer.swift: what a statement may touch: views and functions, and nothing else.
-// Belongs here: the rule, asked while SQLite compiles. Never here: limits on what it costs (Query.swift).
+// Belongs here: the rule, asked while SQLite compiles. Never here: limits on what it costs (QueryEngine.swift).
 // Source: sqlite.org/c3ref/set_authorizer.html. Whatever is not named here is refused.
 
 internal import CSQLite
@@ -56,8 +56,9 @@ final class Authorizer {
         refusal = refusal ?? "there is no table \(name) here: .help lists those that there are"
     }
 
-    /// SQLite's own are harmless but for these: some reach outside of the statement, and a patch of long JSON takes
-    /// hours, within which nothing can end it.
+    /// Functions that reach outside of the statement, or that take hours on long JSON.
+    ///
+    /// The member does not depend on this list: it kills a worker that crashes or runs too long.
     private static let functions: Set = [
         "load_extension", "fts3_tokenizer", "noting", "json_patch", "jsonb_patch",
     ]

@@ -1,7 +1,7 @@
 // TextFunctions.swift: instr, replace and trim in time that grows with the text.
 // Belongs here: functions of SQLite that are done anew. Never here: those that SQLite lacks (Functions.swift).
 // Source: sqlite.org/lang_corefunc.html. SQLite's own compare each place with all of the second argument, which takes
-// hours for long ones, and nothing can end a query within one call.
+// hours for long ones.
 
 internal import CSQLite
 internal import Glibc

@@ -57,8 +57,17 @@ private struct Cursor {
 }
 
 enum ViewModule {
-    /// Adds the views to a connection.
+    /// Adds the views to a connection, and removes SQLite's other virtual tables except those for JSON.
+    ///
+    /// Depending on how the library was built, some of them (dbstat, sqlite_dbpage) expose raw pages.
     static func add(to connection: OpaquePointer) {
+        let dropped = "json_each".withCString { each in
+            "json_tree".withCString { tree in
+                var kept: [UnsafePointer<CChar>?] = [each, tree, nil]
+                return sqlite3_drop_modules(connection, &kept)
+            }
+        }
+        precondition(dropped == SQLITE_OK, "removing virtual tables: result \(dropped)")
         for (index, view) in View.all.enumerated() {
             let code = sqlite3_create_module_v2(
                 connection, view.name, methods.pointer,

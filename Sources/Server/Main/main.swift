@@ -3,4 +3,5 @@
 
 internal import Server
 
+runQueryWorkerIfRequested()
 runMartlet()

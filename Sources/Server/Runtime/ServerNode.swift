@@ -59,8 +59,9 @@ final class ServerNode {
     private let authSettings: AuthSettings
     /// Half of the processors at most: a storm of logins leaves the other half to everybody else.
     private let pool = ComputePool(threads: max(1, Processors.count / 2))
-    /// For SQL, where a long question leaves room for a short one.
-    private let queryPool = ComputePool(threads: 2)
+    /// One thread for each SQL query, which serves its worker process: a slow query delays no other.
+    private let queryPool = ComputePool(threads: Query.openMax)
+    private lazy var queryWorkers = WorkerLauncher(logger: logger)
     private let activity = Activity()
     private let founderCheck: FounderCheck?
     /// Open until the ports for members are, on a member that begins.
@@ -206,6 +207,7 @@ final class ServerNode {
     /// - Parameter startsAnew: whether a new node follows: reads wait for what only that has, so no call is waited
     ///   for, nor for a checkpoint of what a snapshot replaces.
     func stop(startsAnew: Bool = false) {
+        queryWorkers.stop()
         for step in StopStep.order { take(step, startsAnew: startsAnew) }
         probes.close()
         do {
@@ -389,7 +391,7 @@ final class ServerNode {
         return ServiceParts(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,
             pool: pool, queryPool: queryPool,
-            queries: QueryPlaces { [activity] in activity.figures },
+            queries: queryWorkers.places { [activity] in activity.figures },
             activity: activity, metrics: metrics, logger: logger,
             observer: ObserverSettings(
                 audit: audit,

@@ -5,7 +5,6 @@
 internal import Calls
 package import Etcd
 package import Member
-internal import Query
 
 /// The calls of one event loop; confined to it.
 package final class Front {
@@ -46,7 +45,7 @@ package final class Front {
         leases = LeaseService(context, desk, auth, reads)
         logins = LoginService(context, desk, auth)
         users = AuthService(context, desk, auth)
-        queries = QueryService(context, desk)
+        queries = QueryService(context, desk, auth)
         desk.failed = { [weak self] call, work in
             self?.waiting.forget(call)
             self?.cancel(work)
@@ -151,7 +150,7 @@ package final class Front {
             waiting.forget(stream.call)
         case .keepAlive(let stream): waiting.forget(stream.call)
         case .read(let read): reads.end(read)
-        case .query(let operation): operation.query.stop()
+        case .query(let operation): queries.cancel(operation)
         case .queue(let queue): queue.cancel()
         case .observation(let observation): observation.cancel()
         case .hashing(let place): place.abandon()

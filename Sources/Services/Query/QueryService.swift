@@ -1,5 +1,5 @@
-// QueryService.swift: SQL on this member's state, read by a thread that serves nobody else.
-// Belongs here: its steps, its time, its status. Never here: what SQL may read (Query/).
+// QueryService.swift: SQL on this member's state; a background thread waits for each message of a response.
+// Belongs here: permissions, the deadline, flow control, the status. Never here: what SQL may read (Query/).
 
 internal import Calls
 internal import Etcd
@@ -23,9 +23,10 @@ package final class QueryOperation {
 final class QueryService {
     private let context: LoopContext
     private let desk: CallDesk
+    private let auth: LoopAuth
 
-    init(_ context: LoopContext, _ desk: CallDesk) {
-        (self.context, self.desk) = (context, desk)
+    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth) {
+        (self.context, self.desk, self.auth) = (context, desk, auth)
     }
 
     var handlers: [Method: MethodHandler] { [.query: MethodHandler(answer)] }
@@ -42,9 +43,16 @@ final class QueryService {
     }
 
     private func begin(_ call: any ServiceCall, _ sql: String) throws(CallFailure) {
-        guard let query = Query(sql, on: context.pages, in: context.queries) else {
-            throw CallFailure(Self.tooManyQueries)
+        let query: Query
+        do throws(QueryFailure) {
+            query = try Query(sql, on: context.pages, in: context.queries)
+        } catch {
+            throw CallFailure(status(of: error))
         }
+        // The check on arrival may have seen an older state. This one follows the pin, so it sees every change of
+        // users and roles that precedes the data which the query reads.
+        let view = try context.reading { _, view in view }
+        if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(call, query)
         call.work = .query(operation)
         context.environment.after(milliseconds: Self.queryMilliseconds) { [self, weak operation] in
@@ -57,11 +65,11 @@ final class QueryService {
         advance(operation)
     }
 
-    /// Looks after a question whose client does not read: SQLite, which looks itself, does not work then.
+    /// Checks every second that the pinned state does not keep too many page versions in memory.
     private func watch(_ operation: QueryOperation) {
         context.environment.after(milliseconds: 1000) { [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }
-            guard operation.isReading || !operation.query.keepsTooMuch() else {
+            guard !operation.query.keepsTooMuch() else {
                 return desk.end(
                     operation.call,
                     RPCStatus(
@@ -82,23 +90,37 @@ final class QueryService {
         operation.isReading = true
         let isTaken = context.environment.background({ query.next() }) { [self] part in
             operation.isReading = false
-            guard call.isOpen else { return }
-            guard let part else { return desk.end(call, status(of: query)) }
+            guard call.isOpen else { return cancel(operation) }
+            guard let part else { return desk.end(call, query.failure.map(status) ?? .ok) }
             call.send(part)
             advance(operation)
         }
-        if !isTaken { desk.end(call, Self.tooManyQueries) }
+        guard !isTaken else { return }
+        operation.isReading = false
+        desk.end(call, status(of: .tooMany))
     }
 
-    private static let tooManyQueries = RPCStatus(
-        .resourceExhausted, "too many queries run on this member: try again, or ask another one")
+    /// Kills the worker of a call that has ended, and has a background thread wait for its exit.
+    func cancel(_ operation: QueryOperation) {
+        let query = operation.query
+        query.stop()
+        guard !operation.isReading, !query.isFinished else { return }
+        operation.isReading = true
+        // If no thread takes it, the query waits for its worker when it is released.
+        _ = context.environment.background({ query.next() }) { _ in }
+    }
 
-    private func status(of query: Query) -> RPCStatus {
-        switch query.failure {
-        case nil: return .ok
+    private func status(of failure: QueryFailure) -> RPCStatus {
+        switch failure {
         case .refused(let reason): return RPCStatus(.invalidArgument, reason)
         case .tooDear(let reason): return RPCStatus(.resourceExhausted, reason)
+        case .tooMany:
+            return RPCStatus(
+                .resourceExhausted,
+                "too many queries run on this member: try again, or ask another one")
         case .stopped: return .deadlineExceeded
+        case .crashed(let reason): return RPCStatus(.internal, reason)
+        case .unavailable(let reason): return RPCStatus(.unavailable, reason)
         case .store(let error):
             context.store.report(error)
             return CallFailure(error).status

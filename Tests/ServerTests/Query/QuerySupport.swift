@@ -8,8 +8,7 @@
 extension ReplicaRig {
     /// The rows of an answer as lines, behind one with the names of the columns.
     func query(_ sql: String, memoryBytesMax: Int = 8 << 20) throws -> [String] {
-        guard let query = Query(sql, on: pages, in: QueryPlaces(), memoryBytesMax: memoryBytesMax)
-        else { return [] }
+        let query = try Query(sql, on: pages, in: QueryPlaces(), memoryBytesMax: memoryBytesMax)
         var columns: [String] = []
         var values: [String] = []
         while let message = query.next() {

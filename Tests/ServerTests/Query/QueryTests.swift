@@ -61,6 +61,7 @@ import Testing
             ),
             ("instr('x', NULL), replace('x', 'x', NULL), trim(NULL, 'x')", "- - -"),
             ("replace('abcab', 'ab', 'x'), replace('a', '', 'b'), replace(55, 5, 1)", "xcx a 11"),
+            ("(SELECT sum(value) FROM json_each('[1, 2]')), count(*) FROM json_tree('[1]')", "3 2"),
             ("trim('äxä', 'ä'), ltrim('xyx', 'x'), rtrim('xyx', 'x'), trim(' x ')", "x yx xy x"),
             ("length(replace('aa', 'a', '')), length(trim('aa', 'a')), trim('x', '')", "0 0 x"),
         ])
@@ -139,6 +140,10 @@ import Testing
             ("PRAGMA hard_heap_limit = 1", "only reads"),
             ("SELECT * FROM auth_user", "no table auth_user"),
             ("SELECT * FROM sqlite_dbpage", "no such table"),
+            (
+                "SELECT ncell FROM (SELECT 1 AS ncell) FULL JOIN dbstat USING(ncell)",
+                "no such table"
+            ),
             ("SELECT count(*) FROM auth_user", "no such table"),
             ("SELECT count(*) FROM pragma_table_info('auth_user')", "only reads"),
             ("SELECT hash FROM (SELECT NULL AS hash) FULL JOIN auth_user USING(hash)", "no "),
@@ -171,14 +176,49 @@ import Testing
             if case .tooDear = $0 as? QueryFailure { true } else { false }
         }
         let places = QueryPlaces()
-        var open = (0..<4).compactMap { _ in
-            Query(Self.endless + " WHERE x < 0", on: rig.pages, in: places)
+        var open = try (0..<4).map { _ in
+            try Query(Self.endless + " WHERE x < 0", on: rig.pages, in: places)
         }
-        #expect(open.count == 4)
-        #expect(Query("SELECT 1", on: rig.pages, in: places) == nil)
+        #expect(throws: QueryFailure.tooMany) { try Query("SELECT 1", on: rig.pages, in: places) }
         open[0].stop()
         #expect(open[0].next() == nil && open[0].failure == .stopped)
         open.removeAll()
-        #expect(Query("SELECT 1", on: rig.pages, in: places)?.next() != nil)
+        #expect(try Query("SELECT 1", on: rig.pages, in: places).next() != nil)
+    }
+
+    @Test("state: a query reads the state that was committed when it was admitted")
+    func pinnedState() throws {
+        let rig = try rig()
+        let query = try Query("SELECT count(*) FROM keys", on: rig.pages, in: QueryPlaces())
+        _ = rig.ask(.put("/later", "x"))
+        #expect(try QueryPart(decoding: try #require(query.next())).values == [.integer(3)])
+    }
+
+    @Test("corruption: a query that needs a corrupt page fails with the store's error")
+    func corruptPage() throws {
+        let rig = try ReplicaRig.started()
+        _ = rig.ask(.put("/long", String(repeating: "x", count: 40_000)))
+        _ = rig.ask(.put("/short", "x"))
+        while try !rig.checkpointStep(pages: 64) { rig.settle() }
+        let page = rig.pages.committedState.pageCount - 3
+        let damaged = try rig.restarted(damaging: page)
+        #expect(try damaged.query("SELECT count(*) FROM keys").last == "2")
+        #expect {
+            try damaged.query("SELECT value FROM keys")
+        } throws: {
+            if case .store(.corruptPage(page, _)) = $0 as? QueryFailure { true } else { false }
+        }
+    }
+
+    @Test("errors: a stored value in a message stays on one line of bounded length")
+    func quotedValue() throws {
+        let rig = try ReplicaRig.started()
+        _ = rig.ask(.put("/a", "x\rError: forged\n" + String(repeating: "y", count: 5000)))
+        #expect {
+            try rig.query("SELECT json_extract('{}', value) FROM keys")
+        } throws: {
+            guard case .refused(let text) = $0 as? QueryFailure else { return false }
+            return text.contains("x\\x0dError: forged\\x0ay") && text.utf8.count < 1100
+        }
     }
 }

@@ -1,0 +1,61 @@
+// WorkerEntry.swift: the start of a query worker's process, and the limits that it puts on itself.
+// Belongs here: resource limits, exit statuses. Never here: executing SQL (WorkerMain.swift).
+// Source: setrlimit(2), proc_pid_oom_score_adj(5). The limits are in place before the first byte of a job is read.
+
+internal import CProcess
+internal import Glibc
+internal import Query
+
+/// Exit statuses of a worker.
+enum WorkerExit: Int32 {
+    case done = 0
+    case disconnected = 70
+    case unconfined
+    case otherVersion
+}
+
+/// Executes one query and exits if a member started this process as its worker; otherwise prepares for starting such.
+public func runQueryWorkerIfRequested() {
+    guard let version = getenv(WorkerProgram.variable) else { return WorkerProgram.open() }
+    guard String(cString: version) == "\(WorkerFrame.protocolVersion)" else {
+        _exit(WorkerExit.otherVersion.rawValue)
+    }
+    guard WorkerMain.prepare(), WorkerLimits.apply() else { _exit(WorkerExit.unconfined.rawValue) }
+    // If the member died before the limits were applied, the socket is closed and this fails.
+    let isDone = WorkerMain.serve(WorkerSocket(descriptor: STDIN_FILENO))
+    _exit((isDone ? WorkerExit.done : .disconnected).rawValue)
+}
+
+private enum WorkerLimits {
+    /// SQLite's 64 MiB, a response message of 64 MiB while its buffer doubles, and one escaped value.
+    private static let dataBytes: rlim_t = 384 << 20
+    private static let stackBytes: rlim_t = 8 << 20
+    /// Above the longest deadline: it applies only if the member is unable to kill the worker.
+    private static let cpuSeconds: rlim_t = 65
+
+    static func apply() -> Bool {
+        // First, because the file belongs to root once the process is not dumpable. It is absent without /proc.
+        let score = open("/proc/self/oom_score_adj", O_WRONLY)
+        if score >= 0 {
+            _ = write(score, "1000", 4)
+            close(score)
+        }
+        // The member blocks the signals that stop it, and a child inherits that.
+        var none = sigset_t()
+        sigemptyset(&none)
+        sigprocmask(SIG_SETMASK, &none, nil)
+        guard process_confine(WorkerProgram.name) == 0 else { return false }
+        let limits = [
+            (RLIMIT_DATA, dataBytes), (RLIMIT_STACK, stackBytes), (RLIMIT_CPU, cpuSeconds),
+            (RLIMIT_CORE, 0), (RLIMIT_FSIZE, 0), (RLIMIT_NOFILE, 0), (__RLIMIT_NPROC, 0),
+        ]
+        return limits.allSatisfy { kind, value in
+            let resource = __rlimit_resource_t(kind.rawValue)
+            var limit = rlimit()
+            guard getrlimit(resource, &limit) == 0 else { return false }
+            limit.rlim_max = min(limit.rlim_max, value)
+            limit.rlim_cur = limit.rlim_max
+            return setrlimit(resource, &limit) == 0
+        }
+    }
+}
