@@ -21,6 +21,12 @@ import Testing
     @Test("fuzz: whatever users try, they may do what they were granted, and no more")
     func permissions() throws { try run("FuzzAccess", damaged: 20, fuzzAccess) }
 
+    @Test("fuzz: no statement traps or reads a table that the views hide")
+    func statements() throws { try run("FuzzSQL", damaged: 300, fuzzSQL) }
+
+    @Test("fuzz: nothing that an SQL worker sends breaks its member")
+    func workers() throws { try run("FuzzSQLWorker", damaged: 300, fuzzSQLWorker) }
+
     /// Gives a fuzzer's test its kept inputs, then damaged ones; a trap is the finding.
     private func run(_ fuzzer: String, damaged count: Int, _ test: ([UInt8]) -> Void) throws {
         let folder = Self.corpus.appending(path: fuzzer)

@@ -5,7 +5,8 @@ import Glibc
 
 let fuzzers: [String: @Sendable ([UInt8]) -> Void] = [
     "FuzzTransport": fuzzTransport, "FuzzWire": fuzzWire, "FuzzJSON": fuzzJSON,
-    "FuzzBolt": fuzzBolt, "FuzzAccess": fuzzAccess,
+    "FuzzBolt": fuzzBolt, "FuzzAccess": fuzzAccess, "FuzzSQL": fuzzSQL,
+    "FuzzSQLWorker": fuzzSQLWorker,
 ]
 let name = getenv("FUZZER").map { String(cString: $0) } ?? ""
 guard let fuzzer = fuzzers[name] else {

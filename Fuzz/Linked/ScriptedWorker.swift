@@ -1,0 +1,1 @@
+../../Tests/ServerTests/Query/ScriptedWorker.swift
