@@ -170,13 +170,15 @@ struct ListenerTests {
         "bind: 0.0.0.0 is both families, localhost is IPv4, unless the system lacks one",
         arguments: [
             ("0.0.0.0", ["::", "0.0.0.0"]), ("localhost", ["127.0.0.1", "::1"]), ("::1", ["::1"]),
+            ("::", ["::", "0.0.0.0"]),
         ])
     func families(host: String, addresses: [String]) {
         func attempts(failingWith code: Int32) -> [String] {
             var tried: [String] = []
             #expect(throws: IOError.self) {
-                try ListeningHost.bind(host) { (address: String) throws -> Void in
-                    tried.append(address)
+                try ListeningHost.bind(host, port: 7) { (address: SocketAddress) throws -> Void in
+                    #expect(address.port == 7)
+                    tried.append(address.ipAddress ?? "")
                     throw IOError(errnoCode: code, reason: "bind")
                 }
             }

@@ -71,7 +71,7 @@ public final class Listener: Sendable {
                 .serverChannelOption(.socketOption(.reusePort), value: reusesPort ? 1 : 0)
                 .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
                 .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            return try ListeningHost.bind(host) { try tcp.bind(host: $0, port: port).wait() }
+            return try ListeningHost.bind(host, port: port) { try tcp.bind(to: $0).wait() }
         }
     }
 

@@ -78,7 +78,7 @@ public final class PeerListener: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.socketOption(.reusePort), value: reusesPort ? 1 : 0)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        return try ListeningHost.bind(host) { try tcp.bind(host: $0, port: port).wait() }
+        return try ListeningHost.bind(host, port: port) { try tcp.bind(to: $0).wait() }
     }
 
     /// The port the socket is bound to.

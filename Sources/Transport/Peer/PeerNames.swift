@@ -148,7 +148,8 @@ final class PeerNames: Sendable {
         }
     }
 
-    private static func systemAddresses(
+    /// Asks the C library, and blocks; the addresses have no port.
+    static func systemAddresses(
         of host: String
     ) -> Result<[SocketAddress], PeerNameFault> {
         var hints = addrinfo()
