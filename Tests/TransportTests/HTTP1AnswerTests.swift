@@ -18,8 +18,18 @@ struct HTTP1AnswerTests {
         let head = ByteBuffer(headOf: response, .length(3), isLast: true)
         #expect(
             String(buffer: head)
-                == "HTTP/1.1 200 OK\r\na: x  set-cookie: y   z \r\nb  c: d\r\ncontent-length: 3\r\n"
-                + "connection: close\r\n\r\n")
+                == "HTTP/1.1 200 OK\r\nA: x  set-cookie: y   z \r\nB  c: d\r\nContent-Length: 3\r\n"
+                + "Connection: close\r\n\r\n")
+    }
+
+    @Test("header names are spelled as etcd spells them, and values are left alone")
+    func headerCase() {
+        let headers = [("x-etcd-cluster-id", "a-b"), ("Sec-WebSocket-Accept", "c"), ("x--1-", "d")]
+        let response = HTTPResponse(status: 200, headers: headers)
+        #expect(
+            String(buffer: ByteBuffer(headOf: response, .chunks, isLast: false))
+                == "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: a-b\r\nSec-WebSocket-Accept: c\r\nX--1-: d\r\n"
+                + "Transfer-Encoding: chunked\r\n\r\n")
     }
 
     @Test("an answer that has no body by its status has no length either")
@@ -28,7 +38,7 @@ struct HTTP1AnswerTests {
         for (status, line) in [(204, "204 No Content"), (304, "304 Not Modified"), (599, "599 ")] {
             try harness.write(Self.request)
             harness.http.opened.last?.stream.respond(HTTPResponse(status: status))
-            let length = status == 599 ? "content-length: 0\r\n" : ""
+            let length = status == 599 ? "Content-Length: 0\r\n" : ""
             #expect(try harness.read() == "HTTP/1.1 \(line)\r\n\(length)\r\n")
         }
         _ = try harness.channel.finish()
@@ -39,10 +49,10 @@ struct HTTP1AnswerTests {
         let harness = try StreamHarness()
         for _ in 0..<2 {
             try harness.write("GET /whole HTTP/1.0\r\nconnection: keep-alive\r\n\r\n")
-            #expect(try harness.read().contains("\r\nconnection: keep-alive\r\n"))
+            #expect(try harness.read().contains("\r\nConnection: keep-alive\r\n"))
         }
         try harness.write("GET /whole HTTP/1.0\r\n\r\n")
-        #expect(try harness.read().contains("\r\nconnection: close\r\n"))
+        #expect(try harness.read().contains("\r\nConnection: close\r\n"))
         #expect(!harness.channel.isActive)
     }
 

@@ -110,7 +110,7 @@ struct HTTPStreamTests {
         stream.write(Array("two!".utf8))
         let head = try harness.read()
         #expect(head.hasPrefix("HTTP/1.1 200 OK\r\n"))
-        #expect(head.contains("transfer-encoding: chunked"))
+        #expect(head.contains("Transfer-Encoding: chunked"))
         #expect(head.hasSuffix("3\r\none\r\n4\r\ntwo!\r\n"))
         stream.end()
         #expect(try harness.read() == "0\r\n\r\n")
@@ -120,7 +120,7 @@ struct HTTPStreamTests {
         #expect(try harness.read().hasPrefix("HTTP/1.1 418 "))
         try harness.write("POST /b HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n")
         harness.http.opened[1].stream.respond(HTTPResponse(status: 400, body: [65]))
-        #expect(try harness.read().hasSuffix("content-length: 1\r\n\r\nA"))
+        #expect(try harness.read().hasSuffix("Content-Length: 1\r\n\r\nA"))
         _ = try harness.channel.finish()
     }
 
@@ -393,7 +393,7 @@ struct HTTPStreamTests {
         let harness = try StreamHarness()
         try harness.write(Self.upgrade.replacing("/socket", with: "/whole"))
         let answer = try harness.read()
-        #expect(answer.hasPrefix("HTTP/1.1 418 ") && answer.contains("connection: close\r\n"))
+        #expect(answer.hasPrefix("HTTP/1.1 418 ") && answer.contains("Connection: close\r\n"))
         #expect(!harness.channel.isActive)
     }
 }

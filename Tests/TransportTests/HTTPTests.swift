@@ -110,7 +110,7 @@ struct HTTPTests {
                 ? line.prefix(8) : nil
         }
         #expect(bodies == ["PUT /two", "GET /thr"])
-        #expect(answers.contains("connection: close"))
+        #expect(answers.contains("Connection: close"))
         try server.stop()
         #expect(server.log.all.isEmpty)
     }
@@ -159,7 +159,7 @@ struct HTTPTests {
         try client.write([UInt8](repeating: 65, count: count))
 
         let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.hasPrefix("HTTP/1.1 413 ") && answer.contains("connection: close\r\n"))
+        #expect(answer.hasPrefix("HTTP/1.1 413 ") && answer.contains("Connection: close\r\n"))
         #expect(answer.hasSuffix("\r\n\r\nRequest Entity Too Large\n"))
         try server.stop()
     }

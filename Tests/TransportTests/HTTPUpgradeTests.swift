@@ -33,7 +33,7 @@ extension HTTPStreamTests {
             #expect(reads.count == 0)
             gate.open()
 
-            #expect(try harness.read().contains("connection: close\r\n"))
+            #expect(try harness.read().contains("Connection: close\r\n"))
             #expect(!harness.channel.isActive)
         }
     }
@@ -101,7 +101,7 @@ extension HTTPStreamTests {
             try harness.write(Self.upgrade.replacing("host: x", with: header))
             let answer = try harness.read()
             #expect(answer.hasPrefix("HTTP/1.1 101 "))
-            #expect(answer.contains("sec-websocket-protocol: Bearer\r\n") == isChosen)
+            #expect(answer.contains("Sec-WebSocket-Protocol: Bearer\r\n") == isChosen)
             #expect(!answer.contains("abc.7") && !answer.contains("chat"))
             _ = try harness.channel.finish()
         }

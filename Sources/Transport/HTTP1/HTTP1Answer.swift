@@ -26,10 +26,10 @@ extension ByteBuffer {
         // Such an answer has no body, and may not have a length.
         case .length where response.status == 204 || response.status == 304: break
         case .length(let count): writeHeader("content-length", String(count))
-        case .chunks: writeStaticString("transfer-encoding: chunked\r\n")
+        case .chunks: writeStaticString("Transfer-Encoding: chunked\r\n")
         case .close: break
         }
-        if isLast { writeStaticString("connection: close\r\n") }
+        if isLast { writeStaticString("Connection: close\r\n") }
         writeStaticString("\r\n")
     }
 
@@ -55,6 +55,7 @@ extension ByteBuffer {
         let count = name.utf8.count + value.utf8.count + 4
         writeWithUnsafeMutableBytes(minimumWritableBytes: count) { line in
             let colon = line.put(name, at: 0)
+            line.capitalizeWords(upTo: colon)
             line[colon] = UInt8(ascii: ":")
             line[colon + 1] = UInt8(ascii: " ")
             let end = line.put(value, at: colon + 2)
@@ -75,6 +76,13 @@ extension ByteBuffer {
 }
 
 extension UnsafeMutableRawBufferPointer {
+    /// Spells a header name as Go does, `X-Etcd-Index`: scripts written for etcd search responses case-sensitively.
+    fileprivate func capitalizeWords(upTo end: Int) {
+        for place in 0..<end where place == 0 || self[place - 1] == UInt8(ascii: "-") {
+            if (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(self[place]) { self[place] -= 0x20 }
+        }
+    }
+
     /// Writes a text that is to stay within its line, and returns where it ends.
     ///
     /// What could end the line becomes a space: whoever has a say in a text has none in the headers behind it.

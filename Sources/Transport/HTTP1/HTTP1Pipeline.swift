@@ -91,6 +91,6 @@ extension HTTPRequestHead {
     /// Browsers give up a connection for which none of the protocols is chosen that they named.
     fileprivate var chosenProtocol: HTTPHeaders {
         let first = headers["sec-websocket-protocol"].first?.prefix { $0 != "," }
-        return first == "Bearer" ? ["sec-websocket-protocol": "Bearer"] : [:]
+        return first == "Bearer" ? ["Sec-WebSocket-Protocol": "Bearer"] : [:]
     }
 }
