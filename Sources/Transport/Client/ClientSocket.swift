@@ -264,10 +264,11 @@ final class ClientSocket {
         }
         guard !settings.skipsVerification else { return }
         if settings.trustedCAFile.isEmpty {
-            SSL_CTX_set_default_verify_paths(context)
+            try SystemTrust.load(into: context)
         } else if SSL_CTX_load_verify_file(context, settings.trustedCAFile) != 1 {
             throw .tlsFile(path: settings.trustedCAFile, reason: OpenSSLErrors.take())
         }
+        ChainRules.apply(to: context)
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, ChainRules.serverVerdict)
     }
 

@@ -5,10 +5,19 @@
 import COpenSSL
 
 enum ChainRules {
-    /// Has chains end at any certificate of a store, be it a root or not, and go by who signed what.
+    /// Authorities in a chain between the certificate and the one that is trusted.
+    private static let authoritiesBetweenMax: Int32 = 10
+
+    /// Has chains end at any certificate of a context's store, be it a root or not, and go by who signed what.
     ///
     /// A certificate that is no authority's is trusted by itself then, but nothing that it signed.
-    static func apply(to store: OpaquePointer) {
+    static func apply(to context: OpaquePointer) {
+        // Each link of a chain costs checks of signatures before it is known who signed it.
+        SSL_CTX_set_verify_depth(context, authoritiesBetweenMax)
+        // A common name is no host's, so the names that an authority may certify don't restrict it.
+        X509_VERIFY_PARAM_set_hostflags(
+            SSL_CTX_get0_param(context), OpenSSLConstants.neverCheckSubject)
+        let store = SSL_CTX_get_cert_store(context)
         X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
         // Asked about what the other side sent.
         X509_STORE_set_check_issued(store) { _, certificate, issuer in
@@ -83,7 +92,8 @@ enum ChainRules {
         guard !isValidNow(authority) else { return false }
         let name = X509_get_subject_name(authority)
         return CertificateStore.elements(of: X509_STORE_CTX_get0_untrusted(context)).contains {
-            isValidNow($0) && X509_NAME_cmp(X509_get_subject_name($0), name) == 0
+            X509_check_ca($0) != 0 && isValidNow($0)
+                && X509_NAME_cmp(X509_get_subject_name($0), name) == 0
         }
     }
 
@@ -94,12 +104,65 @@ enum ChainRules {
 
     /// What OpenSSL asks at each step when a client's certificate is verified.
     static let clientVerdict: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
-        isGood != 0 || ChainRules.pardon(context, XKU_SSL_CLIENT) ? 1 : 0
+        isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
+            || ChainRules.pardon(context, XKU_SSL_CLIENT) ? 1 : 0
     }
 
     /// The same for a server's.
     static let serverVerdict: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
-        isGood != 0 || ChainRules.pardon(context, XKU_SSL_SERVER) ? 1 : 0
+        isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_SERVER)
+            || ChainRules.pardon(context, XKU_SSL_SERVER) ? 1 : 0
+    }
+
+    /// Builds the chain again by signatures where OpenSSL's ends at no trusted CA; returns whether there is one.
+    ///
+    /// OpenSSL takes a certificate for self-signed if it has its issuer's subject and no authority key identifier tells
+    /// the two apart, and of several issuers that were sent it tries only one. This only chooses the links. OpenSSL
+    /// goes on to check the chain as any other: signatures, dates, CA flags, purposes, key sizes, names, revocation.
+    private static func rebuildChain(_ context: OpaquePointer?, _ trust: Int32) -> Bool {
+        let deadEnds = [
+            X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
+            X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
+        ]
+        guard deadEnds.contains(X509_STORE_CTX_get_error(context)),
+            let chain = X509_STORE_CTX_get0_chain(context),
+            let leaf = X509_STORE_CTX_get0_cert(context),
+            let issuers = issuers(of: leaf, context), let trusted = issuers.last,
+            X509_check_trust(trusted, trust, 0) != X509_TRUST_REJECTED
+        else { return false }
+        X509_STORE_CTX_set_current_cert(context, leaf)
+        X509_STORE_CTX_set_error_depth(context, 0)
+        while OPENSSL_sk_num(chain) > 1 { X509_free(OpaquePointer(OPENSSL_sk_pop(chain))) }
+        guard issuers.allSatisfy({ X509_add_cert(chain, $0, X509_ADD_FLAG_UP_REF) == 1 }) else {
+            return false
+        }
+        X509_STORE_CTX_set_error(context, X509_V_OK)
+        return true
+    }
+
+    /// The shortest path from a certificate's issuer to a CA of the store; nil if there is none.
+    ///
+    /// The search goes down from the store, so it never computes with a key that no trusted CA has certified.
+    private static func issuers(of leaf: OpaquePointer, _ context: OpaquePointer?)
+        -> [OpaquePointer]?
+    {
+        let sent = CertificateStore.elements(of: X509_STORE_CTX_get0_untrusted(context))
+            .filter { $0 != leaf && X509_check_ca($0) == 1 }.prefix(Int(authoritiesBetweenMax))
+        var unreached = [leaf] + sent.filter(isValidNow) + sent.filter { !isValidNow($0) }
+        var paths: [[OpaquePointer]] = []
+        for certificate in unreached {
+            guard let trusted = issuer(of: certificate, context) else { continue }
+            // The store keeps its own reference.
+            X509_free(trusted)
+            paths.append([certificate, trusted])
+        }
+        while !paths.isEmpty {
+            unreached.removeAll { certificate in paths.contains { $0[0] == certificate } }
+            let path = paths.removeFirst()
+            if path[0] == leaf { return Array(path.dropFirst()) }
+            paths += unreached.filter { isIssued($0, by: path[0]) }.map { [$0] + path }
+        }
+        return nil
     }
 
     /// Takes back that a certificate is for another purpose, if its extended key usage has this one or any; returns

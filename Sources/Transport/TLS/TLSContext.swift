@@ -40,6 +40,7 @@ final class TLSContext: @unchecked Sendable {
         }
         self.pointer = pointer
         setModes()
+        ChainRules.apply(to: pointer)
         try setVersions(configuration)
         do throws(TransportError) {
             try loadCertificate(configuration)
@@ -61,9 +62,6 @@ final class TLSContext: @unchecked Sendable {
     /// The certificate that is shown to others; the context owns it.
     var certificate: OpaquePointer? { SSL_CTX_get0_certificate(pointer) }
 
-    /// Authorities in a chain between the certificate and the one that is trusted.
-    private static let authoritiesBetweenMax: Int32 = 10
-
     private func setModes() {
         SSL_CTX_set_options(
             pointer,
@@ -78,11 +76,6 @@ final class TLSContext: @unchecked Sendable {
         SSL_CTX_ctrl(pointer, SSL_CTRL_SET_READ_AHEAD, 1, nil)
         // An encrypted key is an error, never a prompt.
         SSL_CTX_set_default_passwd_cb(pointer) { _, _, _, _ in 0 }
-        // Each link of a chain costs checks of signatures before it is known who signed it.
-        SSL_CTX_set_verify_depth(pointer, Self.authoritiesBetweenMax)
-        // A common name is no host's, so the names that an authority may certify don't restrict it.
-        X509_VERIFY_PARAM_set_hostflags(
-            SSL_CTX_get0_param(pointer), OpenSSLConstants.neverCheckSubject)
     }
 
     private func setVersions(_ configuration: TLSConfiguration) throws(TransportError) {
@@ -131,7 +124,7 @@ final class TLSContext: @unchecked Sendable {
         guard let file = configuration.trustedCAFile else {
             // As in Go, and so in etcd.
             if configuration.requireClientCertificate {
-                try trustSystem()
+                try SystemTrust.load(into: pointer)
                 requireCertificate()
             }
             return
@@ -143,22 +136,12 @@ final class TLSContext: @unchecked Sendable {
             throw .tlsFile(path: file, reason: PEMFault.reason(of: file, wanted: .certificate))
         }
         SSL_CTX_set_client_CA_list(pointer, names)
-        if let store = SSL_CTX_get_cert_store(pointer) { ChainRules.apply(to: store) }
         if configuration.requireClientCertificate { requireCertificate() }
     }
 
     private func requireCertificate() {
         SSL_CTX_set_verify(
             pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, ChainRules.clientVerdict)
-    }
-
-    /// Trusts the authorities of the system, where no file names others.
-    private func trustSystem() throws(TransportError) {
-        guard SSL_CTX_set_default_verify_paths(pointer) == 1 else {
-            throw .tlsSetting(
-                "no trusted CA file is set and the system's cannot be used: "
-                    + OpenSSLErrors.take())
-        }
     }
 
     private func loadRevocations(_ configuration: TLSConfiguration) throws(TransportError) {
@@ -207,7 +190,7 @@ final class TLSContext: @unchecked Sendable {
     /// A dialer checks every server, by the system's authorities where no file names others.
     private func verifyServers(_ configuration: TLSConfiguration) throws(TransportError) {
         guard configuration.verifiesServer else { return }
-        if configuration.trustedCAFile == nil { try trustSystem() }
+        if configuration.trustedCAFile == nil { try SystemTrust.load(into: pointer) }
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, ChainRules.serverVerdict)
     }
 
