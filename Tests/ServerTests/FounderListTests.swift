@@ -6,7 +6,6 @@ import Testing
 
 @testable import Etcd
 @testable import Settings
-@testable import Transport
 
 @Suite struct FounderListTests {
     private func registration(_ number: Int, order: Int64? = nil) -> Registration {
@@ -56,27 +55,6 @@ import Testing
         #expect(try WebURL("http://[::1]:2379/v2/keys/x").path == "/v2/keys/x")
         for text in ["", "abc", "ftp://a/b", "http:///x", "http://a/b?c", "http://a:99999/b"] {
             #expect(throws: ValueProblem.self, "\(text)") { try WebURL(text) }
-        }
-    }
-
-    @Test("HTTP client: answers by length, in pieces and up to the end are read whole")
-    func answers() throws {
-        func read(_ text: String, isWhole: Bool = false) throws -> String? {
-            try HTTPClient.answer(in: Array(text.utf8), isWhole: isWhole).map {
-                "\($0.status) \(String(decoding: $0.body, as: UTF8.self))"
-            }
-        }
-        let head = "HTTP/1.1 200 OK\r\n"
-        #expect(try read("\(head)Content-Length: 3\r\n\r\nabc") == "200 abc")
-        #expect(try read("\(head)Content-Length: 3\r\n\r\nab") == nil)
-        #expect(
-            try read("\(head)Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1;x\r\nc\r\n0\r\n\r\n")
-                == "200 abc")
-        #expect(try read("\(head)Transfer-Encoding: chunked\r\n\r\n2\r\nab") == nil)
-        #expect(try read("HTTP/1.0 404 Not Found\r\n\r\nno", isWhole: true) == "404 no")
-        #expect(throws: ClientError.self) { try read("SSH-2.0\r\n\r\n") }
-        #expect(throws: ClientError.self) {
-            try read("\(head)Transfer-Encoding: chunked\r\n\r\nzz\r\n")
         }
     }
 }

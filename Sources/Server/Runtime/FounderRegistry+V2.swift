@@ -69,7 +69,7 @@ struct V2FounderRegistry: FounderRegistry {
             answer = try HTTPClient.ask(
                 target, method, url.path + path,
                 headers: [("Content-Type", "application/x-www-form-urlencoded")],
-                body: Array(body.utf8), through: proxy, waits: waits)
+                body: Array(body.utf8), through: proxy, followsRedirects: true, waits: waits)
         } catch {
             throw RegistryFault(error)
         }

@@ -203,17 +203,16 @@ final class ClientSocket {
         // Byte by byte, for what follows the end of the answer belongs to TLS.
         let byte = UnsafeMutableRawBufferPointer.allocate(byteCount: 1, alignment: 1)
         defer { byte.deallocate() }
-        var answer: [UInt8] = []
-        while !answer.suffix(4).elementsEqual("\r\n\r\n".utf8) {
-            guard answer.count < 8192, try read(into: byte) == 1 else {
-                throw .foreign(reason: "the proxy opens no way to \(target.authority)")
+        let reader = HTTPResponseReader(method: "CONNECT")
+        let failure = "the proxy opens no tunnel to \(target.authority)"
+        while try read(into: byte) == 1 {
+            guard let answer = try reader.read(UnsafeRawBufferPointer(byte)) else { continue }
+            guard answer.status / 100 == 2 else {
+                throw .foreign(reason: "\(failure): HTTP status \(answer.status)")
             }
-            answer.append(byte[0])
+            return
         }
-        let line = String(decoding: answer.prefix { $0 != UInt8(ascii: "\r") }, as: UTF8.self)
-        guard line.hasPrefix("HTTP/1."), line.dropFirst(8).hasPrefix(" 2") else {
-            throw .foreign(reason: "the proxy opens no way to \(target.authority): \(line)")
-        }
+        throw .foreign(reason: failure)
     }
 
     private func handshake(

@@ -1,5 +1,6 @@
 // HTTPClient.swift: one plain HTTP request and its answer, for commands and for a member that begins.
-// Belongs here: HTTP/1.1 as a client. Never here: sockets and TLS (ClientSocket.swift), what is asked.
+// Belongs here: HTTP/1.1 as a client. Never here: sockets and TLS (ClientSocket.swift), parsing
+// (HTTPResponseReader.swift), what is asked.
 // Source: RFC 9112. Each request has a connection of its own.
 
 /// Asks a server and waits for the answer.
@@ -19,8 +20,8 @@ public enum HTTPClient {
         }
     }
 
-    /// More than any list of members takes.
-    private static let answerBytesMax = 4 << 20
+    /// As in etcd's discovery client.
+    private static let redirectsMax = 10
     /// Bytes that are sent or read at once.
     private static let pieceBytes = 64 << 10
 
@@ -30,18 +31,37 @@ public enum HTTPClient {
     ///   - path: path and query, encoded.
     ///   - headers: those besides host, length and connection.
     ///   - proxy: who asks in the place of this process; nil for nobody.
+    ///   - followsRedirects: whether the request is repeated where a redirect points; else the redirect is returned.
     ///   - waits: how often nothing may come for `ClientSocket`'s patience: more than once where the server waits.
     ///   - goesOn: asked before each piece of the body, and whenever nothing comes; once it says no this throws.
     public static func ask(
         _ target: ClientTarget, _ method: String, _ path: String,
         headers: [(String, String)] = [], body: [UInt8] = [], through proxy: ClientTarget? = nil,
-        waits: Int = 1, goesOn: () -> Bool = { true }
+        followsRedirects: Bool = false, waits: Int = 1, goesOn: () -> Bool = { true }
     ) throws(ClientError) -> Answer {
+        var destination = HTTPDestination(target: target, path: path, headers: headers)
+        for _ in 0...redirectsMax {
+            let answer = try exchange(
+                with: destination, method, body: body, through: proxy, waits: waits, goesOn)
+            guard followsRedirects, HTTPDestination.redirectStatuses.contains(answer.status) else {
+                return answer
+            }
+            destination = try destination.redirected(to: answer.header("location") ?? "")
+        }
+        throw .foreign(reason: "\(target.authority) redirects more than \(redirectsMax) times")
+    }
+
+    /// One request and its response, over a connection of their own.
+    private static func exchange(
+        with destination: HTTPDestination, _ method: String, body: [UInt8],
+        through proxy: ClientTarget?, waits: Int, _ goesOn: () -> Bool
+    ) throws(ClientError) -> Answer {
+        let (target, path) = (destination.target, destination.path)
         let socket = try ClientSocket(to: target, speaking: "http/1.1", through: proxy)
         // A proxy reads plain requests itself, and has to know where they go.
         let place = proxy != nil && target.tls == nil ? "http://\(target.authority)\(path)" : path
         var lines = ["\(method) \(place) HTTP/1.1", "Host: \(target.hostHeader)"]
-        lines += headers.map { "\($0.0): \($0.1)" }
+        lines += destination.headers.map { "\($0.0): \($0.1)" }
         lines += ["Content-Length: \(body.count)", "Connection: close", "", ""]
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pieceBytes, alignment: 16)
         defer { buffer.deallocate() }
@@ -54,7 +74,7 @@ public enum HTTPClient {
         } catch {
             fault = error
         }
-        var received: [UInt8] = []
+        let reader = HTTPResponseReader(method: method)
         var silences = 0
         while true {
             guard goesOn() else { throw .connection(reason: "given up") }
@@ -71,12 +91,12 @@ public enum HTTPClient {
                 }
                 continue
             }
-            received += buffer[..<count]
-            if let answer = try answer(in: received, isWhole: count == 0) { return answer }
-            guard count > 0, received.count < answerBytesMax else {
-                if let fault, received.isEmpty { throw fault }
-                throw .foreign(reason: "the answer of \(target.authority) is cut, or far too long")
+            guard count > 0 else {
+                if let fault, !reader.hasBegun { throw fault }
+                return try reader.end()
             }
+            let bytes = UnsafeRawBufferPointer(rebasing: buffer[..<count])
+            if let answer = try reader.read(bytes) { return answer }
         }
     }
 
@@ -93,58 +113,5 @@ public enum HTTPClient {
             try socket.write(UnsafeRawBufferPointer(rebasing: buffer[..<piece.count]))
             rest = rest.dropFirst(piece.count)
         }
-    }
-
-    /// The answer that bytes hold; nil if more have to come.
-    ///
-    /// - Parameter isWhole: whether the server has closed the connection.
-    static func answer(in bytes: [UInt8], isWhole: Bool) throws(ClientError) -> Answer? {
-        guard let end = bytes.firstRange(of: Array("\r\n\r\n".utf8)) else { return nil }
-        let head = String(decoding: bytes[..<end.lowerBound], as: UTF8.self)
-        let lines = head.split(separator: "\r\n")
-        let words = (lines.first ?? "").split(separator: " ", maxSplits: 2)
-        guard words.count >= 2, words[0].hasPrefix("HTTP/1."), let status = Int(words[1]) else {
-            throw .foreign(reason: "this is no HTTP server")
-        }
-        let headers = lines.dropFirst().compactMap { line -> (name: String, value: String)? in
-            guard let colon = line.firstIndex(of: ":") else { return nil }
-            var value = line[line.index(after: colon)...].drop { " \t".contains($0) }
-            while let last = value.last, " \t".contains(last) { value.removeLast() }
-            return (line[..<colon].lowercased(), String(value))
-        }
-        var answer = Answer(status: status, body: [], headers: headers)
-        let rest = bytes[end.upperBound...]
-        if answer.header("transfer-encoding")?.lowercased() == "chunked" {
-            guard let whole = try body(chunked: rest) else { return nil }
-            answer.body = whole
-            return answer
-        }
-        guard let text = answer.header("content-length") else {
-            answer.body = Array(rest)
-            return isWhole ? answer : nil
-        }
-        guard let length = Int(text), length >= 0 else {
-            throw .foreign(reason: "an answer with a length of \(text)")
-        }
-        answer.body = Array(rest.prefix(length))
-        return rest.count >= length ? answer : nil
-    }
-
-    /// Joins a body that came in pieces, each behind its length; nil if the last one is not there yet.
-    private static func body(chunked bytes: ArraySlice<UInt8>) throws(ClientError) -> [UInt8]? {
-        var rest = bytes
-        var body: [UInt8] = []
-        while let end = rest.firstRange(of: Array("\r\n".utf8)) {
-            let digits = rest[..<end.lowerBound].prefix { $0 != UInt8(ascii: ";") }
-            guard let length = Int(String(decoding: digits, as: UTF8.self), radix: 16),
-                (0...answerBytesMax).contains(length)
-            else { throw .foreign(reason: "an answer in pieces without a length") }
-            if length == 0 { return body }
-            rest = rest[end.upperBound...]
-            guard rest.count >= length + 2 else { return nil }
-            body += rest.prefix(length)
-            rest = rest.dropFirst(length + 2)
-        }
-        return nil
     }
 }

@@ -1,0 +1,100 @@
+// HTTPResponseReader.swift: collects one HTTP/1 response from the bytes of a blocking socket.
+// Belongs here: driving NIO's parser, skipping interim responses. Never here: sockets, redirects (HTTPClient.swift).
+// Source: RFC 9110 section 15.2. NIO's parser runs only in a channel pipeline; an embedded one needs no thread.
+
+import NIOCore
+import NIOEmbedded
+import NIOHTTP1
+
+/// Reads the response to one request; confined to one thread.
+final class HTTPResponseReader {
+    /// More than any list of members takes.
+    static let bytesMax = 4 << 20
+
+    private let method: HTTPMethod
+    /// Holds the parser of the current message; nil between messages.
+    private var channel: EmbeddedChannel?
+    private var response: HTTPClient.Answer?
+    private var byteCount = 0
+
+    /// - Parameter method: that of the request; responses to HEAD and CONNECT have no body.
+    init(method: String) {
+        self.method = HTTPMethod(rawValue: method)
+    }
+
+    deinit { closeChannel() }
+
+    /// Whether any byte has arrived.
+    var hasBegun: Bool { byteCount > 0 }
+
+    /// Takes the next bytes; returns the final response once it is complete.
+    func read(_ bytes: UnsafeRawBufferPointer) throws(ClientError) -> HTTPClient.Answer? {
+        byteCount += bytes.count
+        guard byteCount <= Self.bytesMax else {
+            throw .foreign(reason: "the HTTP response is larger than \(Self.bytesMax >> 20) MiB")
+        }
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            // A head is fed line by line, so that an interim response ends where a piece ends.
+            let lineEnd = response == nil ? rest.firstIndex(of: UInt8(ascii: "\n")) : nil
+            let piece = rest[..<(lineEnd.map { $0 + 1 } ?? rest.endIndex)]
+            rest = rest[piece.endIndex...]
+            let buffer = ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: piece))
+            if let complete = try parse({ $0.fireChannelRead(buffer) }) { return complete }
+        }
+        return nil
+    }
+
+    /// Takes the end of the connection, which completes a response that has no length.
+    func end() throws(ClientError) -> HTTPClient.Answer {
+        guard let complete = try parse({ $0.fireChannelInactive() }) else { throw Self.truncated }
+        return complete
+    }
+
+    private static let truncated = ClientError.foreign(
+        reason: "the server closed the connection before its HTTP response was complete")
+
+    private func parse(_ feed: (ChannelPipeline) -> Void) throws(ClientError) -> HTTPClient.Answer?
+    {
+        let channel = channel ?? openChannel()
+        feed(channel.pipeline)
+        do {
+            while let part = try channel.readInbound(as: HTTPClientResponsePart.self) {
+                switch part {
+                case .head(let head) where head.status.code / 100 == 1 && head.status.code != 101:
+                    // A parser takes nothing more after "HTTP/1.0 100" or "Connection: close".
+                    closeChannel()
+                    return nil
+                case .head(let head):
+                    response = HTTPClient.Answer(
+                        status: Int(head.status.code), body: [],
+                        headers: head.headers.map { ($0.name.lowercased(), $0.value) })
+                case .body(let bytes): response?.body += bytes.readableBytesView
+                case .end: return response
+                }
+            }
+            // Checked last, because bytes after a complete response do not matter.
+            try channel.throwIfErrorCaught()
+            return nil
+        } catch HTTPParserError.invalidEOFState {
+            throw Self.truncated
+        } catch {
+            throw .foreign(reason: "the response is not valid HTTP/1.1: \(error)")
+        }
+    }
+
+    private func openChannel() -> EmbeddedChannel {
+        let decoder = HTTPResponseDecoder(informationalResponseStrategy: .forward)
+        decoder.write(data: .head(HTTPRequestHead(version: .http1_1, method: method, uri: "/")))
+        let channel = EmbeddedChannel(handler: ByteToMessageHandler(decoder))
+        self.channel = channel
+        return channel
+    }
+
+    private func closeChannel() {
+        // The parser keeps itself alive until its pipeline is taken down.
+        channel?.close(promise: nil)
+        channel?.embeddedEventLoop.run()
+        channel = nil
+    }
+}
