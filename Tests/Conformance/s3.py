@@ -71,7 +71,13 @@ class Request(BaseHTTPRequestHandler):
 
     def serve(self, bucket: Bucket, name: str, query: dict[str, str], body: bytes) -> None:
         upload = query.get("uploadId")
-        if bucket.failures and self.command == "PUT":
+        step = ("begin" if "uploads" in query else f"part {query['partNumber']}" if "partNumber" in query
+                else "complete" if self.command == "POST" else self.command)
+        bucket.steps.append(step)
+        self.wfile.write(bucket.interim)
+        if bucket.faults.get(step):
+            self.answer(*bucket.faults[step].pop(0))
+        elif bucket.failures and self.command == "PUT":
             bucket.failures -= 1
             self.refuse(503, "SlowDown")
         elif self.command == "GET":
@@ -111,6 +117,9 @@ class Bucket:
         self.uploads: dict[str, dict[int, bytes]] = {}
         self.requests: list[tuple[str, str]] = []
         self.failures = 0  # so many of the next PUTs are refused
+        self.steps: list[str] = []  # of each request: "begin", "part 1", "complete", or else its method
+        self.faults: dict[str, list[tuple[int, str]]] = {}  # status and body of the next responses to a step
+        self.interim = b""  # sent before each response
         self.lock = threading.Lock()
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Request)
         self.server.bucket = self

@@ -12,7 +12,7 @@ internal import Transport
 enum S3Fault: Error, CustomStringConvertible {
     case connection(ClientError)
     /// The server's code and words, such as "AccessDenied: Access Denied".
-    case refused(status: Int, reason: String)
+    case refused(status: Int, reason: String, isTransient: Bool = false)
     case file(DiskError)
     /// The member stops.
     case stopped
@@ -21,7 +21,7 @@ enum S3Fault: Error, CustomStringConvertible {
     var isPassing: Bool {
         switch self {
         case .connection(let error): if case .tls = error { false } else { true }
-        case .refused(let status, _): status >= 500 || status == 429
+        case .refused(_, _, let isTransient): isTransient
         case .file, .stopped: false
         }
     }
@@ -29,7 +29,7 @@ enum S3Fault: Error, CustomStringConvertible {
     var description: String {
         switch self {
         case .connection(let error): "\(error)"
-        case .refused(let status, let reason): "the server answers \(status): \(reason)"
+        case .refused(let status, let reason, _): "the server answers \(status): \(reason)"
         case .file(let error): "\(error)"
         case .stopped: "the member stops"
         }
@@ -138,19 +138,15 @@ struct S3Bucket {
             }
         }
         list += "</CompleteMultipartUpload>"
-        let answer: HTTPClient.Answer
         do throws(S3Fault) {
-            answer = try ask(
-                "POST", name, [("uploadId", upload)], body: Array(list.utf8), stopping: stopping)
-        } catch .refused(404, let reason) {
+            _ = try ask(
+                "POST", name, [("uploadId", upload)], body: Array(list.utf8),
+                expecting: "CompleteMultipartUploadResult", stopping: stopping)
+        } catch .refused(404, let reason, _) {
             // It was done, and the answer to that was lost.
             if try has(file, as: name, stopping: stopping) { return }
             throw .refused(status: 404, reason: reason)
         }
-        // It begins with 200, and may learn later that it fails.
-        guard Self.element("Error", of: answer.body) == nil,
-            String(decoding: answer.body, as: UTF8.self).contains("<CompleteMultipartUploadResult")
-        else { throw Self.refusal(answer) }
     }
 
     private func read(_ file: any DiskFile, _ range: Range<Int>) throws(S3Fault) -> [UInt8] {
@@ -174,14 +170,24 @@ struct S3Bucket {
     // MARK: requests
 
     /// Asks again, a little later each time, where a server is busy or a connection broke.
+    ///
+    /// - Parameter result: the XML element that the response must have. A server sends status 200 before it has
+    ///   assembled the parts, so a failure may leave the body without a result.
     private func ask(
         _ method: String, _ name: String, _ query: [(name: String, value: String)] = [],
-        body: [UInt8] = [], stopping: StopSignal
+        body: [UInt8] = [], expecting result: String? = nil, stopping: StopSignal
     ) throws(S3Fault) -> HTTPClient.Answer {
         var pause = Self.pauseNanoseconds
         while true {
             do throws(S3Fault) {
-                return try askOnce(method, name, query, body: body, stopping: stopping)
+                let answer = try askOnce(method, name, query, body: body, stopping: stopping)
+                if let result, !String(decoding: answer.body, as: UTF8.self).contains("<\(result)")
+                {
+                    throw S3Fault.refused(
+                        status: answer.status, reason: "no \(result) in the response",
+                        isTransient: true)
+                }
+                return answer
             } catch {
                 guard error.isPassing, pause <= Self.pauseNanosecondsMax else { throw error }
                 guard stopping.pause(until: MonotonicClock.nanoseconds + pause) else {
@@ -227,7 +233,9 @@ struct S3Bucket {
         } catch {
             throw stopping.wasGiven ? .stopped : .connection(error)
         }
-        guard (200..<300).contains(answer.status) else { throw Self.refusal(answer) }
+        // An error that occurs after the status was sent is in the body. That of a GET is the object.
+        let hasError = method != "GET" && Self.element("Code", of: answer.body) != nil
+        guard (200..<300).contains(answer.status), !hasError else { throw Self.refusal(answer) }
         return answer
     }
 
@@ -240,8 +248,18 @@ struct S3Bucket {
             words.append("the bucket is in \(region)")
         }
         let reason = words.isEmpty ? "without a reason" : words.joined(separator: ": ")
-        return .refused(status: answer.status, reason: String(reason.prefix(reasonLettersMax)))
+        let isTransient =
+            answer.status >= 500 || [408, 429].contains(answer.status)
+            || transientCodes.contains(element("Code", of: answer.body) ?? "")
+        return .refused(
+            status: answer.status, reason: String(reason.prefix(reasonLettersMax)),
+            isTransient: isTransient)
     }
+
+    /// Errors after which the same request is repeated, whatever their status: RequestTimeout comes with 400.
+    private static let transientCodes = [
+        "InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown",
+    ]
 
     private static let reasonLettersMax = 300
 
