@@ -95,7 +95,9 @@ enum Rules {
     static func forbiddenWords(_ file: SourceFile) -> [String] {
         guard file.path.hasSuffix(".swift") else { return [] }
         var complaints: [String] = []
-        for word in ["try!", "try?", "as!", "fatalError(", "NSLog(", "print("]
+        // The standard library's arguments are empty without /proc; ProcessArguments.swift has them.
+        let inServer = file.path.hasPrefix("Sources/") ? ["CommandLine."] : []
+        for word in ["try!", "try?", "as!", "fatalError(", "NSLog(", "print("] + inServer
         where file.mentions(word) {
             for (index, line) in file.code.enumerated() where standsAlone(word, in: line) {
                 complaints.append("\(file.place(index)): \(word)")

@@ -196,6 +196,7 @@ import Testing
             #expect(complaints(Rules.forbiddenWords, "Tests/A.swift", code) == 0, "\(code)")
         }
         #expect(complaints(Rules.forbiddenWords, "A.swift", "let a = \"\\\\\"; print(1)") == 1)
+        #expect(complaints(Rules.forbiddenWords, "Sources/A.swift", "CommandLine.arguments") == 1)
         #expect(complaints(Rules.forbiddenWords, "A.swift", "#if DEBUG\nprint(1)\n#endif") == 1)
     }
 

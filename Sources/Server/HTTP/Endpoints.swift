@@ -4,6 +4,7 @@
 
 internal import Calls
 internal import Etcd
+internal import Machine
 internal import Member
 internal import Services
 internal import Storage
@@ -315,7 +316,7 @@ final class Endpoints {
     private var variables: HTTPResponse {
         let status = front.context.status
         let process = ProcessStatistics.read()
-        let arguments = CommandLine.arguments.map(JSONText.quoted).joined(separator: ",")
+        let arguments = ProcessArguments.all.map(JSONText.quoted).joined(separator: ",")
         let isLeading = status.leader == front.context.identity.memberID
         let role = isLeading ? "StateLeader" : "StateFollower"
         let text = """

@@ -18,8 +18,8 @@ public func runMartlet() -> Never {
     signal(SIGPIPE, SIG_IGN)
     MemoryPolicy.set()
     DescriptorLimit.raise()
-    let program = CommandLine.arguments.first ?? ""
-    var arguments = Array(CommandLine.arguments.dropFirst())
+    let program = ProcessArguments.program
+    var arguments = Array(ProcessArguments.all.dropFirst())
     let isK8sDqlite = K8sDqliteSettings.isMeant(by: program, arguments)
     if isK8sDqlite {
         runK8sDqliteCommand(&arguments)
@@ -67,7 +67,7 @@ private func openStandardStreams() {
 
 /// Runs a command that works on files, and ends the process with its status; returns if there is none.
 private func runCommand(_ arguments: [String]) {
-    if ShellCommand.isMeant(by: CommandLine.arguments.first ?? "") {
+    if ShellCommand.isMeant(by: ProcessArguments.program) {
         exit(ShellCommand.command.status(arguments))
     }
     do throws(OfflineError) {
@@ -111,6 +111,10 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
         "starting",
         metadata: ["version": "\(Product.version)", "served-version": "\(Product.etcdVersion)"])
     for warning in warnings { logger.warning("\(warning)") }
+    if access("/proc/self/stat", R_OK) != 0 {
+        logger.warning(
+            "/proc is not mounted: process metrics are 0, and CPU limits may not be detected")
+    }
     let audit = openAudit(configuration, logger, sink)
     signals.hungUp = { reopen(sink, audit, logger) }
     let stopped: @Sendable () -> Void = {

@@ -5,6 +5,7 @@
 
 internal import Etcd
 internal import Glibc
+internal import Machine
 internal import Member
 internal import Offline
 internal import Query
@@ -53,7 +54,7 @@ final class ShellSession {
     private static func nodes(_ flags: CommandFlags) throws(OfflineError) -> [String]? {
         let text = flags.text("servers")
         guard !text.isEmpty else {
-            guard ShellCommand.isMeant(by: CommandLine.arguments[0]), !flags.isGiven("endpoints")
+            guard ShellCommand.isMeant(by: ProcessArguments.program), !flags.isGiven("endpoints")
             else { return nil }
             throw .usage("required flag(s) \"servers\" not set")
         }

@@ -1,0 +1,35 @@
+// ProcessArguments.swift: the command line of this process.
+// Belongs here: getting it from the C library. Never here: what it means (Settings).
+// Swift's own list of arguments needs /proc, and is silently empty without it. glibc passes argc, argv and envp to
+// every function in the section .init_array before `main` runs, whatever is mounted.
+
+internal import Synchronization
+
+/// The address of argv; 0 until the C library has passed it.
+private let argvAddress = Atomic<UInt>(0)
+
+@section(".init_array") @used
+private let captureArguments: @convention(c) (Int32, UnsafeRawPointer?) -> Void = { _, argv in
+    argvAddress.store(UInt(bitPattern: argv), ordering: .relaxed)
+}
+
+/// The command line.
+package enum ProcessArguments {
+    /// The name that the program was called by, then its arguments.
+    package static let all: [String] = {
+        let address = argvAddress.load(ordering: .relaxed)
+        // Going on without the flags would serve another directory, without TLS.
+        guard var next = UnsafePointer<UnsafePointer<CChar>?>(bitPattern: address) else {
+            preconditionFailure("the C library did not pass the command line")
+        }
+        var arguments: [String] = []
+        while let argument = next.pointee {
+            arguments.append(String(cString: argument))
+            next += 1
+        }
+        return arguments
+    }()
+
+    /// The name that the program was called by; empty if its parent gave none.
+    package static var program: String { all.first ?? "" }
+}
