@@ -24,10 +24,12 @@ package enum AccessNeed: Equatable, Sendable {
 
 /// Who checks what a method needs.
 package enum AccessPlace: Equatable, Sendable {
-    /// The member that was asked, as soon as the request comes.
+    /// The member that was asked, as soon as the request comes; only for methods that read nothing of the store.
     case onArrival
-    /// The member that was asked, when its state is as new as the read has to be.
+    /// The member that was asked, after it has pinned the state that it reads.
     case onReading
+    /// Both: on arrival, so that a caller without permission causes no work, and again on the state that is read.
+    case onArrivalAndReading
     /// The leader, in the order of the log, against the state the request is carried out on.
     case onExecution
 }
@@ -56,9 +58,9 @@ extension Method {
         case .memberAdd, .memberRemove, .memberUpdate, .memberPromote:
             AccessRule(need: .root, place: .onExecution)
         case .alarm: AccessRule(need: .alarm, place: .onExecution)
-        case .status: AccessRule(need: .user, place: .onArrival)
-        case .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query:
-            AccessRule(need: .root, place: .onArrival)
+        case .status: AccessRule(need: .user, place: .onArrivalAndReading)
+        case .hash, .hashKV, .snapshot, .query: AccessRule(need: .root, place: .onArrivalAndReading)
+        case .defragment, .moveLeader, .downgrade: AccessRule(need: .root, place: .onArrival)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,
             .userRevokeRole, .roleAdd, .roleDelete, .roleGrantPermission, .roleRevokePermission:
             AccessRule(need: .root, place: .onExecution)

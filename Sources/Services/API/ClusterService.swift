@@ -35,10 +35,10 @@ final class ClusterService {
     }
 
     private func answer(_ call: any ServiceCall) throws(CallFailure) {
-        try auth.check(.memberList, call)
-        let rows = try context.reading { (reader, _) throws(StorageError) in
-            try MemberTable(connection: reader.connection).all()
+        let (rows, view) = try context.reading { (reader, view) throws(StorageError) in
+            (try MemberTable(connection: reader.connection).all(), view)
         }
+        try auth.check(.memberList, call, reading: view)
         var writer = ProtoWriter()
         writer.memberListResponse(
             context.header(revision: 0), members: rows.map(WireMember.init))

@@ -100,7 +100,9 @@ extension Front {
             try desk.whenLinearizable(call) { () throws(CallFailure) in try self.resume(call) }
             return false
         }
-        if rule.place == .onArrival { try auth.check(method, caller) }
+        if rule.place == .onArrival || rule.place == .onArrivalAndReading {
+            try auth.check(method, caller)
+        }
         return true
     }
 

@@ -25,7 +25,7 @@ package final class Front {
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
         queries.handlers, ClusterService(context, desk, auth).handlers,
-        MaintenanceService(context, desk, reads).handlers, HealthService(desk).handlers,
+        MaintenanceService(context, desk, auth, reads).handlers, HealthService(desk).handlers,
         CoordinationService(self).handlers,
     ])
     /// Watches of API v2.
@@ -180,9 +180,9 @@ package final class Front {
     /// Takes one message of the replica.
     package func take(_ message: LoopMessage) {
         switch message {
-        case .events(let batch): watches.hub.deliver(batch)
-        case .skipped(let revision): watches.hub.skipped(through: revision)
-        case .subscribed(let revision): watches.hub.subscribed(at: revision)
+        case .events(let batch): watches.reviewedHub().deliver(batch)
+        case .skipped(let revision): watches.reviewedHub().skipped(through: revision)
+        case .subscribed(let revision): watches.reviewedHub().subscribed(at: revision)
         case .standsStill:
             leaderWatch.endWatches()
             v2.endAll()

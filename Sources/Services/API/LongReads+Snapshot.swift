@@ -4,9 +4,47 @@
 
 internal import Calls
 internal import Etcd
+internal import Member
 internal import Storage
 
 extension LongReads {
+    /// Pins the state of a snapshot, and then checks the caller on a state that is at least as new.
+    func openSnapshot(
+        _ format: SnapshotFormat, for call: any ServiceCall
+    ) throws(CallFailure) -> SnapshotOperation {
+        let operation: SnapshotOperation
+        do throws(StorageError) {
+            operation = try SnapshotOperation(pages: context.pages, format: format)
+        } catch {
+            context.store.report(error)
+            throw CallFailure(error)
+        }
+        // A token is ignored while v3 auth is off, so only a certificate can name a user of v2.
+        let name = auth.settings.trustsCertificates ? call.credentials.commonName : nil
+        let (view, isV2Open) = try context.reading { (keys, view) throws(StorageError) in
+            // etcd's format has no keys or users of v2.
+            guard format == .sqlite else { return (view, true) }
+            let refusal = try answeringV2 { () throws(V2Failure) in
+                let login = name.map { V2Login(name: $0.utf8Bytes, hash: []) }
+                try V2Reader(keys.tree).check(.root, login)
+                return .empty
+            }
+            return (view, refusal == .empty)
+        }
+        guard try !auth.isEnabled(reading: view) else {
+            try auth.check(.snapshot, try auth.caller(call.credentials))
+            return operation
+        }
+        guard isV2Open else { throw CallFailure(Self.snapshotNeedsV2Root) }
+        return operation
+    }
+
+    private static let snapshotNeedsV2Root = RPCStatus(
+        .permissionDenied,
+        "v2 auth is enabled, and a snapshot in SQLite format contains v2 keys and password hashes: use the client "
+            + "certificate of a v2 user with the role root, or a scheduled backup (--martlet-backup-dir)"
+    )
+
     /// Reads a part and sends what the client has room for; comes again by itself, or once the client took something.
     func advance(
         snapshot read: LongRead, _ operation: SnapshotOperation

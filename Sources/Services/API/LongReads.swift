@@ -12,7 +12,7 @@ internal import Storage
 package final class LongReads {
     let context: LoopContext
     let desk: CallDesk
-    private let auth: LoopAuth
+    let auth: LoopAuth
     /// Reads that wait for a free reader.
     private(set) var queue: LongReadQueue
     private var counts = CountCache()
@@ -71,14 +71,17 @@ package final class LongReads {
         read.progressed = context.environment.now
         read.opened = context.environment.nowNanoseconds
         var access: KeyAccess?
+        var snapshot: SnapshotOperation?
         switch read.work {
         case .range(let request) where !read.isOwn, .rangeStream(let request):
             try auth.authorize(read.call, reading: reader.view) { (access) throws(EtcdError) in
                 try access.check(request)
             }
         case .leases: try auth.authorize(read.call, reading: reader.view) { access = $0 }
-        // Others need the role "root", which was checked when they came.
-        case .range, .hash, .snapshot: break
+        case .hash: try auth.check(.hashKV, read.call, reading: reader.view)
+        case .snapshot(let format): snapshot = try openSnapshot(format, for: read.call)
+        // The server reads for itself.
+        case .range: break
         }
         do throws(StorageError) {
             switch read.work {
@@ -89,11 +92,11 @@ package final class LongReads {
             case .leases:
                 let check = try LeaseKeyCheck(reader: reader.keys, access: access)
                 read.phase = .leases(check, reader)
-            case .snapshot(let format):
+            case .snapshot:
+                guard let snapshot else { preconditionFailure("a snapshot that was not opened") }
                 // It has a connection of its own: it lasts as long as its client likes, and lists need this one.
-                let operation = try SnapshotOperation(pages: context.pages, format: format)
                 giveBack(reader)
-                read.phase = .snapshot(operation)
+                read.phase = .snapshot(snapshot)
                 queue.beginSnapshot(read)
                 lookAfter(snapshot: read)
                 admitNext()

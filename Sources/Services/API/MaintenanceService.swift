@@ -11,10 +11,11 @@ internal import Storage
 final class MaintenanceService {
     private let context: LoopContext
     private let desk: CallDesk
+    private let auth: LoopAuth
     private let reads: LongReads
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ reads: LongReads) {
-        (self.context, self.desk, self.reads) = (context, desk, reads)
+    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth, _ reads: LongReads) {
+        (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
     }
 
     var handlers: [Method: MethodHandler] {
@@ -27,10 +28,11 @@ final class MaintenanceService {
     }
 
     private func status(_ call: any ServiceCall) throws(CallFailure) {
-        let (alarms, revision) = try context.reading { (reader, state) throws(StorageError) in
-            (try AlarmTable(connection: reader.connection).all(), state.revision)
+        let (alarms, view) = try context.reading { (reader, view) throws(StorageError) in
+            (try AlarmTable(connection: reader.connection).all(), view)
         }
-        var response = StatusResponse(header: context.header(revision: revision))
+        try auth.check(.status, call, reading: view)
+        var response = StatusResponse(header: context.header(revision: view.revision))
         response.version = context.limits.version
         response.dbSize = context.status.totalBytes
         response.dbSizeInUse = context.status.bytesInUse
@@ -62,6 +64,7 @@ final class MaintenanceService {
     /// A hash that equal files, and only they, have in common (M7): that of all pages.
     private func hash(_ call: any ServiceCall) throws(CallFailure) {
         let hash = context.status.databaseHash
+        try auth.check(.hash, call)
         var writer = ProtoWriter()
         writer.hashResponse(
             context.header(revision: context.status.revision),

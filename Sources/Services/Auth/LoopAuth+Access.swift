@@ -37,6 +37,13 @@ extension LoopAuth {
         if try isEnabled() { try check(method, try caller(call.credentials)) }
     }
 
+    /// The same on a state that the call has pinned for reading, or on one that was pinned after it.
+    func check(
+        _ method: Method, _ call: any ServiceCall, reading view: StoreView
+    ) throws(CallFailure) {
+        if try isEnabled(reading: view) { try check(method, try caller(call.credentials)) }
+    }
+
     /// Refuses a read of keys that the caller may not see, on the state that it reads.
     func authorize(
         _ call: any ServiceCall, reading view: StoreView,

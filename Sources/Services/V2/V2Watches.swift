@@ -40,12 +40,23 @@ package final class V2Watches {
     private var next: Int64 = 0
     /// Whether all of them began while v3's users were checked.
     private var areChecked = false
+    private let admissions: WatchAdmissions
+    /// The watches that are checked again before they get events, oldest first.
+    private var unconfirmed: [Admission] = []
+
+    private struct Admission {
+        let number: UInt64
+        let watch: V2Watch
+        let need: V2Need
+        let client: V2Client
+    }
 
     /// What a watch is told of the past at once.
     private static let pastBytesMax = 1 << 20
 
     init(front: Front) {
         self.front = front
+        admissions = WatchAdmissions(front.context, front.desk)
     }
 
     /// Begins a watch and tells it at once what it wants to hear of the past.
@@ -94,11 +105,36 @@ package final class V2Watches {
         if watches.isEmpty { (next, areChecked) = (answer.index + 1, true) }
         areChecked = areChecked && front.auth.state.isEnabled
         watches[interest.path, default: []].append(watch)
+        // A discovery token is valid whatever the users are.
+        guard client.token == nil else { return nil }
+        let number = admissions.admit()
+        if !admissions.isConfirmed(number) {
+            unconfirmed.append(Admission(number: number, watch: watch, need: need, client: client))
+            confirm()
+        }
         return nil
+    }
+
+    private func confirm() {
+        admissions.confirm { [weak self] in self?.endUnauthorized() }
+    }
+
+    /// Ends the unconfirmed watches that the newest state does not permit; their clients are refused when they retry.
+    private func endUnauthorized() {
+        unconfirmed.removeAll { admissions.isConfirmed($0.number) }
+        for admission in unconfirmed {
+            let right = Result { () throws(CallFailure) in
+                try front.rightV2(admission.need, by: admission.client)
+            }
+            guard right != .success(.empty) else { continue }
+            remove(admission.watch)
+            admission.watch.end()
+        }
     }
 
     /// Forgets a watch whose client is gone.
     package func remove(_ watch: V2Watch) {
+        unconfirmed.removeAll { $0.watch === watch || admissions.isConfirmed($0.number) }
         watches[watch.interest.path]?.removeAll { $0 === watch }
         if watches[watch.interest.path]?.isEmpty == true { watches[watch.interest.path] = nil }
     }
@@ -106,7 +142,7 @@ package final class V2Watches {
     /// Ends all of them: the member stops, or does not get on.
     package func endAll() {
         let all = watches.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value)
-        watches = [:]
+        (watches, unconfirmed) = ([:], [])
         for watch in all { watch.end() }
     }
 
@@ -115,23 +151,35 @@ package final class V2Watches {
         guard !watches.isEmpty else { return }
         front.context.status.wishToKnow(loop: front.context.loop)
         do throws(CallFailure) {
-            // Whoever may go on comes again, and says who it is.
-            let isEnabled = try front.auth.isEnabled()
-            guard areChecked || !isEnabled else { return endAll() }
-            let answer = try front.readingV2 { (reader) throws(V2Failure) in
-                try reader.forEachEvent(from: next) { event in
-                    next = event.index + 1
-                    deliver(event)
-                    return true
+            let goOn = try front.context.reading { (keys, view) throws(StorageError) in
+                // Permissions are checked after the state with the events is pinned.
+                let isEnabled = Result { () throws(CallFailure) in
+                    try front.auth.isEnabled(reading: view)
                 }
-                return try reader.indexAnswer()
+                // Whoever may go on comes again, and says who it is.
+                guard areChecked || isEnabled == .success(false) else { return false }
+                endUnauthorized()
+                return try deliverEvents(of: V2Reader(keys.tree))
             }
-            // More has happened than is kept: whoever comes again with the index it has is told so.
-            if answer.error != nil { endAll() }
+            guard goOn else { return endAll() }
+            confirm()
         } catch {
             // Clients go on with another member.
             endAll()
         }
+    }
+
+    /// Returns false if more has happened than is kept: a client that comes again with its index is told so.
+    private func deliverEvents(of reader: V2Reader) throws(StorageError) -> Bool {
+        let answer = try answeringV2 { () throws(V2Failure) in
+            try reader.forEachEvent(from: next) { event in
+                next = event.index + 1
+                deliver(event)
+                return true
+            }
+            return .empty
+        }
+        return answer.error == nil
     }
 
     private func deliver(_ event: TreeEvent) {

@@ -90,7 +90,8 @@ package final class WatchHub {
     ///
     /// - Parameter refusal: why the client may not have it (W20).
     func create(
-        _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil
+        _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
+        admission: UInt64 = 0
     ) throws(StorageError) {
         stream.isLeft = false
         let state = try store.state()
@@ -109,6 +110,7 @@ package final class WatchHub {
         }
         let next = request.startRevision == 0 ? state.revision + 1 : request.startRevision
         let watcher = Watcher(request, id: id, stream: stream, nextRevision: next)
+        watcher.admission = admission
         #if SIMULATION
             if ServerBug.watchBeginsEarly.isPlanted, next > 1 { watcher.nextRevision = next - 1 }
         #endif

@@ -12,10 +12,14 @@ final class WatchService {
     private let context: LoopContext
     private let desk: CallDesk
     private let auth: LoopAuth
+    private let admissions: WatchAdmissions
+    /// The permissions that the unconfirmed watches were last checked against.
+    private var reviewed: AuthMark?
     let hub: WatchHub
 
     init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth, _ hub: WatchHub) {
         (self.context, self.desk, self.auth, self.hub) = (context, desk, auth, hub)
+        admissions = WatchAdmissions(context, desk)
     }
 
     var handlers: [Method: MethodHandler] { [.watch: MethodHandler(watch)] }
@@ -28,7 +32,10 @@ final class WatchService {
             switch request {
             case .none: break
             case .create(let create):
-                try hub.create(create, on: stream, refusal: refusal(call, create))
+                let refusal = refusal(call, create)
+                let admission = refusal == nil ? admissions.admit() : 0
+                try hub.create(create, on: stream, refusal: refusal, admission: admission)
+                confirm()
             case .cancel(let cancel): try hub.cancel(cancel.watchID, on: stream)
             case .progress: try hub.progress(on: stream)
             }
@@ -57,6 +64,43 @@ final class WatchService {
             return error.status
         }
     }
+
+    /// The hub, after every watch that must not see newly published events has ended.
+    func reviewedHub() -> WatchHub {
+        if admissions.hasUnconfirmed {
+            review()
+            confirm()
+        }
+        return hub
+    }
+
+    private func confirm() {
+        admissions.confirm { [weak self] in self?.review() }
+    }
+
+    /// Checks the unconfirmed watches again if permissions have changed.
+    ///
+    /// The whole stream ends, with a code after which clients reconnect: each watch is then refused, or resumes, by
+    /// the permissions and the token that the client has by then.
+    private func review() {
+        let mark = context.status.authMark
+        guard reviewed != mark else { return }
+        reviewed = mark
+        for stream in hub.streams {
+            let watchers = stream.watchers.filter { !admissions.isConfirmed($0.admission) }
+            guard !watchers.isEmpty else { continue }
+            do throws(CallFailure) {
+                try auth.authorize(stream.call) { (access) throws(EtcdError) in
+                    for watcher in watchers { try access.read(watcher.range.bounds) }
+                }
+            } catch {
+                desk.end(stream.call, Self.stalePermissions)
+            }
+        }
+    }
+
+    private static let stalePermissions = RPCStatus(
+        .unavailable, "the watch was authorized by permissions that have changed: create it again")
 
     /// Ends a half-closed stream whose last watch was canceled; all others go on (W17).
     ///

@@ -20,6 +20,8 @@ final class Watcher {
     /// Only moved when the watch leaves or enters the live index, or catches up: a live watch has seen
     /// everything the hub has delivered.
     var nextRevision: Int64
+    /// Its number in `WatchAdmissions`.
+    var admission: UInt64 = 0
     /// Whether the hub hands it events as they come.
     var isLive = false
     /// Whether the client, or the server, ended it.

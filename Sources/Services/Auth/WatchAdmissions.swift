@@ -1,0 +1,59 @@
+// WatchAdmissions.swift: which watches of an event loop were authorized by a state that may have been stale.
+// Belongs here: numbering them, and the read index that confirms them. Never here: checking or ending a watch.
+// Source: Rules.md W20.
+//
+// A watch starts without a quorum, so a lagging member authorizes it by old permissions. Until the member has applied
+// a read index that was requested after the watch started, the watch is checked again before it gets events. From
+// then on it is not checked any more, as in etcd.
+
+internal import Calls
+internal import Member
+
+/// The unconfirmed watches of one service; confined to its event loop.
+final class WatchAdmissions {
+    private let context: LoopContext
+    private let desk: CallDesk
+    private var newest: UInt64 = 0
+    private var confirmed: UInt64 = 0
+    private var isRequesting = false
+
+    init(_ context: LoopContext, _ desk: CallDesk) {
+        (self.context, self.desk) = (context, desk)
+    }
+
+    var hasUnconfirmed: Bool { confirmed < newest }
+
+    func isConfirmed(_ admission: UInt64) -> Bool { admission <= confirmed }
+
+    /// The number of a watch that was just authorized; a single-node cluster is never stale, and confirms it at once.
+    func admit() -> UInt64 {
+        guard !context.status.readsLocally else { return 0 }
+        newest += 1
+        return newest
+    }
+
+    /// Requests a read index for the unconfirmed watches, unless a request is in flight.
+    ///
+    /// If the request fails they stay unconfirmed until the next call of this function.
+    ///
+    /// - Parameter review: checks the unconfirmed watches; called once the read index is applied.
+    func confirm(after review: @escaping () -> Void) {
+        guard hasUnconfirmed, !isRequesting else { return }
+        isRequesting = true
+        let covered = newest
+        let call = InnerCall(with: Credentials(), load: nil, expires: nil, isAwaited: true) {
+            [weak self] result in
+            guard let self else { return }
+            isRequesting = false
+            guard case .success = result else { return }
+            confirmed = covered
+            confirm(after: review)
+        }
+        desk.attempt(call) { () throws(CallFailure) in
+            try desk.whenLinearizable(call) {
+                review()
+                call.finish(.ok)
+            }
+        }
+    }
+}
