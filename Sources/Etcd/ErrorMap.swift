@@ -74,6 +74,9 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case permissionNotGranted = "etcdserver: permission is not granted to the role"
     case authNotEnabled = "etcdserver: authentication is not enabled"
     case invalidAuthManagement = "etcdserver: invalid auth management"
+    /// While v3 auth is on, its root replaces the users of API v2: an anonymous caller must not bring that about.
+    case v2AuthEnabled =
+        "auth: v2 auth is enabled, and v3 auth would override it: disable v2 auth first"
     /// A login where only the key to verify tokens is given.
     case verifyOnlyKey = "auth: token signing attempted with verify-only key"
     /// bcrypt looks at no more of a password, so a longer one is refused rather than cut.
@@ -149,7 +152,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .downgradeInProgress, .noDowngradeInProgress, .notLeader, .notCapable,
             .notSupportedForLearner, .rootUserNotFound, .rootRoleNotGranted, .userExists,
             .userNotFound, .roleExists, .roleNotFound, .roleNotGranted, .permissionNotGranted,
-            .authNotEnabled:
+            .authNotEnabled, .v2AuthEnabled:
             .failedPrecondition
         case .compacted, .futureRevision, .leaseTTLTooLarge:
             .outOfRange

@@ -67,6 +67,10 @@ struct ErrorMapTests {
         (.roleNotGranted, 9, "etcdserver: role is not granted to the user"),
         (.permissionNotGranted, 9, "etcdserver: permission is not granted to the role"),
         (.authNotEnabled, 9, "etcdserver: authentication is not enabled"),
+        (
+            .v2AuthEnabled, 9,
+            "auth: v2 auth is enabled, and v3 auth would override it: disable v2 auth first"
+        ),
         (.invalidAuthManagement, 3, "etcdserver: invalid auth management"),
         (.passwordTooLong, 2, "bcrypt: password length exceeds 72 bytes"),
         (.passwordHoldsNUL, 3, "bcrypt: a password must not hold a NUL"),

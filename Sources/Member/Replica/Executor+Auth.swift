@@ -35,6 +35,10 @@ extension Executor {
         guard !auth.isEnabled else { return }
         guard let root = auth.user(AuthState.root) else { throw .refused(.rootUserNotFound) }
         guard root.roles.contains(AuthState.root) else { throw .refused(.rootRoleNotGranted) }
+        // Anybody may call this, and the root of v3 then has every key of v2.
+        guard try !storing({ () throws(StorageError) in try v2.isAuthEnabled() }) else {
+            throw .refused(.v2AuthEnabled)
+        }
         // The revision stays: what users and roles say is not changed by it (A2).
         try writeAuth(raisesRevision: false) { (table) throws(StorageError) in
             try table.setEnabled(true)

@@ -57,6 +57,16 @@ package final class V2Tree {
         return answer == .empty ? nil : answer
     }
 
+    /// Whether requests are checked against the users of API v2.
+    func isAuthEnabled() throws(StorageError) -> Bool {
+        // Only then is an anonymous caller refused the role "root".
+        let answer = try answeringV2 { () throws(V2Failure) in
+            try reader.check(.root, nil)
+            return .empty
+        }
+        return answer != .empty
+    }
+
     private func answer(to command: V2Command, now: Tick) throws(StorageError) -> V2Answer {
         try answeringV2 { () throws(V2Failure) in
             if let account = command.account { return try change(account, command, now: now) }

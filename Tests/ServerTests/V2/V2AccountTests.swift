@@ -111,8 +111,15 @@ import Testing
         let options = UserAddOptions(noPassword: true)
         try rig.run(.auth(.addUser(AuthUserAddRequest(name: "root", options: options))))
         try rig.run(.auth(.grantRole(AuthUserRoleRequest(user: "root", role: "root"))))
+        // Only the root of v2 can clear the way for v3 auth.
+        #expect(throws: RequestFailure.self) { try rig.run(.auth(.enable)) }
+        var disable = V2Command(.delete, V2Account.checks)
+        disable.login = Self.root
+        try rig.run(.v2(disable))
         try rig.run(.auth(.enable))
         let caller = Caller(name: Array("root".utf8), revision: rig.executor.auth.revision)
+        let enable = V2Command(.put, V2Account.checks)
+        #expect(try V2Answer(decoding: rig.run(.v2(enable), by: .user(caller))).refusal == nil)
         let command = V2Command(.put, V2Path(.keys, "/a".utf8))
         #expect(try V2Answer(decoding: rig.run(.v2(command), by: .user(caller))).error == nil)
         #expect(throws: RequestFailure.self) { try put(by: Self.root) }
