@@ -51,6 +51,8 @@ package struct V2AccountRefusal: Error, Hashable, Sendable {
 
     /// Whoever asks may not.
     package static let credentials = V2AccountRefusal(401, "Insufficient credentials")
+    /// The directory has as many entries as `V2Command.entriesMax` allows.
+    package static let directoryFull = V2AccountRefusal(403, "the directory is full")
 }
 
 /// A user of API v2, or what is to become of one.

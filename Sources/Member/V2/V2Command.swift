@@ -46,6 +46,10 @@ package struct V2Command: WireMessage, Hashable {
     package var endsWithSlash = false
     /// Whether its client has shown the token of a discovery service; what that is good for is in V2Token.swift.
     package var isByToken = false
+    /// How many entries, hidden ones included, the parent directory may have afterwards; 0 for any number.
+    ///
+    /// The leader checks this when it executes the command, so the limit holds under concurrent requests.
+    package var entriesMax: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -93,6 +97,7 @@ package struct V2Command: WireMessage, Hashable {
                 login = found
             case 17: endsWithSlash = try reader.bool(field)
             case 18: isByToken = try reader.bool(field)
+            case 19: entriesMax = try reader.uint64(field)
             case 14:
                 let number = try reader.uint64(field)
                 guard let known = Action(rawValue: number) else { throw .unknownKind(number) }
@@ -137,6 +142,7 @@ package struct V2Command: WireMessage, Hashable {
         if let login { writer.message(16, login) }
         writer.bool(17, endsWithSlash)
         writer.bool(18, isByToken)
+        writer.uint64(19, entriesMax)
     }
 }
 

@@ -67,8 +67,27 @@ package final class V2Tree {
         return answer != .empty
     }
 
+    /// Refuses a command whose directory is as full as the command allows.
+    private func checkEntries(for command: V2Command) throws(V2Failure) {
+        let names = V2Path(command.root, command.path.array).names
+        let directory: TreeNode
+        do throws(V2Failure) {
+            directory = try reader.node(at: V2Path(command.root, names: Array(names.dropLast())))
+        } catch .refused {
+            // The command creates the directory, or fails for the same reason.
+            return
+        }
+        guard directory.isDirectory else { return }
+        let limit = Int(min(command.entriesMax, UInt64(Int32.max)))
+        let count = try storingV2 { () throws(StorageError) in
+            try tables.exist() ? tables.count(in: directory.directory, upTo: limit) : 0
+        }
+        guard count < limit else { throw .account(.directoryFull) }
+    }
+
     private func answer(to command: V2Command, now: Tick) throws(StorageError) -> V2Answer {
         try answeringV2 { () throws(V2Failure) in
+            if command.entriesMax > 0 { try checkEntries(for: command) }
             if let account = command.account { return try change(account, command, now: now) }
             return try carryOut(command, V2Path(command.root, command.path.array), now: now)
         }

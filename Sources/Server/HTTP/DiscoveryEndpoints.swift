@@ -102,6 +102,10 @@ final class DiscoveryEndpoints {
     private static let needsUser =
         "users are checked here: ask as root, as by curl -u root:PASSWORD. The URL then needs no user"
 
+    private static let tooManyTokens =
+        "there are \(tokensMax) tokens: try again once some have ended"
+    private static let tooManyMembers = "too many members have registered"
+
     private func make(_ exchange: V2Exchange, _ client: V2Client) {
         guard exchange.isAllowed("GET", "PUT", "POST") else { return }
         let text = exchange.request.query.first { $0.0 == "size" }?.1 ?? "\(Self.sizeWithout)"
@@ -113,8 +117,7 @@ final class DiscoveryEndpoints {
         }
         list(exchange, V2Token.registry, client) { [self] directory in
             guard (directory?["nodes"]?.elements ?? []).count < Self.tokensMax else {
-                return exchange.respond(
-                    503, text: "there are \(Self.tokensMax) tokens: try again once some have ended")
+                return exchange.respond(503, text: Self.tooManyTokens)
             }
             var generator = SystemRandomNumberGenerator()
             let token = V2Token(
@@ -123,6 +126,7 @@ final class DiscoveryEndpoints {
                 })
             var begin = Self.creation(token.path)
             begin.isDirectory = true
+            begin.entriesMax = UInt64(Self.tokensMax)
             begin.timeToLive = UInt64(Self.lifeSeconds)
             var config = Self.creation(V2Path(.keys, token.path.text + "/_config/size".utf8))
             config.value = Bytes(Array("\(size)".utf8))
@@ -152,6 +156,8 @@ final class DiscoveryEndpoints {
     ) {
         exchange.call = front.changeV2(command, by: client) { result in
             switch result {
+            case .success(let answer) where answer.refusal == .directoryFull:
+                exchange.respond(503, text: Self.tooManyTokens)
             case .success(let answer) where answer.error == nil: next()
             case .success(let answer): exchange.refuse(answer.error ?? V2Error(.raftInternal))
             case .failure(let status): exchange.respond(503, text: status.message)
@@ -197,11 +203,19 @@ final class DiscoveryEndpoints {
             guard let directory, let rest = directory["ttl"]?.integer, rest >= Self.restSecondsMin
             else { return exchange.refuse(V2Error(.keyNotFound, "/\(token.text)")) }
             guard (directory["nodes"]?.elements ?? []).count < Self.registrationsMax else {
-                return exchange.respond(403, text: "too many members have registered")
+                return exchange.respond(403, text: Self.tooManyMembers)
             }
             var command = Self.creation(V2Path(.keys, path.utf8))
             command.value = given
-            exchange.run(.change(command), by: client)
+            (exchange.keys, exchange.client) = (.change(command), client)
+            // The check above only saves a write; the leader's is the one that holds. One entry is _config.
+            command.entriesMax = UInt64(Self.registrationsMax + 1)
+            exchange.call = self.front.changeV2(command, by: client) { result in
+                if case .success(let answer) = result, answer.refusal == .directoryFull {
+                    return exchange.respond(403, text: Self.tooManyMembers)
+                }
+                exchange.answer(result, to: .create)
+            }
         }
     }
 

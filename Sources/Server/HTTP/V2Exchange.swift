@@ -191,7 +191,8 @@ final class V2Exchange {
         }
     }
 
-    private func answer(_ result: Result<V2Answer, RPCStatus>, to operation: V2Command.Operation?) {
+    /// Responds with the result of a read, or of an operation.
+    func answer(_ result: Result<V2Answer, RPCStatus>, to operation: V2Command.Operation?) {
         guard stream.isOpen else { return }
         switch result {
         case .failure(let status): refuse(status)
