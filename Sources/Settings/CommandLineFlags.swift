@@ -32,7 +32,10 @@ struct CommandLineFlags: Equatable {
             // As in Go it ends the flags, and etcd takes no other words.
             if word == "--", rest.isEmpty { break }
             guard word.hasPrefix("-"), word != "-", word != "--" else {
-                throw .strayArgument(text: word)
+                // It may be the value of the flag before it, or the rest of that value.
+                let before = items.last.flatMap { find($0.name) }
+                let isSecret = word.contains("://") || before.map { $0.shown(word) != word } == true
+                throw .strayArgument(text: isSecret ? Flag.redacted : word)
             }
             let dashes = word.hasPrefix("--") ? 2 : 1
             let (name, given) = String(word.dropFirst(dashes)).splitOnce(at: "=")

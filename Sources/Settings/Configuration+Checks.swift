@@ -48,6 +48,7 @@ extension Configuration {
         guard !text.isEmpty else { return .off }
         let label =
             given.setting("auto-compaction-retention")?.label ?? "--auto-compaction-retention"
+        let shown = FlagTable.flag(named: "auto-compaction-retention")?.shown(text) ?? text
         if given.text("auto-compaction-mode") == "revision" {
             if GoInteger.parse(text, as: Int64.self) == nil, GoDuration.parse(text) != nil {
                 // etcd takes its nanoseconds for a number of revisions, which no store ever has.
@@ -58,7 +59,7 @@ extension Configuration {
             }
             guard let count = GoInteger.parse(text, as: Int64.self), count >= 0 else {
                 throw .badValue(
-                    setting: label, value: text,
+                    setting: label, value: shown,
                     expected: "a number of revisions, as --auto-compaction-mode is revision")
             }
             return count == 0 ? .off : .revisions(count)
@@ -68,7 +69,8 @@ extension Configuration {
         }
         guard let duration = GoDuration.parse(text) else {
             throw .badValue(
-                setting: label, value: text, expected: "a number of hours or a duration such as 5m")
+                setting: label, value: shown, expected: "a number of hours or a duration such as 5m"
+            )
         }
         return duration == .zero ? .off : .periodic(duration)
     }

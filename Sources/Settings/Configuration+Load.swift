@@ -180,9 +180,11 @@ extension Configuration {
             do {
                 try flag.value.apply(text, &self)
             } catch {
-                throw .badValue(setting: label, value: text, expected: error.expected)
+                throw .badValue(
+                    setting: label, value: flag.shown(text),
+                    expected: flag.scrubbing(error.expected, of: text))
             }
-            given.warnings += remarks.map { "\(label): \($0)" }
+            given.warnings += remarks.map { "\(label): \(flag.scrubbing($0, of: text))" }
             remarks = []
             guard !Self.isDefault(text, of: flag) else { continue }
             switch flag.standing {

@@ -7,6 +7,7 @@ internal import Etcd
 internal import Machine
 internal import Member
 internal import Services
+internal import Settings
 internal import Storage
 internal import Transport
 
@@ -316,7 +317,8 @@ final class Endpoints {
     private var variables: HTTPResponse {
         let status = front.context.status
         let process = ProcessStatistics.read()
-        let arguments = ProcessArguments.all.map(JSONText.quoted).joined(separator: ",")
+        let arguments = Flag.redacting(ProcessArguments.all).map(JSONText.quoted)
+            .joined(separator: ",")
         let isLeading = status.leader == front.context.identity.memberID
         let role = isLeading ? "StateLeader" : "StateFollower"
         let text = """

@@ -36,7 +36,10 @@ struct V3FounderRegistry: FounderRegistry {
                         host: url.host, port: url.scheme.isUnix ? nil : url.port,
                         tls: url.scheme.isSecure ? tls : nil))
             } catch {
-                throw .refused("--discovery-endpoints: \(text): expected \(error.expected)")
+                // The text may contain a password.
+                throw .refused(
+                    "--discovery-endpoints: endpoint \(targets.count + 1): expected \(error.expected)"
+                )
             }
         }
         self.targets = targets
