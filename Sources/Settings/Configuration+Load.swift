@@ -2,7 +2,7 @@
 // here: precedence and warnings. Never here: single values (Flag.swift), checks across them
 // (Configuration+Checks.swift). Source: etcd: a configuration file makes flags and variables
 // ignored; else a flag wins over its variable; unknown variables and unknown keys of the file only
-// warn.
+// warn, unless they were meant to restrict access (ConfigurationFile+Security.swift).
 
 internal import Etcd
 
@@ -141,15 +141,21 @@ extension Configuration {
         let isOld = { (item: ConfigurationFile.Item) in
             FlagTable.name(forKey: item.key).map { FlagTable.flag(named: $0)?.name != $0 } ?? false
         }
+        var unknown: [ConfigurationFile.Item] = []
         for item in file.items.filter(isOld) + file.items.filter({ !isOld($0) }) {
             guard let name = FlagTable.name(forKey: item.key),
                 let flag = FlagTable.flag(named: name)
             else {
                 given.warnings.append("unknown key \(item.key) in \(path)")
+                unknown.append(item)
                 continue
             }
             let text = ConfigurationFile.flagText(item, for: flag)
             given.give(flag, as: name, text: text, label: "\(item.key) in \(path)")
+        }
+        let problems = unknown.compactMap { $0.securityProblem(beside: given) }
+        guard problems.isEmpty else {
+            throw .file(path: path, problem: problems.joined(separator: "; "))
         }
     }
 

@@ -54,7 +54,7 @@ package enum FlagTable {
     }
 
     /// Levenshtein's distance in bytes; names are short, so the plain table is enough.
-    private static func editDistance(_ left: String, _ right: String) -> Int {
+    static func editDistance(_ left: String, _ right: String) -> Int {
         let target = Array(right.utf8.prefix(64))
         var row = Array(0...target.count)
         for (i, byte) in left.utf8.prefix(64).enumerated() {

@@ -227,13 +227,13 @@ import Transport
         }
     }
 
-    @Test("file: an unknown key warns, also one below a known section")
+    @Test("file: an unknown key warns, also one below a section that is not about security")
     func unknownKey() throws {
         let loaded = try loadConfiguration(
-            "--config-file=c", files: ["c": "nam: x\nclient-transport-security: {crt: y}\n"])
+            "--config-file=c", files: ["c": "nam: x\ndiscovery-config: {tokn: y}\n"])
         #expect(
             loaded.warnings == [
-                "unknown key client-transport-security.crt in c", "unknown key nam in c",
+                "unknown key discovery-config.tokn in c", "unknown key nam in c",
             ])
     }
 

@@ -1,0 +1,73 @@
+// ConfigurationFile+Security.swift: unknown keys of --config-file that were meant to restrict access.
+// Belongs here: recognizing them, and saying where they belong. Never here: keys that are known
+// (Configuration+Load.swift). etcd ignores these keys, and then serves clients that the operator meant to keep out.
+
+internal import Etcd
+
+extension ConfigurationFile.Item {
+    private static let sections = ["client-transport-security", "peer-transport-security"]
+
+    /// The flags that must not be ignored.
+    private static let protective: [Flag] = FlagTable.all.filter { flag in
+        ["cors", "host-whitelist", "auth-token", "martlet-join-token-file"].contains(flag.name)
+            || flag.key?.hasPrefix("discovery-config.c") == true
+            || flag.group == .security && flag.name != "self-signed-cert-validity"
+    }
+
+    /// Why the start must not go on with this unknown key; nil if a warning is enough.
+    ///
+    /// - Parameter given: what the known keys of the file say.
+    func securityProblem(beside given: GivenSettings) -> String? {
+        // Turning something off that is off by default changes nothing.
+        guard !["", "false", "no", "off"].contains(text.lowercased()) else { return nil }
+        let (section, name) = parts
+        let isInSection = Self.sections.contains(section)
+        let ignored = "\(key) would be ignored"
+        if section.isEmpty, Self.sections.contains(name) {
+            return "\(ignored): it is a section, with keys such as cert-file indented below it"
+        }
+        let meant = Self.flag(named: name, near: section, among: Self.protective)
+        guard let flag = meant ?? (isInSection ? FlagTable.flag(named: name) : nil) else {
+            guard isInSection else { return nil }
+            let keys = FlagTable.security.compactMap { $0.key?.splitOnce(at: "\(section).").1 }
+            return "\(ignored): the keys of \(section) are \(keys.joined(separator: ", "))"
+        }
+        // A copy of a setting that is also in its proper place.
+        guard given.setting(flag.name)?.text != ConfigurationFile.flagText(self, for: flag) else {
+            return nil
+        }
+        guard let proper = flag.key else {
+            return "\(ignored): --\(flag.name) has no key, and works only without --config-file"
+        }
+        let (head, tail) = proper.splitOnce(at: ".")
+        let place = tail.map { "\($0) in the section \(head)" } ?? "\(head) at the top level"
+        return "\(ignored): write it as \(place)"
+    }
+
+    /// The section, empty at the top level, and the key in it; spelled as flags are, also if written as a variable.
+    private var parts: (section: String, name: String) {
+        let plain = String(key.lowercased().map { $0 == "_" ? "-" : $0 })
+        let (head, tail) = plain.splitOnce(at: ".")
+        let name = (tail ?? head).drop { $0 == "-" }.trimmingPrefix("etcd-")
+        return (tail == nil ? "" : head, String(name))
+    }
+
+    /// The flag whose name or key is this name, or a misspelling of it.
+    private static func flag(named name: String, near section: String, among flags: [Flag]) -> Flag?
+    {
+        // Below a section for peers "cert-file" is the peers' certificate.
+        let ordered =
+            flags.filter { $0.name.hasPrefix("peer-") == section.hasPrefix("peer") } + flags
+        let distances = ordered.map { flag in
+            // The keys of discovery-config are too short to stand alone.
+            let leaf = flag.group == .security ? flag.key?.splitOnce(at: ".").1 : nil
+            return [flag.name, leaf ?? flag.name].map { FlagTable.editDistance($0, name) }.min()
+                ?? .max
+        }
+        // Short names are too close to other words, and are recognized only as they are.
+        guard let least = distances.min(), least <= min(2, name.utf8.count / 6),
+            let place = distances.firstIndex(of: least)
+        else { return nil }
+        return ordered[place]
+    }
+}
