@@ -25,7 +25,9 @@ package struct StorageFolder: Equatable, Sendable {
 
         /// The node as the files have it; all lines but the first are indented.
         package func text(indent: String) -> String {
-            "ID: \(id)\n\(indent)Address: \(address)\n\(indent)Role: \(role)\n"
+            // To YAML the bracket of an IPv6 address begins a list.
+            let value = address.hasPrefix("[") ? "'\(address)'" : address
+            return "ID: \(id)\n\(indent)Address: \(value)\n\(indent)Role: \(role)\n"
         }
     }
 
@@ -41,6 +43,8 @@ package struct StorageFolder: Equatable, Sendable {
     private(set) var newAddress: String?
     /// The keys of tuning.yaml.
     private(set) var tuning: [String] = []
+    /// Whether an earlier release wrote IPv6 addresses without quotes, which no other program can parse.
+    package var hasUnquotedAddresses = false
 
     /// An empty one.
     package init() {}
@@ -49,10 +53,16 @@ package struct StorageFolder: Equatable, Sendable {
     package init(
         _ directory: String, read: (String) throws(ConfigurationError) -> String?
     ) throws(ConfigurationError) {
-        func items(_ name: String) throws(ConfigurationError) -> [String: String]? {
+        var isRepaired = false
+        func items(_ name: String, only keys: [String]? = nil) throws(ConfigurationError)
+            -> [String: String]?
+        {
             let path = "\(directory)/\(name)"
             guard let text = try read(path) else { return nil }
-            let items = try ConfigurationFile(yaml: text, path: path).items
+            let quoted = Self.quotingAddresses(text)
+            if name == "info.yaml" { isRepaired = quoted != text }
+            let items = try ConfigurationFile(yaml: quoted, path: path).items
+            if let keys { try Self.check(items, areAmong: keys, in: path) }
             return Dictionary(items.map { ($0.key.lowercased(), $0.text) }) { $1 }
         }
         func address(_ items: [String: String], _ name: String) throws(ConfigurationError) -> String
@@ -67,7 +77,7 @@ package struct StorageFolder: Equatable, Sendable {
             }
             return text
         }
-        if let items = try items("init.yaml") {
+        if let items = try items("init.yaml", only: ["Address", "Cluster"]) {
             initialAddress = try address(items, "init.yaml")
             cluster = (items["cluster"] ?? "").split(separator: ",").map(String.init)
             for node in cluster where EndpointURL(valid: "http://\(node)") == nil {
@@ -82,16 +92,44 @@ package struct StorageFolder: Equatable, Sendable {
                 address: try address(items, "info.yaml"),
                 role: items["role"].flatMap { Int($0) } ?? 0)
         }
-        if let items = try items("update.yaml") { newAddress = try address(items, "update.yaml") }
+        if let items = try items("update.yaml", only: ["Address"]) {
+            newAddress = try address(items, "update.yaml")
+        }
         tuning = (try items("tuning.yaml") ?? [:]).keys.sorted()
-        if let text = try read("\(directory)/cluster.yaml") { nodes = Self.nodes(text) }
+        let list = try read("\(directory)/cluster.yaml") ?? ""
+        nodes = Self.nodes(list)
+        hasUnquotedAddresses = isRepaired || Self.quotingAddresses(list) != list
+    }
+
+    /// Refuses unknown keys: if a misspelled Cluster were ignored, the node would bootstrap a second cluster.
+    private static func check(
+        _ items: [ConfigurationFile.Item], areAmong keys: [String], in path: String
+    ) throws(ConfigurationError) {
+        for item in items where !keys.contains(where: { $0.lowercased() == item.key.lowercased() })
+        {
+            throw .file(
+                path: path,
+                problem: "unknown key \(item.key): expected only \(keys.joined(separator: " and "))"
+            )
+        }
+    }
+
+    /// The text with quotes around each `[IPv6]:PORT` that ends a line, as a value or as an item of a list.
+    private static func quotingAddresses(_ text: String) -> String {
+        text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+            guard let start = line.firstIndex(of: "["),
+                line[..<start].hasSuffix(": ") || line[..<start].hasSuffix("- "),
+                EndpointURL(valid: "http://\(line[start...])") != nil
+            else { return String(line) }
+            return "\(line[..<start])'\(line[start...])'"
+        }.joined(separator: "\n")
     }
 
     /// Reads cluster.yaml; empty if it is none, for it is only a hint.
     package static func nodes(_ text: String) -> [Node] {
         let root: YAML?
         do throws(YAML.Problem) {
-            root = try YAML.first(of: text)
+            root = try YAML.first(of: quotingAddresses(text))
         } catch {
             return []
         }

@@ -96,15 +96,17 @@ final class ClusterFiles: @unchecked Sendable {
             // As dqlite's own: this one's role stays what it was.
             if let own = nodes.first(where: { $0.id == member.id }),
                 own.address != written.info?.address || own.id != written.info?.id
+                    || written.hasUnquotedAddresses
             {
                 try disk.replace("\(directory)/info.yaml", with: own.text(indent: ""))
                 written.info = own
             }
-            if nodes != written.nodes {
+            if nodes != written.nodes || written.hasUnquotedAddresses {
                 let text = nodes.map { "- " + $0.text(indent: "  ") }.joined()
                 try disk.replace("\(directory)/cluster.yaml", with: text)
                 written.nodes = nodes
             }
+            written.hasUnquotedAddresses = false
             // What they asked for is in the table of members.
             for name in ["init.yaml", "update.yaml"] where try disk.exists("\(directory)/\(name)") {
                 try disk.remove("\(directory)/\(name)")

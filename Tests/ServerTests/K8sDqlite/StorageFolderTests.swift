@@ -41,6 +41,29 @@ import Testing
         #expect(refused([], ["init.yaml": "{"]).contains("/s/init.yaml: not valid YAML"))
     }
 
+    @Test("files: an unknown key in init.yaml or update.yaml ends the start")
+    func unknownKeys() {
+        #expect(
+            refusalOfK8sDqlite(files: ["init.yaml": "Clusters:\n- b:1\nAddress: a:1"]).hasSuffix(
+                "/s/init.yaml: unknown key Clusters: expected only Address and Cluster"))
+        let files = ["info.yaml": Self.info, "update.yaml": "Address: a:1\nCluster: [b:1]"]
+        #expect(refusalOfK8sDqlite(files: files).contains("/s/update.yaml: unknown key Cluster"))
+    }
+
+    @Test("files: an IPv6 address is written in quotes, and read with or without them")
+    func ipv6() throws {
+        let node = StorageFolder.Node(id: 7, address: "[fd00::1]:19001", role: 0)
+        let quoted = [
+            "info.yaml": node.text(indent: ""), "cluster.yaml": "- " + node.text(indent: "  "),
+        ]
+        #expect(quoted["info.yaml"] == "ID: 7\nAddress: '[fd00::1]:19001'\nRole: 0\n")
+        for files in [quoted, quoted.mapValues { $0.filter { $0 != "'" } }] {
+            let folder = try folder(files)
+            #expect(folder.info == node && folder.nodes == [node])
+            #expect(folder.hasUnquotedAddresses == (files != quoted))
+        }
+    }
+
     @Test("update.yaml: it counts for a node that is alone")
     func update() throws {
         let own = "- ID: 7\n  Address: 10.0.0.1:19001\n  Role: 0\n"
