@@ -13,6 +13,9 @@ extension Configuration {
         "discovery-srv-name",
     ]
 
+    /// The default of `--max-request-bytes`: gRPC's 4 MiB, which k8s-dqlite accepts, and room for the transaction.
+    private static let k8sDqliteRequestBytes = (4 << 20) + (64 << 10)
+
     /// Reads a command line of k8s-dqlite; flags of a member that it does not know count as well.
     ///
     /// - Parameters:
@@ -84,6 +87,9 @@ extension Configuration {
             (listenClientURLs, advertiseClientURLs) = ([listen], [listen])
         }
         if settings.servesMetrics, let url = settings.metricsURL { listenMetricsURLs.append(url) }
+        if others.setting("max-request-bytes") == nil {
+            maxRequestBytes = Self.k8sDqliteRequestBytes
+        }
         logLevel = settings.isDebug ? .debug : settings.logLevel
         watchProgressNotifyInterval = settings.progressInterval
     }
