@@ -46,7 +46,7 @@ LATE = [
 ]
 # Key: create revision, revision, version, lease, value.
 NOW = {
-    b"compact_rev_key": (1, 1, 1, 0, b""),
+    b"compact_rev_key": (1, 1, 1, 0, b"3"),
     b"/registry/pods/a": (2, 4, 2, 0, b"two\x00\xff"),
     b"/registry/events/e": (7, 7, 1, 3600, b"event"),
     b"/registry/masterleases/m": (8, 8, 1, 15, b""),

@@ -42,6 +42,15 @@ final class KineRows: KineContent {
     private static let valueBytes =
         "CASE typeof(value) WHEN 'blob' THEN length(value) ELSE length(CAST(value AS BLOB)) END"
 
+    /// The value of a row.
+    ///
+    /// The old servers leave that of `compact_rev_key` empty, and keep the compacted revision in `prev_revision`.
+    /// kube-apiserver parses the value as that revision in decimal, and logs an error every second if it can't.
+    private static let value = """
+        CASE WHEN CAST(name AS TEXT) = 'compact_rev_key' AND NOT deleted AND coalesce(length(value), 0) = 0 \
+        THEN CAST(printf('%d', max(0, coalesce(prev_revision, 0))) AS BLOB) ELSE value END
+        """
+
     /// Whether a database has the table, in the order of its ids: to sort it would take memory.
     static func areIn(_ connection: Connection) throws(StorageError) -> Bool {
         try connection.integer(
@@ -125,7 +134,7 @@ final class KineRows: KineContent {
         let order = keys.statement(
             "SELECT id, birth, version, lease FROM key WHERE NOT isDeleted ORDER BY id")
         let content = try source.connection().statement(
-            "SELECT name, value FROM kine WHERE id = ?1")
+            "SELECT name, \(Self.value) FROM kine WHERE id = ?1")
         while try Self.sorting(path, { () throws(StorageError) in try order.step() }) {
             let id = order.integer(0)
             content.bind(1, id)
@@ -164,7 +173,7 @@ final class KineRows: KineContent {
     func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
         try Self.sorting(path) { () throws(StorageError) in try self.keys.execute("DELETE FROM key")
         }
-        try scan("value, \(Self.valueBytes)", body)
+        try scan("\(Self.value), \(Self.valueBytes)", body)
     }
 
     /// Reads all rows, and notes what they say of their keys.

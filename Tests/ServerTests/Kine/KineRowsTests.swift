@@ -49,8 +49,8 @@ import Testing
             try KineSource.open(
                 [folder.path], through: revision, beside: folder.path, disk: PosixDisk())
         }
-        #expect(try source(3)?.content.texts == ["compact_rev_key= 1/1 v1", "/a=2 2/3 v2"])
-        #expect(try source(4)?.content.texts == ["compact_rev_key= 1/1 v1"])
+        #expect(try source(3)?.content.texts == ["compact_rev_key=3 1/1 v1", "/a=2 2/3 v2"])
+        #expect(try source(4)?.content.texts == ["compact_rev_key=3 1/1 v1"])
         #expect(try source(4)?.content.history.count == 4)
         for revision in [2, 6] as [Int64] {
             #expect(throws: OfflineError.self) { try source(revision) }
@@ -68,7 +68,7 @@ import Testing
             "UPDATE kine SET prev_revision = 3 WHERE name = 'compact_rev_key'",
         ])
         #expect(source.content.compacted == 3)
-        #expect(try source.content.texts == ["compact_rev_key= 1/1 v1", "/a=4 2/5 v3"])
+        #expect(try source.content.texts == ["compact_rev_key=3 1/1 v1", "/a=4 2/5 v3"])
     }
 
     @Test("leases: a key has its time to live, and an update can take it away")
@@ -97,7 +97,7 @@ import Testing
             KineTable.make("compact_rev_key", "", previous: 1), gap, KineTable.make("/a", "1"),
         ])
         #expect(source.content.compacted == 2)
-        #expect(try source.content.texts == ["compact_rev_key= 1/1 v1", "/a=1 4/4 v1"])
+        #expect(try source.content.texts == ["compact_rev_key=2 1/1 v1", "/a=1 4/4 v1"])
         #expect(try source.content.history.count == 2)
     }
 
