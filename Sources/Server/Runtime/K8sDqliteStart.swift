@@ -6,6 +6,7 @@
 //   DIR/                dqlite's files, which nobody writes any more, and the small ones that all releases share
 //   DIR/martlet/        the member's data directory
 //   DIR/martlet.taken   term and index of dqlite's last entry when its data was taken over
+//   DIR/join            a link that keeps k8s-dqlite from starting (K8sDqliteGuard.swift)
 
 internal import Etcd
 internal import Logging
@@ -24,8 +25,19 @@ struct K8sDqliteStart {
     private var settings: K8sDqliteSettings { configuration.k8sDqlite }
     private var files: TakeoverFiles { TakeoverFiles(directory) }
 
+    private var startGuard: K8sDqliteGuard {
+        K8sDqliteGuard(directory: settings.directory, disk: directory.disk)
+    }
+
     /// The settings to go on with.
     func run() throws(NodeError) -> Configuration {
+        let prepared = try prepare()
+        // At every start, for directories of earlier releases; not before, so that a refused start blocks nothing.
+        startGuard.install(logger: logger)
+        return prepared
+    }
+
+    private func prepare() throws(NodeError) -> Configuration {
         do throws(OfflineError) {
             let owner = try storing(in: directory.path) { () throws(StorageError) in
                 try directory.identity()
@@ -72,7 +84,7 @@ struct K8sDqliteStart {
             "k8s-dqlite has run in \(settings.directory) since Martlet took its data over, and both have data now. "
                 + "To go on with Martlet's, move dqlite's files away: metadata1, metadata2, snapshot-* and all whose "
                 + "names are numbers or begin with open-. To go on with k8s-dqlite's, remove \(directory.path) "
-                + "on every node"
+                + "and \(mark) on every node"
         )
     }
 
@@ -117,11 +129,11 @@ struct K8sDqliteStart {
             metadata: [
                 "took": "\(took)",
                 "the way back, without what is written from now on":
-                    "stop Martlet, remove \(directory.path), start k8s-dqlite",
+                    "stop Martlet, remove \(directory.path) and \(mark), start k8s-dqlite",
             ])
     }
 
-    private var mark: String { "\(settings.directory)/martlet.taken" }
+    private var mark: String { startGuard.mark }
 
     private static func end(of node: K8sDqliteNode) -> String {
         "\(node.outline.lastTerm) \(node.outline.last)\n"

@@ -1,0 +1,62 @@
+// K8sDqliteGuard.swift: keeps k8s-dqlite from starting on a storage directory that Martlet serves.
+// Belongs here: the marker file and the link to it. Never here: when they are made (K8sDqliteStart.swift).
+// Source: go-dqlite, app/app.go and app/files.go, the same in every release that k8s-dqlite uses.
+//
+// Before it opens dqlite's files or any port, go-dqlite calls stat on DIR/join, and fails on any error but ENOENT.
+// DIR/join is a symbolic link to a path below the regular file DIR/martlet.taken, so stat fails with ENOTDIR. The
+// rollback removes martlet.taken: stat then fails with ENOENT, which is the usual state of a node.
+//
+// No other file would do: the snaps rewrite failure-domain, operators own tuning.yaml and update.yaml, and beside an
+// init.yaml k8s-dqlite tells the operator to delete its log segments.
+
+internal import Glibc
+internal import Logging
+internal import Member
+internal import Storage
+
+/// The guard of one storage directory.
+struct K8sDqliteGuard {
+    let directory: String
+    let disk: any Disk
+
+    private static let markName = "martlet.taken"
+    private static let target = "\(markName)/k8s-dqlite-must-not-start-here"
+
+    /// The file with the term and index of dqlite's last entry at the migration; zeros if there was none.
+    var mark: String { "\(directory)/\(Self.markName)" }
+
+    private var link: String { "\(directory)/join" }
+
+    /// Makes the guard durable unless it is there.
+    ///
+    /// A failure is logged: the member's own data is not at risk.
+    func install(logger: Logger) {
+        let problem: String?
+        do throws(DiskError) {
+            if try !disk.exists(mark) { try disk.replace(mark, with: "0 0\n") }
+            problem = makeLink()
+            try disk.syncDirectory(directory)
+        } catch {
+            return report("\(error)", to: logger)
+        }
+        if let problem { report(problem, to: logger) }
+    }
+
+    /// Returns why there is no link; nil if it is there now.
+    private func makeLink() -> String? {
+        guard symlink(Self.target, link) != 0 else { return nil }
+        guard errno == EEXIST else { return "\(link): \(String(cString: strerror(errno)))" }
+        var bytes = [CChar](repeating: 0, count: Self.target.utf8.count + 1)
+        let count = readlink(link, &bytes, bytes.count)
+        let found = bytes.prefix(max(0, count)).map { UInt8(truncatingIfNeeded: $0) }
+        guard !found.elementsEqual(Self.target.utf8) else { return nil }
+        return
+            "\(link) exists, because k8s-dqlite had not finished joining its cluster: move it away and restart"
+    }
+
+    private func report(_ problem: String, to logger: Logger) {
+        logger.error(
+            "k8s-dqlite can still start on this directory and serve stale data: keep its service disabled",
+            metadata: ["error": "\(problem)"])
+    }
+}
