@@ -67,7 +67,7 @@ final class Organiser {
         }
         world.schedule(after: Self.roundMicroseconds) { [self] in
             switch FoundingStep(answers, token: "") {
-            case .done: return founded()
+            case .done, .noQuorum: return founded()
             case .order(let letters): letters.forEach { send($0, from: machine) }
             // What keeps it from founding may pass: whoever lost its disk is started anew.
             case .wait, .refuse: break

@@ -82,7 +82,9 @@ def test_founding_is_one_act_and_members_only_join(town):
     assert done.returncode == 0, done.stderr
     town.cluster.wait_agreed(town.members[:3])
     town.wait_roles(**voters(0, 1, 2))
-    assert town.found(0, 1, 2).returncode == 0, "a second time it changes nothing"
+    assert done.stdout.startswith("founded ")
+    again = town.found(0, 1, 2)
+    assert again.returncode == 0 and "nothing was bootstrapped" in again.stdout, again
     for member in town.members[:3]:
         member.restart()
     town.cluster.wait_agreed(town.members[:3])
@@ -133,7 +135,8 @@ def test_a_lost_disk_is_replaced_and_a_lost_majority_founds_nothing(town):
         member.wipe()
         member.start(wait=False)
     wait_until(lambda: "waiting for a cluster to join" in lost.log(), "who lost its disk waits")
-    assert town.found(0, 1, 2).returncode == 0
+    done = town.run("found", f"--members={town.hosts}", "--wait=3s")
+    assert done.returncode == 1 and "has no quorum" in done.stderr and not done.stdout, done
     assert town.cluster.agreed(town.members[1:3]) is None, "two empty members must not become a cluster"
 
 

@@ -27,6 +27,8 @@ package struct SeatAnswer: FieldMessage, Hashable {
     /// The cluster that it founds or has.
     package var clusterID: UInt64 = 0
     package var challenge = Bytes()
+    /// Whether it has a cluster's data and knows no leader; older releases never say so.
+    package var hasNoLeader = false
 
     package static var empty: Self { Self() }
 
@@ -38,6 +40,7 @@ package struct SeatAnswer: FieldMessage, Hashable {
         try fields.field(4, &seat)
         try fields.field(5, &clusterID)
         try fields.field(6, &challenge)
+        try fields.field(7, &hasNoLeader)
     }
 }
 

@@ -145,6 +145,7 @@ package final class PeerDirectory {
             $0.peerURLs = members.first { $0.id == identity.memberID }?.peerURLs ?? []
             $0.clusterID = identity.clusterID
             $0.challenge = challenge
+            $0.hasNoLeader = status.leader == 0
         }
     }
 

@@ -82,8 +82,10 @@ package enum FoundingStep: Equatable, Sendable {
     /// Some can't be asked yet.
     case wait(String)
     case order([Letter])
-    /// There is a cluster.
+    /// There is a cluster, and it has a leader.
     case done
+    /// There is a cluster's data, but no member that has it knows a leader.
+    case noQuorum(String)
     case refuse(String)
 
     /// Decides.
@@ -96,10 +98,17 @@ package enum FoundingStep: Equatable, Sendable {
         if let running = known.first(where: { $0.state == .running }) {
             // Those that wait will join it by themselves.
             let other = known.first { $0.clusterID != 0 && $0.clusterID != running.clusterID }
-            self =
-                other.map {
-                    .refuse("\(running.name) and \($0.name) are members of different clusters")
-                } ?? .done
+            if let other {
+                self = .refuse(
+                    "\(running.name) and \(other.name) are members of different clusters")
+            } else if known.contains(where: { $0.state == .running && !$0.hasNoLeader }) {
+                self = .done
+            } else {
+                self = .noQuorum(
+                    "\(running.name) has the data of cluster \(running.clusterID.idText), which has no quorum, so no "
+                        + "new cluster is bootstrapped. Start its other members on their data; if a majority is lost, "
+                        + "run \"martlet recover\" on \(running.name)")
+            }
             return
         }
         if let lost = known.first(where: { $0.state == .lost }) {

@@ -88,6 +88,7 @@ struct MemberCaller {
         let now = MonotonicClock.nanoseconds
         guard now < deadline else {
             if case .wait(let reason) = step { throw .refused("not in time: \(reason)") }
+            if case .noQuorum(let reason) = step { throw .refused(reason) }
             throw .refused("not in time: the members did not take the order")
         }
         _ = StopSignal().pause(until: now + Self.pauseNanoseconds)

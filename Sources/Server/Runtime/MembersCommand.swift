@@ -36,6 +36,7 @@ enum MembersCommand {
             summary: """
                 Founds a cluster with exactly these members, which were started with --martlet-members and have no data.
                 Waits until all of them answer. Does nothing if they have a cluster: then those without data join it.
+                Fails if that cluster has no quorum.
                 Variables of members, as ETCD_PEER_CERT_FILE, count.
                 """,
             fileCount: 0,
@@ -54,6 +55,7 @@ enum MembersCommand {
         }
         let seeds = try words.map { word throws(OfflineError) in try MemberSeeds(command: word) }
         var told = ""
+        var isBootstrapping = false
         while true {
             let round = try zip(words, seeds).map { word, seed throws(OfflineError) in
                 (word, try caller.answer(of: seed, calledBy: word))
@@ -61,10 +63,14 @@ enum MembersCommand {
             let step = FoundingStep(
                 round.map { (place: $0, answer: $1?.seat) },
                 token: caller.configuration.initialClusterToken)
+            let seats = round.compactMap { $1?.seat }
             switch step {
             case .done:
-                let seats = round.compactMap { $1?.seat }
                 let cluster = seats.map(\.clusterID).first { $0 != 0 } ?? 0
+                guard isBootstrapping else {
+                    return Console.say(
+                        "cluster \(cluster.idText) is already running: nothing was bootstrapped")
+                }
                 return Console.say(
                     "founded \(cluster.idText) with \(seats.map(\.name).joined(separator: ", "))")
             case .refuse(let reason): throw .refused(reason)
@@ -73,9 +79,11 @@ enum MembersCommand {
                     guard let (at, seat) = round[letter.place].1 else { continue }
                     if let refusal = caller.order(letter.order, at: at, seat) {
                         say(refusal, &told)
+                    } else {
+                        isBootstrapping = true
                     }
                 }
-            case .wait(let reason): say(reason, &told)
+            case .wait(let reason), .noQuorum(let reason): say(reason, &told)
             }
             try caller.pause(step)
         }
