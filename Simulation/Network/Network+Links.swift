@@ -111,6 +111,10 @@ extension Network {
                 url: dialer.node.peerURL),
             history: PeerHistory(dialer.status), to: acceptor.node.identity.memberID,
             channel: link.channel == .log ? .log : .forward)
+        if let found = acceptor.directory.notice(hello, by: acceptor.node.identity) {
+            retry(link)
+            return acceptor.stop(for: found)
+        }
         switch acceptor.directory.admits(hello) {
         case .accept:
             link.isUp = true
@@ -123,6 +127,7 @@ extension Network {
             case .log:
                 dialer.add(.connected(link.accepted.member))
                 acceptor.add(.connected(hello.from))
+                acceptor.add(.introduced(hello.from, lastIndex: hello.history.lastIndex))
             case .forward: dialer.add(.forwardReady)
             }
             dialBack(link)

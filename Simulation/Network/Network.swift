@@ -91,7 +91,8 @@ final class Network {
             noteUnsent(message, .lost, from, to, "by chance")
             return world.faults.count(.messageLost)
         }
-        let bytes = RaftMessageFields(message, stamp: process.status.stamp).encoded()
+        let stamp = process.status.stamp(for: message.to)
+        let bytes = RaftMessageFields(message, stamp: stamp).encoded()
         world.noteMessage(message, from, to, bytes.count)
         let packet = Packet.raft(bytes, number: world.trace.newestMessage)
         carry(packet, on: link, isThere: true)

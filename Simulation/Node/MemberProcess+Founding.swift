@@ -52,6 +52,19 @@ extension MemberProcess {
         }
     }
 
+    /// A peer has the cluster's data: this member records that and stops, as in PeerEvidence.swift.
+    ///
+    /// No fault of a scenario brings that about, so there it is a false alarm.
+    func stop(for supersession: Supersession) {
+        world.fail("supersession", "\(node.name) stops, because \(supersession)")
+        do throws(StorageError) {
+            try owned.note(supersession)
+        } catch {
+            world.note(.reported, node.place, 0, 0, "the evidence is not recorded: \(error)")
+        }
+        world.end(node, .failed("\(supersession)"))
+    }
+
     /// From now on this member takes part, and there is a cluster to be lost.
     func noteVote() { world.organiser?.hasBegun = true }
 

@@ -47,7 +47,7 @@ final class MemberProcess: MemberHost {
     let loops: [MemberLoop]
     /// What this member agreed on when its cluster came from etcd.
     let takeover: TakeoverState?
-    private let owned: DataDirectory
+    let owned: DataDirectory
 
     private let inbox: ReplicaInbox
     private var isTurnScheduled = false
@@ -131,7 +131,8 @@ final class MemberProcess: MemberHost {
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, founders: node.founders, peers: node.peers),
-            beginningWith: store, status: status)
+            beginningWith: store, status: status, advertising: node.isClone ? [node.peerURL] : [],
+            takeover: takeover)
         self.directory = directory
         let output = ProcessOutput(loopCount: settings.loopCount)
         self.output = output

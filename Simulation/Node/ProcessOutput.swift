@@ -92,6 +92,11 @@ final class ProcessOutput: ReplicaOutput {
         case .otherIncarnation:
             world.fail(
                 "incarnation", "a member takes another one's data for that of a cluster begun anew")
+        case .logWentBackwards(let member, _, _):
+            process.node.regressionsSeen += 1
+            guard world.place(of: member).map({ world.nodes[$0].isEmptied }) == false else { break }
+            world.fail(
+                "log regression", "the log of member \(member.idText) seems to have gone backwards")
         default: break
         }
         process.checkpoints.heed(event)
@@ -125,7 +130,7 @@ final class ProcessOutput: ReplicaOutput {
         case .stopped(let error): process.ending = .failed("\(error)")
         case .mended(startsAnew: true): process.ending = .reinstall
         case .leaderChanged, .handingOver, .requestFailed, .compacted, .damaged, .mended,
-            .logDamaged, .diskFull, .quotaNear, .quotaReached, .otherIncarnation:
+            .logDamaged, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards:
             break
         }
     }

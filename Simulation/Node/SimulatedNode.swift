@@ -45,6 +45,12 @@ final class SimulatedNode {
     var isFileTorn = false
     /// It is at another address than the table of members has.
     var isElsewhere = false
+    /// It is elsewhere, and its process checks that URL against its table, as a real one does.
+    ///
+    /// Without this a machine that is elsewhere stands for a member whose update its own table has, and no other.
+    var isClone = false
+    /// How often its processes have reported a log that went backwards.
+    var regressionsSeen = 0
     /// Its disk shows that it took part in the cluster; a founder whose does not waits at its start to be confirmed.
     var hasTakenPart = false
     /// The process is held back: nobody starts it again on its own.
@@ -67,6 +73,9 @@ final class SimulatedNode {
         guard let process, process.number == number else { return nil }
         return process
     }
+
+    /// Whether its directory has the marker on which a start is refused (Bootstrapper+Superseded.swift).
+    var isSuperseded: Bool { !disk.files { $0.hasSuffix("/SUPERSEDED") }.isEmpty }
 
     /// Whether a process would run, were there one.
     func isRunning(at now: Moment) -> Bool { pausedUntil <= now }

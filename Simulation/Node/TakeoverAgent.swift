@@ -28,9 +28,12 @@ final class TakeoverAgent {
     /// How often of a thousand turns a process dies, as long as there are faults.
     private static let deathsPerThousandTurns: UInt64 = 8
 
+    /// - Parameter earlierStarts: processes of an earlier migration; pages are told apart by their maker's number.
     init(
-        world: World, node: SimulatedNode, heritage: TakeoverHeritage, legacy: TakeoverLegacy
+        world: World, node: SimulatedNode, heritage: TakeoverHeritage, legacy: TakeoverLegacy,
+        earlierStarts: Int = 0
     ) {
+        number = earlierStarts
         self.world = world
         self.node = node
         self.heritage = heritage

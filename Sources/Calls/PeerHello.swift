@@ -42,6 +42,14 @@ public struct PeerHistory: Equatable, Sendable {
     public var lastTerm: UInt64
     /// The index of its last log entry.
     public var lastIndex: UInt64
+    /// Whether no member has connected to this process yet.
+    ///
+    /// Members dial the URLs in their tables, so they never reach a copy of a member that runs somewhere else.
+    public var isUnreached = false
+    /// Whether, in addition, its own member table lists none of the peer URLs that it advertises.
+    public var isURLUnconfirmed = false
+    /// Identifies the in-place migration that its data comes from; 0 if there was none, or it is not known.
+    public var migration: UInt64 = 0
 
     /// A history; without arguments that of a member without data.
     public init(incarnation: UInt64 = 0, lastTerm: UInt64 = 0, lastIndex: UInt64 = 0) {

@@ -8,6 +8,9 @@ extension RaftNode {
     /// The current term.
     public var term: Term { hard.term }
 
+    /// Whom this member voted for in that term.
+    package var vote: MemberID? { hard.vote }
+
     /// What this member is in the current term.
     public var role: Role { state.role }
 

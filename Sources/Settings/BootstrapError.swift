@@ -31,6 +31,12 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     case removed(UInt64)
     /// An earlier start was refused for one of these two reasons; the file says which.
     case refusedBefore(file: String)
+    /// A peer has shown that this directory's store is not the cluster's; the marker file records the evidence.
+    case superseded(String, marker: String)
+    /// A peer has etcd's data, in which this member has started, and waits for a majority to migrate it.
+    case migrationWaits(peer: UInt64)
+    /// etcd runs at the peer URL of another initial member.
+    case etcdRuns(url: String)
     /// The members given run another cluster than the one to be founded.
     case otherCluster(running: UInt64, own: UInt64)
     /// The directory has a member's data, and not the file that says whose.
@@ -77,11 +83,32 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
                 + "it founds no new cluster, whether or not the others run. Put its data back, or start with "
                 + "--initial-cluster-state=existing: the member then rejoins. Only if there is to be a new, "
                 + "empty cluster, empty this directory"
+        case .superseded, .migrationWaits, .etcdRuns: evidence
         case .otherCluster(let running, let own):
             "cluster ID mismatch: the other members run cluster \(running.idText), the settings "
                 + "found \(own.idText). To join them, add this member there (etcdctl member add) and "
                 + "start it with --initial-cluster-state=existing"
         case .notReplaced(let id, let error): Self.notReplaced(id, error)
+        }
+    }
+
+    private var evidence: String {
+        switch self {
+        case .superseded(let evidence, let marker):
+            "this member's data is not that of its cluster: \(evidence). Its disk was probably lost, not mounted or "
+                + "set back, so it serves nothing. Put its data back, or start with --initial-cluster-state=existing "
+                + "and all members in --initial-cluster: it then rejoins, and keeps its present database in a file. "
+                + "Only if this member's data is the one to keep, stop the other members permanently and "
+                + "remove \(marker)"
+        case .migrationWaits(let peer):
+            "this member has already been bootstrapped: member \(peer.idText) has etcd's data of this cluster and "
+                + "waits for a majority to migrate it, but this data directory is empty. Start this member on its "
+                + "etcd data directory. If that is lost, start it with --initial-cluster-state=existing once the "
+                + "others serve; if a majority is lost, run \"martlet recover\" on the member that has the data"
+        case .etcdRuns(let url):
+            "etcd runs at \(url), and this data directory is empty: no new cluster is bootstrapped beside it. To "
+                + "migrate its data, start Martlet on the data directory of each etcd member; to give it up, stop etcd"
+        default: ""
         }
     }
 

@@ -91,7 +91,9 @@ package enum BootstrapPlan: Equatable, Sendable {
                 $0.id == identity.memberID || matches($0, own)
             }
             guard known?.clientURLs.isEmpty ?? true else {
-                throw .alreadyBootstrapped(identity.memberID)
+                throw running.isMigrating
+                    ? .migrationWaits(peer: running.answererID)
+                    : .alreadyBootstrapped(identity.memberID)
             }
             guard running.clusterID == identity.clusterID else {
                 throw .otherCluster(running: running.clusterID, own: identity.clusterID)

@@ -267,7 +267,7 @@ extension ReplicaEvent {
         switch self {
         case .requestFailed, .stopped, .diskFull: true
         case .becameLeader, .leaderChanged, .membersChanged, .damaged, .mended, .logDamaged,
-            .otherIncarnation, .removed,
+            .otherIncarnation, .logWentBackwards, .removed,
             .handingOver, .readable, .compacted, .quotaNear, .quotaReached:
             false
         }

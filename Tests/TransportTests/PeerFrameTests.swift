@@ -145,6 +145,8 @@ struct PeerFrameTests {
     func laterVersion() throws {
         var envelope = hello.encoded
         var body = try #require(try PeerWire.openEnvelope(&envelope))
+        // Whoever adds a field writes the optional ones before it.
+        body.writeRepeatingByte(0, count: 9)
         body.writeString("something new")
         #expect(try PeerHello(body: body) == hello)
     }

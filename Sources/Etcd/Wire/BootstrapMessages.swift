@@ -34,6 +34,8 @@ package struct BootstrapResponse: WireMessage, Hashable {
     /// Whether the members may be others by now, for the answering one does not lead, or has only just begun to; older
     /// releases never say so.
     package var mayBeOld = false
+    /// Whether the answering member holds etcd's data, and waits for a majority to migrate it.
+    package var isMigrating = false
 
     package static var empty: Self { Self() }
 
@@ -50,6 +52,7 @@ package struct BootstrapResponse: WireMessage, Hashable {
             case 17: isUndecided = try reader.bool(field)
             case 18: hasTakenPart = try reader.bool(field)
             case 19: mayBeOld = try reader.bool(field)
+            case 20: isMigrating = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -66,5 +69,6 @@ package struct BootstrapResponse: WireMessage, Hashable {
         writer.bool(17, isUndecided)
         writer.bool(18, hasTakenPart)
         writer.bool(19, mayBeOld)
+        writer.bool(20, isMigrating)
     }
 }

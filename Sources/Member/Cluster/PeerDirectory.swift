@@ -28,6 +28,16 @@ package final class PeerDirectory {
     /// whether it took part.
     private var awaitsFounders = true
 
+    /// Why this member must not go on; once set, nobody is admitted or answered.
+    private var supersession: Supersession?
+    /// The peer URLs that this process advertises; empty if they are not to be checked.
+    private var ownURLs: [String] = []
+    /// With how many members, itself included, this one bootstrapped its cluster; 0 if it did not.
+    package private(set) var initialMemberCount = 0
+    private var beganEmpty = false
+    /// What this member agreed on when its cluster came from etcd.
+    package private(set) var takeover: TakeoverState?
+
     private let ownID: UInt64
     private let isFounding: Bool
     private let isUndecided: Bool
@@ -56,15 +66,28 @@ package final class PeerDirectory {
     }
 
     /// What a member knows at its start, by the two halves of its directory.
+    ///
+    /// - Parameters:
+    ///   - urls: the peer URLs that this process advertises.
+    ///   - takeover: what it agreed on when its cluster came from etcd.
     package convenience init(
-        _ stored: StoredIdentity, beginningWith store: OpenedStore, status: SharedStatus
+        _ stored: StoredIdentity, beginningWith store: OpenedStore, status: SharedStatus,
+        advertising urls: [String] = [], takeover: TakeoverState? = nil
     ) {
         let isFounder = !stored.founders.isEmpty
         self.init(
             stored.founders + stored.peers, ownID: stored.identity.memberID,
             isFounding: isFounder && store.isBlank, isUndecided: isFounder && store.isUndecided,
             status: status)
+        (initialMemberCount, beganEmpty) = (stored.founders.count, store.isUndecided)
+        (ownURLs, self.takeover) = (urls, takeover)
+        status.isUnreached = !urls.isEmpty
+        status.migration = takeover?.migration ?? 0
+        checkOwnURL()
     }
+
+    /// Whether this process bootstraps a cluster as its only member, with nobody to ask whether there is one already.
+    package var bootstrapsAlone: Bool { initialMemberCount == 1 && beganEmpty }
 
     /// The members now, by ascending id.
     package var members: [MemberRow] { rows }
@@ -95,6 +118,56 @@ package final class PeerDirectory {
             stranger.id != status.leader || removed.contains(stranger.id)
                 || urls(of: stranger.id).contains { stranger.peerURLs.contains($0) }
         }
+        checkOwnURL()
+    }
+
+    private func checkOwnURL() {
+        let listed = urls(of: ownID)
+        status.isURLUnconfirmed =
+            status.isUnreached && !listed.isEmpty && !listed.contains(where: ownURLs.contains)
+    }
+
+    /// Takes the hello of any member that connects, before its ids are checked; returns new evidence against this one.
+    package func notice(
+        _ hello: PeerHello, showing certificate: (any HostCertificate)? = nil, by identity: Identity
+    ) -> Supersession? {
+        if hello.clusterID == identity.clusterID, hello.to == ownID {
+            status.isUnreached = false
+            checkOwnURL()
+        }
+        guard supersession == nil, certificate?.isForMember(at: [hello.url]) ?? true else {
+            return nil
+        }
+        supersession = Supersession(hello, to: own(identity))
+        return supersession
+    }
+
+    /// The same for the request of a member that waits to migrate etcd's data.
+    package func notice(
+        _ question: TakeoverQuestion, showing certificate: (any HostCertificate)? = nil,
+        by identity: Identity
+    ) -> Supersession? {
+        guard supersession == nil, certificate?.isForMember(at: question.peerURLs) ?? true else {
+            return nil
+        }
+        supersession = Supersession(question, to: own(identity))
+        return supersession
+    }
+
+    private func own(_ identity: Identity) -> Supersession.Own {
+        Supersession.Own(
+            identity: identity, members: rows, removed: removed,
+            isSoleInitialMember: initialMemberCount == 1, beganEmpty: beganEmpty,
+            incarnation: status.incarnation,
+            leadsAlone: isKnown && status.readsLocally && !status.isDamaged)
+    }
+
+    /// Whether a member's data comes from another migration of the same etcd cluster than this one's.
+    ///
+    /// Incarnations tell the two apart as well, but only from the first commit on.
+    package func isOfOtherMigration(_ hello: PeerHello) -> Bool {
+        let (own, theirs) = (status.migration, hello.history.migration)
+        return own != 0 && theirs != 0 && own != theirs
     }
 
     /// Notes who takes part in the agreement, for whoever did can't be without data unless it lost its disk.
@@ -120,7 +193,7 @@ package final class PeerDirectory {
         let hasTakenPart = participants.contains(request.memberID)
         // A table of the past may lack a member, or have one as not started that has since lost its disk.
         let mayTell = told.isEmpty && (isKnown || isFounding || isUndecided)
-        guard mayTell || hasTakenPart else { return nil }
+        guard mayTell || hasTakenPart, supersession == nil else { return nil }
         var response = BootstrapResponse.empty
         response.clusterID = identity.clusterID
         response.answererID = identity.memberID
@@ -151,12 +224,26 @@ package final class PeerDirectory {
 
     /// Whether a member that introduces itself may stay.
     ///
-    /// - Parameter certificate: what it showed; nil where certificates don't tell members apart.
-    package func admits(_ hello: PeerHello, showing certificate: (any HostCertificate)? = nil)
-        -> PeerAdmission
-    {
+    /// - Parameters:
+    ///   - certificate: what it showed; nil where certificates don't tell members apart.
+    ///   - connectedFrom: the URL in the hello of its open connection on the same channel, if there is one.
+    package func admits(
+        _ hello: PeerHello, showing certificate: (any HostCertificate)? = nil,
+        connectedFrom: String? = nil
+    ) -> PeerAdmission {
         if hello.channel == .bootstrap { return .accept }
+        guard supersession == nil else {
+            return .refuse(
+                .unknownMember, "this member has lost its cluster's data, and is stopping")
+        }
         let id = hello.from.idText
+        guard !isOfOtherMigration(hello) else {
+            return .refuse(
+                .wrongCluster,
+                "member \(id) and this one have data of different migrations from etcd: the one that was not rolled "
+                    + "back lacks what etcd acknowledged in between; move its data directory away, and let it rejoin"
+            )
+        }
         guard status.isOfOurs(hello.history.incarnation) else {
             return .refuse(
                 .wrongCluster,
@@ -165,6 +252,10 @@ package final class PeerDirectory {
         }
         if let text = removalText(of: hello.from) { return .refuse(.removedMember, text) }
         let known = urls(of: hello.from)
+        let check = CallerCheck(
+            listedURLs: known, connectedFrom: connectedFrom,
+            isOnlyOtherVoter: status.leader == 0 && isOnlyOther(hello.from))
+        if let text = check.refusal(of: hello) { return .refuse(.unknownMember, text) }
         let isNews = !known.contains(hello.url) && isBelieved(hello)
         let urls = isNews ? known + [hello.url] : known
         guard !urls.isEmpty else {
@@ -183,9 +274,9 @@ package final class PeerDirectory {
 
     /// What to tell a member that was removed, whomever it wants to speak to; nil if it was not, as far as is known.
     package func removal(of hello: PeerHello) -> String? {
-        guard hello.channel != .bootstrap, status.isOfOurs(hello.history.incarnation) else {
-            return nil
-        }
+        guard hello.channel != .bootstrap, status.isOfOurs(hello.history.incarnation),
+            !isOfOtherMigration(hello)
+        else { return nil }
         return removalText(of: hello.from)
     }
 
@@ -283,6 +374,8 @@ extension PeerHistory {
         self.init(
             incarnation: status.incarnation, lastTerm: last.term.rawValue,
             lastIndex: last.index.rawValue)
+        (isUnreached, isURLUnconfirmed) = (status.isUnreached, status.isURLUnconfirmed)
+        migration = status.migration
     }
 
     fileprivate var last: EntryID { EntryID(term: Term(lastTerm), index: LogIndex(lastIndex)) }

@@ -2,6 +2,7 @@
 // Belongs here: bytes out of the buffers of connections. Never here: connections (Transport), which field says what
 // (MessageFields.swift).
 // The format is that of Message+Bytes.swift, and behind it: 12 the cluster's incarnation  13 whether the disk is full
+// 14, 15 term and index of the last committed entry that the receiver acknowledged and then lost
 
 internal import Etcd
 package import Raft
@@ -12,6 +13,8 @@ package struct SenderStamp: Hashable, Sendable {
     var incarnation: UInt64 = 0
     /// Its disk has no space for what grows the store.
     var isDiskFull = false
+    /// The receiver acknowledged committed entries through this one, and no longer has them; zero otherwise.
+    var lostThrough = EntryID.zero
 }
 
 /// A message of the consensus core as it is sent: its fields, its entries, and the sender's stamp.
@@ -63,6 +66,12 @@ package struct RaftMessageFields: WireMessage, Hashable {
             case 11: plain.round = try reader.uint64(field)
             case 12: stamp.incarnation = try reader.uint64(field)
             case 13: stamp.isDiskFull = try reader.bool(field)
+            case 14:
+                let term = Term(try reader.uint64(field))
+                stamp.lostThrough = EntryID(term: term, index: stamp.lostThrough.index)
+            case 15:
+                let index = LogIndex(try reader.uint64(field))
+                stamp.lostThrough = EntryID(term: stamp.lostThrough.term, index: index)
             default: try reader.skip(field)
             }
         }
@@ -82,6 +91,8 @@ package struct RaftMessageFields: WireMessage, Hashable {
         writer.uint64(11, plain.round)
         writer.uint64(12, stamp.incarnation)
         writer.bool(13, stamp.isDiskFull)
+        writer.uint64(14, stamp.lostThrough.term.rawValue)
+        writer.uint64(15, stamp.lostThrough.index.rawValue)
     }
 }
 

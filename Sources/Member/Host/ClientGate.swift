@@ -7,7 +7,7 @@ package import Storage
 /// What a member has to have before clients may come; its owner guards it.
 package struct ClientGate {
     /// What the replica has.
-    package enum Reason: CaseIterable, Sendable {
+    package enum Reason: Sendable {
         /// The tables exist here, and this member in them: reads of the local state can be answered.
         case known
         /// A quorum has confirmed that the local state is up to date.
@@ -15,6 +15,8 @@ package struct ClientGate {
         /// The table of members has this one's name and client URLs (K9): from then on a change of members counts it as
         /// started, so a script that waits for this member may go on with the next.
         case published
+        /// A peer has data that this member's may be older than: it is served only once a quorum confirms it.
+        case contested
     }
 
     /// What to do at a moment.
@@ -44,11 +46,11 @@ package struct ClientGate {
 
     /// Looks whether clients may come; the wait begins with the first look.
     package mutating func look(now: Tick) -> Step {
-        guard reasons.count < Reason.allCases.count else { return .open }
+        if [.known, .readable, .published].allSatisfy(reasons.contains) { return .open }
         let end = waitEnd ?? now.advanced(milliseconds: Self.waitMilliseconds)
         waitEnd = end
         guard now >= end else { return .wait(until: end, isOverdue: false) }
-        guard !reasons.contains(.known) else { return .openWithoutQuorum }
+        if reasons.contains(.known), !reasons.contains(.contested) { return .openWithoutQuorum }
         let next = now.advanced(milliseconds: Self.waitMilliseconds)
         waitEnd = next
         return .wait(until: next, isOverdue: true)

@@ -58,6 +58,12 @@ struct MemberBook {
         return true
     }
 
+    /// Whether a newer table gives this member other peer URLs than the present one.
+    func hasMoved(in newer: [MemberRow]) -> Bool {
+        guard let before = rows.first(where: { $0.id == id }) else { return false }
+        return newer.contains { $0.id == id && $0.peerURLs != before.peerURLs }
+    }
+
     /// The table can't be read.
     mutating func lose() { isKnown = false }
 

@@ -21,6 +21,8 @@ extension Replica {
     /// Raft's configuration changed, committed or not.
     func noteMembership(_ membership: Membership) {
         status.isLearner = membership.learners.contains(node.id)
+        regression.keep(only: membership.members)
+        status.note(lost: regression.lost)
         if status.readsLocally, membership.voters != [node.id] {
             tip?.executor.leases.settleAll()
             status.readsLocally = false
@@ -71,9 +73,20 @@ extension Replica {
             memberBook.lose()
             return found(damage, because: error)
         }
+        if memberBook.hasMoved(in: rows) { try saveCommit() }
         let isRemoved = memberBook.take(rows, removed: removed, declared: declared)
         output.report(.membersChanged(rows, removed: removed))
         if isRemoved { output.report(.removed) }
+    }
+
+    /// Persists the commit index, which otherwise waits for the next entry.
+    ///
+    /// A member whose peer URL was updated is about to be restarted there. It has to find that URL in its own table,
+    /// even after a kill: peers that missed the update tell it from a clone by that (`CallerCheck`).
+    private func saveCommit() throws(StorageError) {
+        let state = LogHardState(
+            term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
+        _ = try log.append([], hardState: state)
     }
 
     /// Whether a change of members could be proposed now.

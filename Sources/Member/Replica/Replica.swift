@@ -1,7 +1,7 @@
 // Replica.swift: Raft and Storage in the one loop that decides.
 // Belongs here: the loop's state and its inputs. Elsewhere: +Batch (requests into an entry), +Effects (what Raft
 // asks for), +Apply (committed entries), +Forward (requests for the leader), +Reads, +Membership, +Lease, +Handover,
-// +Room, +Damage, +Wake, +Invariants; each value that it keeps has a file of its own.
+// +Room, +Damage, +Regression, +Wake, +Invariants; each value that it keeps has a file of its own.
 // Never here: threads, clocks, sockets (Server/Runtime), which hand in ticks, requests and messages.
 // Source: Architecture.md, "A write" and what follows it.
 //
@@ -109,6 +109,8 @@ package final class Replica {
     var reads: ReadRequests
     var forwards: ForwardTable
     var memberBook: MemberBook
+    /// Logs that went backwards.
+    var regression = LogRegression()
     /// Takes no part in elections, nor in anything that others send.
     private var isHeldBack: Bool
     /// What of the database is damaged, and how far its repair is.
@@ -200,6 +202,7 @@ package final class Replica {
     package func received(_ message: Message, stamp: SenderStamp? = nil) {
         guard !isHeldBack, isOfOurs(message.from, stamp?.incarnation ?? 0) else { return }
         if let stamp { diskRoom.note(message.from, isFull: stamp.isDiskFull) }
+        guard checkRegression(message, stamp: stamp) else { return }
         // Nothing else brings entries, and to ask the core that takes a copy of it.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.twoHistories(index: entry.index.rawValue, member: message.from.rawValue))

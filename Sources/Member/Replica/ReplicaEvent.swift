@@ -19,6 +19,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case logDamaged(StorageError)
     /// This member has the same cluster's name, but data of another beginning: nothing that it says is believed.
     case otherIncarnation(of: UInt64)
+    /// A member, this one or another, acknowledged committed entries that its log no longer has.
+    case logWentBackwards(member: UInt64, acknowledged: UInt64, last: UInt64)
     /// This member was removed from the cluster; the process has to stop.
     case removed
     /// Leadership was handed over, or stays, for this reason.

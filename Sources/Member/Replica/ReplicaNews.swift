@@ -19,6 +19,8 @@ package enum ReplicaNews: Sendable {
     /// A connection for a member's messages stands, or broke.
     case connected(UInt64)
     case disconnected(UInt64)
+    /// A member has made such a connection, and its log ended with this entry then.
+    case introduced(UInt64, lastIndex: UInt64)
     /// The connection for requests to a member stands, broke, or did not take these requests.
     case forwardReady
     case forwardLost(UInt64)
@@ -46,6 +48,7 @@ extension Replica {
         case .answers(let answers): answers.forEach(answered)
         case .connected(let member): connected(member)
         case .disconnected(let member): disconnected(member)
+        case .introduced(let member, let last): introduced(member, lastIndex: last)
         case .forwardReady: forwardReady()
         case .forwardLost(let member): forwardLost(to: member)
         case .forwardRefused(let sequences): forwardRefused(sequences)

@@ -13,6 +13,11 @@ package final class SharedStatus: Sendable {
     private let atomicLeaderLost = Atomic<UInt64>(0)
     private let atomicReigns = Atomic<Int>(0)
     private let atomicIncarnation = Atomic<UInt64>(0)
+    private let atomicMigration = Atomic<UInt64>(0)
+    private let atomicUnreached = Atomic<Bool>(false)
+    private let atomicURLUnconfirmed = Atomic<Bool>(false)
+    private let atomicHasLostEntries = Atomic<Bool>(false)
+    private let lostEntries = Mutex<[LostEntries]>([])
     private let atomicLastTerm = Atomic<UInt64>(0)
     private let atomicLastIndex = Atomic<UInt64>(0)
     private let atomicCommitted = Atomic<UInt64>(0)
@@ -79,6 +84,24 @@ package final class SharedStatus: Sendable {
     package var incarnation: UInt64 {
         get { atomicIncarnation.load(ordering: .relaxed) }
         set { atomicIncarnation.store(newValue, ordering: .relaxed) }
+    }
+
+    /// As `PeerHistory.migration`.
+    var migration: UInt64 {
+        get { atomicMigration.load(ordering: .relaxed) }
+        set { atomicMigration.store(newValue, ordering: .relaxed) }
+    }
+
+    /// As `PeerHistory.isUnreached`.
+    var isUnreached: Bool {
+        get { atomicUnreached.load(ordering: .relaxed) }
+        set { atomicUnreached.store(newValue, ordering: .relaxed) }
+    }
+
+    /// As `PeerHistory.isURLUnconfirmed`.
+    package var isURLUnconfirmed: Bool {
+        get { atomicURLUnconfirmed.load(ordering: .relaxed) }
+        set { atomicURLUnconfirmed.store(newValue, ordering: .relaxed) }
     }
 
     /// Where the log ended lately.
@@ -192,6 +215,21 @@ package final class SharedStatus: Sendable {
 
     /// What messages to other members say of this one.
     package var stamp: SenderStamp { SenderStamp(incarnation: incarnation, isDiskFull: isDiskFull) }
+
+    /// The same for one member, which is also told of entries that it has lost.
+    package func stamp(for member: MemberID) -> SenderStamp {
+        var stamp = stamp
+        guard atomicHasLostEntries.load(ordering: .relaxed) else { return stamp }
+        stamp.lostThrough =
+            lostEntries.withLock { $0.first { $0.member == member }?.through } ?? .zero
+        return stamp
+    }
+
+    /// Publishes which members have lost entries that they acknowledged.
+    func note(lost: [LostEntries]) {
+        lostEntries.withLock { $0 = lost }
+        atomicHasLostEntries.store(!lost.isEmpty, ordering: .relaxed)
+    }
 
     /// Linearizable reads, and answers of a leader from memory, that have begun to wait for a read index since the
     /// start: how many share one (`Gather`).

@@ -32,6 +32,8 @@ package struct TakeoverQuestion: FieldMessage, Hashable {
     var voters: [String] = []
     /// Where the asker is reached: the other one's log may end before the asker was added.
     package var peerURLs: [String] = []
+    /// What the asker's pages were made of; nil without any, and from earlier releases.
+    var source: TakeoverSource?
 
     static var empty: Self { Self() }
 
@@ -47,6 +49,7 @@ package struct TakeoverQuestion: FieldMessage, Hashable {
         try fields.field(7, &outline)
         try fields.field(8, &voters)
         try fields.field(9, &peerURLs)
+        try fields.field(10, &source)
     }
 }
 
@@ -65,6 +68,10 @@ package struct TakeoverAnswer: FieldMessage, Hashable {
         case ahead = 4
         /// It has promised something else, or waits for somebody else.
         case promised = 5
+        /// It runs on pages that lack entries which the asker knows to be committed.
+        case ownPagesOutdated = 6
+        /// It knows entries to be committed that the asker's pages lack.
+        case askersPagesOutdated = 7
     }
 
     package var clusterID: UInt64 = 0
@@ -78,6 +85,8 @@ package struct TakeoverAnswer: FieldMessage, Hashable {
     package var index: UInt64 = 0
     /// The pages that the cluster runs on, if it does.
     var founded = ""
+    /// What they were made of; nil from earlier releases.
+    var source: TakeoverSource?
 
     static var empty: Self { Self() }
 
@@ -91,6 +100,7 @@ package struct TakeoverAnswer: FieldMessage, Hashable {
         try fields.field(5, &objectionNumber)
         try fields.field(6, &index)
         try fields.field(7, &founded)
+        try fields.field(8, &source)
     }
 }
 

@@ -2,7 +2,8 @@
 // Belongs here: the file `takeover` of the data directory. Never here: what may be promised (TakeoverVote.swift).
 //
 //   martlet takeover 1
-//   etcd CAT...                       which entries etcd's log has (EtcdLogOutline), in base64
+//   etcd CAT...                       which entries etcd's log has (EtcdLogOutline), in base64; the same
+//                                     bytes carry `source` as a field that earlier releases skip
 //   ballot 9 8e9e05c52164694d         the newest ballot, and whom this member voted for in it; 0 for nobody
 //   pages 9 1052672 SHA256            the ballot they were taken in, their bytes, and what tells them from others
 //   voters 8e9e05c52164694d ...       who votes from these pages on, if etcd's log here names others
@@ -33,6 +34,49 @@ package struct TakeoverImage: FieldMessage, Hashable {
     }
 }
 
+/// The last entry of the log that pages were made of.
+struct TakeoverSource: FieldMessage, Hashable {
+    var term: UInt64 = 0
+    var index: UInt64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &term)
+        try fields.field(2, &index)
+    }
+
+    /// Whether a log has a committed entry that the pages lack.
+    ///
+    /// The elected member had all that was committed, so etcd has run again since: after a rollback, for example.
+    func lacksEntries(of log: EtcdLogOutline) -> Bool {
+        #if SIMULATION
+            if PeerBug.outdatedPagesAccepted.isPlanted { return false }
+            // This check would catch what these two bugs cause, and hide them from the simulator.
+            if [.takeoverIgnoresLog, .takeoverMakesAnew].contains(ServerBug.planted) {
+                return false
+            }
+        #endif
+        return log.committed > index || log.term(of: log.committed) ?? 0 > term
+    }
+}
+
+extension TakeoverSource {
+    /// The end of a log.
+    init(_ log: EtcdLogOutline) { self.init(term: log.lastTerm, index: log.last) }
+}
+
+/// The fields that follow those of the outline in the file.
+private struct OutlineSuffix: FieldMessage, Hashable {
+    var source: TakeoverSource?
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(15, &source)
+    }
+}
+
 /// What has to outlive a crash; written down before anybody hears of it.
 package struct TakeoverState: Equatable, Sendable {
     /// How far etcd's log went when this member promised something.
@@ -49,6 +93,19 @@ package struct TakeoverState: Equatable, Sendable {
     var imageVoters: [UInt64] = []
     /// The pages that the cluster runs on; empty until that is known.
     package var founded = ""
+    /// What those pages were made of, or else the pages that it holds; nil if an earlier release has not recorded it.
+    var source: TakeoverSource?
+
+    /// The same, or this member's own log: the pages have at least what that had committed.
+    var knownSource: TakeoverSource { source ?? TakeoverSource(outline) }
+
+    /// Identifies the migration among several of the same etcd cluster; 0 until it is complete.
+    var migration: UInt64 { UInt64(founded.suffix(16), radix: 16) ?? 0 }
+
+    /// Whether the asker has entries that etcd committed, and that the pages lack.
+    package func lacksEntries(of question: TakeoverQuestion) -> Bool {
+        knownSource.lacksEntries(of: question.outline)
+    }
 
     private static let firstLine = "martlet takeover 1"
 
@@ -75,6 +132,7 @@ package struct TakeoverState: Equatable, Sendable {
                 let outline = EtcdLogOutline(valid: bytes)
             else { return false }
             self.outline = outline
+            source = OutlineSuffix(valid: bytes)?.source
         case ("ballot", 2):
             guard let ballot = UInt64(values[0]), let vote = UInt64(values[1], radix: 16) else {
                 return false
@@ -98,7 +156,8 @@ package struct TakeoverState: Equatable, Sendable {
     /// The file's text.
     package var text: String {
         var log: [UInt8] = []
-        outline.encoded().withUnsafeBytes { Base64.encode($0, into: &log) }
+        let bytes = outline.encoded() + OutlineSuffix(source: source).encoded()
+        bytes.withUnsafeBytes { Base64.encode($0, into: &log) }
         var lines = [
             Self.firstLine, "etcd \(String(decoding: log, as: UTF8.self))",
             "ballot \(ballot) \(vote.idText)",

@@ -20,6 +20,8 @@
 // 4. What a member says rests on what it has written down: the caller saves `state` before any word leaves.
 // 5. Whose votes count is what the log of the candidate says, not that of the voter (Raft, dissertation, 4.1). So a
 //    member also answers one that was added while it was away, and its log does not name (`isContinued`).
+// 6. Rule 2 holds only while etcd commits nothing more. After a rollback it does, so a member accepts no pages that
+//    lack an entry which it knows to be committed (`TakeoverSource`).
 
 package import Etcd
 internal import Raft
@@ -57,7 +59,8 @@ package struct TakeoverVote: Sendable {
     private var supporters: Set<UInt64> = []
     /// The newest ballot that anybody named.
     private var ballotSeen: UInt64 = 0
-    private var wanted: (image: TakeoverImage, from: UInt64, voters: [UInt64])?
+    private var wanted:
+        (image: TakeoverImage, from: UInt64, voters: [UInt64], source: TakeoverSource?)?
     /// The last thing that each other member had against this one.
     package private(set) var objections: [UInt64: TakeoverAnswer] = [:]
 
@@ -107,6 +110,7 @@ package struct TakeoverVote: Sendable {
         question.ballot = state.ballot
         question.imageBallot = state.image == nil ? 0 : state.imageBallot
         question.outline = state.outline
+        question.source = state.source
         switch phase {
         case _ where isOver:
             question.kindNumber = TakeoverQuestion.Kind.founded.rawValue
@@ -132,7 +136,10 @@ package struct TakeoverVote: Sendable {
         guard !isOver, answer.clusterID == identity.clusterID else { return }
         ballotSeen = max(ballotSeen, answer.ballot)
         guard answer.founded.isEmpty else {
-            if answer.objection == .none { found(answer.founded) }
+            // A member that does not know the source of its pages may doubt the very log that they were made of.
+            let isHeld =
+                answer.objection == .ownPagesOutdated && answer.founded == state.image?.digest
+            if answer.objection == .none || isHeld { found(answer.founded, answer.source) }
             return
         }
         guard answer.isYes else {
@@ -153,6 +160,7 @@ package struct TakeoverVote: Sendable {
     /// The pages that `duty` asked for are made, and durable.
     package mutating func made(_ image: TakeoverImage, at now: Tick) {
         guard phase == .elected, !holdsPages else { return }
+        if state.image != image { state.source = TakeoverSource(state.outline) }
         hold(image, voters)
         supporters = [identity.memberID]
         advance(at: now)
@@ -162,6 +170,7 @@ package struct TakeoverVote: Sendable {
     package mutating func fetched(_ image: TakeoverImage) {
         guard let wanted, wanted.image == image else { return }
         hold(image, wanted.voters)
+        state.source = wanted.source
         self.wanted = nil
     }
 
@@ -200,7 +209,11 @@ package struct TakeoverVote: Sendable {
             answer.objectionNumber = objection.rawValue
             answer.index = index
         } else if isOver {
-            answer.founded = state.founded
+            if state.lacksEntries(of: question) {
+                answer.objectionNumber = TakeoverAnswer.Objection.ownPagesOutdated.rawValue
+            }
+        } else if hasOutdatedPages(question) {
+            answer.objectionNumber = TakeoverAnswer.Objection.askersPagesOutdated.rawValue
         } else {
             let objection = consider(question, at: now)
             answer.objectionNumber = (objection ?? .none).rawValue
@@ -208,7 +221,15 @@ package struct TakeoverVote: Sendable {
         }
         answer.ballot = state.ballot
         answer.founded = isOver ? state.founded : ""
+        answer.source = isOver ? state.source : nil
         return answer
+    }
+
+    /// Whether the asker would go on with pages that lack what this member knows to be committed.
+    private func hasOutdatedPages(_ question: TakeoverQuestion) -> Bool {
+        guard question.imageBallot > 0 || question.kind == .founded else { return false }
+        if let image = state.image, question.image?.digest == image.digest { return false }
+        return (question.source ?? TakeoverSource(question.outline)).lacksEntries(of: state.outline)
     }
 
     /// Why the asker's data is not of this member's past.
@@ -239,7 +260,7 @@ package struct TakeoverVote: Sendable {
             guard let image = question.image, TakeoverImage.isDigest(image.digest) else {
                 return .promised
             }
-            found(image.digest)
+            found(image.digest, question.source)
             return nil
         case nil: return .promised
         }
@@ -280,7 +301,8 @@ package struct TakeoverVote: Sendable {
             state.imageBallot = state.ballot
             return nil
         }
-        wanted = (image, question.from, question.voters.compactMap { UInt64($0, radix: 16) })
+        let voters = question.voters.compactMap { UInt64($0, radix: 16) }
+        wanted = (image, question.from, voters, question.source)
         return .promised
     }
 
@@ -326,7 +348,7 @@ package struct TakeoverVote: Sendable {
             phase = .elected
             // Perhaps a majority has held them before: there must be no others.
             if let image = pagesToKeep { made(image, at: now) } else { supporters = [] }
-        case .elected: if let image = state.image, holdsPages { found(image.digest) }
+        case .elected: if let image = state.image, holdsPages { found(image.digest, nil) }
         case .following: return
         }
     }
@@ -338,7 +360,8 @@ package struct TakeoverVote: Sendable {
         return state.image
     }
 
-    private mutating func found(_ digest: String) {
+    private mutating func found(_ digest: String, _ source: TakeoverSource?) {
+        if digest != state.image?.digest { state.source = source }
         state.founded = digest
         wanted = nil
     }

@@ -23,6 +23,9 @@ struct BootstrapClient {
     /// Once given, no answer is waited for.
     var stopping = StopSignal()
 
+    /// Called if something may listen at a URL, but does not greet as a member.
+    var notGreeted: @Sendable (EndpointURL) -> Void = { _ in }
+
     /// Longer than an election, for some questions go through the log.
     var answerSeconds: Int64 = 5
     /// How long a greeting is waited for before a second connection is tried beside the first; then twice as long.
@@ -60,6 +63,11 @@ struct BootstrapClient {
             logger.log(
                 level: failureLevel, "a member could not be asked about the cluster",
                 metadata: ["url": "\(url)", "reason": "\(error)"])
+            switch error as? PeerError {
+            case .handshake, .distrusted: notGreeted(url)
+            case nil: if !question.wasGreeted, !stopping.wasGiven { notGreeted(url) }
+            default: break
+            }
             return nil
         }
     }
@@ -104,6 +112,7 @@ private final class BootstrapQuestion: PeerHandler {
     private let isWaiting = Atomic(true)
     /// Attempts to connect that have not failed.
     private let attempts = Atomic(0)
+    private let isGreeted = Atomic(false)
 
     init(promise: EventLoopPromise<[UInt8]>) {
         self.promise = promise
@@ -111,9 +120,12 @@ private final class BootstrapQuestion: PeerHandler {
 
     var isOpen: Bool { isWaiting.load(ordering: .relaxed) }
 
+    var wasGreeted: Bool { isGreeted.load(ordering: .relaxed) }
+
     /// Whether a connection that was greeted is the first one.
     func isCarried(by connection: PeerConnection) -> Bool {
         guard isWaiting.exchange(false, ordering: .relaxed) else { return false }
+        isGreeted.store(true, ordering: .relaxed)
         connection.state = self
         return true
     }

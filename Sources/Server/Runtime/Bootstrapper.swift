@@ -29,6 +29,7 @@ struct Bootstrapper {
     /// Whose the directory is; an empty one becomes this member's.
     func claim() throws(NodeError) -> StoredIdentity {
         let path = directory.path
+        if let rejoined = try rejoinIfSuperseded() { return rejoined }
         let hasData: Bool
         let wasRefused: Bool
         do throws(StorageError) {
@@ -50,7 +51,8 @@ struct Bootstrapper {
             made = try begin()
         } catch {
             switch error {
-            case .alreadyBootstrapped, .removed: directory.disown(after: error, logger: logger)
+            case .alreadyBootstrapped, .migrationWaits, .removed:
+                directory.disown(after: error, logger: logger)
             default: break
             }
             throw .bootstrap(error)
@@ -63,7 +65,7 @@ struct Bootstrapper {
         return made
     }
 
-    private func begin() throws(BootstrapError) -> StoredIdentity {
+    func begin() throws(BootstrapError) -> StoredIdentity {
         var round = 0
         var told: BootstrapPlan?
         while true {
@@ -104,7 +106,8 @@ struct Bootstrapper {
             var other: BootstrapResponse?
             for url in urls {
                 guard let bytes = ask(url, .bootstrapQuestion, request.encoded()),
-                    let response = BootstrapResponse(valid: bytes), !response.isFounding
+                    let response = BootstrapResponse(valid: bytes), !response.isFounding,
+                    !(isJoining && response.isMigrating)
                 else { continue }
                 guard isJoining, response.mayBeOld else { return response }
                 other = other ?? response

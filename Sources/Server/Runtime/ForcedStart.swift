@@ -78,7 +78,11 @@ final class ForcedStart: Sendable {
                 guard status.hungLoop == nil else { continue }
                 looks += 1
                 guard looks % Self.looksPerAttempt == 0 else { continue }
-                if let reached = majority(pages, ownID) {
+                if status.isURLUnconfirmed {
+                    // The others never dial this address, so whether they run says nothing about this process.
+                    if looks == Self.looksPerAttempt { tellOfCopy() }
+                    if looks >= looksMin, !stopping.wasGiven { return ended(.leaderless) }
+                } else if let reached = majority(pages, ownID) {
                     // It may be about to elect a leader, however long that takes.
                     if !isTold, !reached.isEmpty { tell(reached) }
                     (looks, isTold) = (0, !reached.isEmpty)
@@ -96,6 +100,14 @@ final class ForcedStart: Sendable {
     func stop(isLast: Bool) {
         stopping.give()
         if !isLast { thread.withLock { $0 }?.join() }
+    }
+
+    private func tellOfCopy() {
+        logger.warning(
+            """
+            --force-new-cluster: no member table lists this peer URL, so this directory counts as a copy. Unless a \
+            member connects to it, it becomes a cluster of its own, whether or not the others run
+            """)
     }
 
     private func tell(_ reached: [String]) {

@@ -24,6 +24,8 @@ final class FounderCheck: @unchecked Sendable {
     private let stopping = StopSignal()
     /// The fault that was told last; belongs to the thread.
     private var noted: BootstrapError?
+    /// Where the member that was asked last still runs etcd; belongs to the thread.
+    private var etcdURL: EndpointURL?
     private var thread: SystemThread?
 
     /// The pause after a round: short while founders start together, long once somebody has to come first.
@@ -116,6 +118,11 @@ final class FounderCheck: @unchecked Sendable {
     private func ask(_ other: MemberRow) -> FounderAnswer {
         let own = stored.identity
         let question = BootstrapRequest.with { $0.memberID = own.memberID }.encoded()
+        var client = client
+        client.notGreeted = { [self] url in
+            if self.client.findsEtcd(at: url) { etcdURL = url }
+        }
+        etcdURL = nil
         for text in other.peerURLs {
             guard let url = EndpointURL(valid: text),
                 let bytes = client.ask(url, .bootstrapQuestion, question),
@@ -128,7 +135,9 @@ final class FounderCheck: @unchecked Sendable {
             }
             return answer
         }
-        return .none
+        guard let etcdURL else { return .none }
+        note(.etcdRuns(url: "\(etcdURL)"))
+        return .runs
     }
 
     /// Tells of a fault once for as long as it stays the same.

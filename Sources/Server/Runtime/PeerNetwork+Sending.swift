@@ -8,9 +8,12 @@ internal import Transport
 
 extension PeerNetwork {
     func frames(of messages: [Message]) -> [PeerFrame.Content] {
-        let stamp = inbox.status.stamp
+        let status = inbox.status
         return messages.map {
-            (PeerFrame.raft.rawValue, RaftMessageFields($0, stamp: stamp).encoded())
+            (
+                PeerFrame.raft.rawValue,
+                RaftMessageFields($0, stamp: status.stamp(for: $0.to)).encoded()
+            )
         }
     }
 

@@ -42,21 +42,22 @@ final class PeerNetwork: @unchecked Sendable {
     private var isRemoved = false
     private var listeners: [PeerListener] = []
     private let snapshots: SnapshotExchange
-    private let takeover: TakeoverState?
+    let evidence: PeerEvidence?
     let metrics: PeerMetrics
     private var probing: RepeatedTask?
     private let removed: @Sendable () -> Void
 
     /// - Parameters:
     ///   - group: has one loop.
-    ///   - takeover: what this member agreed on when its cluster came from etcd.
+    ///   - evidence: what acts on peers that show newer data.
     ///   - removed: called when another member says that this one was removed.
     init(
         identity: PeerIdentity, group: MultiThreadedEventLoopGroup, tls: PeerTLS?,
         inbox: ReplicaInbox, directory: PeerDirectory, snapshots: SnapshotExchange,
-        takeover: TakeoverState? = nil, gate: JoinGate = JoinGate(.closed, seal: []),
+        gate: JoinGate = JoinGate(.closed, seal: []),
         metrics: PeerMetrics, limits: PeerLimits = PeerLimits(),
-        callers: PeerCallers? = nil, logger: Logger, removed: @escaping @Sendable () -> Void
+        callers: PeerCallers? = nil, evidence: PeerEvidence? = nil, logger: Logger,
+        removed: @escaping @Sendable () -> Void
     ) {
         self.identity = identity
         self.group = group
@@ -67,7 +68,7 @@ final class PeerNetwork: @unchecked Sendable {
         self.inbox = inbox
         self.directory = directory
         self.snapshots = snapshots
-        self.takeover = takeover
+        self.evidence = evidence
         self.gate = gate
         strangers = RareWarning(logger)
         self.metrics = metrics
@@ -353,10 +354,15 @@ final class PeerNetwork: @unchecked Sendable {
 extension PeerNetwork: PeerHandler {
     var peerHistory: PeerHistory { PeerHistory(inbox.status) }
 
+    func peerIntroduced(_ hello: PeerHello, showing certificate: PeerCertificate?) {
+        examine(hello, showing: certificate)
+    }
+
     func peerRemoval(of hello: PeerHello) -> String? { directory.removal(of: hello) }
 
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
-        directory.admits(hello, showing: certificate)
+        let open = accepted.last { $0.member == hello.from && $0.channel == hello.channel }
+        return directory.admits(hello, showing: certificate, connectedFrom: open?.hello?.url)
     }
 
     func peerConnected(_ connection: PeerConnection) {
@@ -365,6 +371,9 @@ extension PeerNetwork: PeerHandler {
         case .log, .forward:
             if connection.channel == .log { inbox.add(.connected(connection.member)) }
             guard !connection.isDialed else { return }
+            if connection.channel == .log, let history = connection.hello?.history {
+                inbox.add(.introduced(connection.member, lastIndex: history.lastIndex))
+            }
             accepted.append(connection)
             noteReleases()
             // It is back: the next leader may need it before the next attempt would be due.
@@ -447,8 +456,7 @@ extension PeerNetwork: PeerHandler {
             let request = try BootstrapRequest(decoding: bytes)
             tell(connection, directory.answer(to: request, by: own)?.encoded())
         case (.bootstrap, .replaceQuestion): try replace(connection, bytes)
-        case (.bootstrap, .takeoverQuestion):
-            tell(connection, try takeover?.answer(to: bytes, by: own))
+        case (.bootstrap, .takeoverQuestion): try answerMigration(bytes, connection)
         case (.bootstrap, .some(let kind)): try takeQuestion(kind, bytes, connection)
         default: throw .unknownKind(UInt64(kind?.rawValue ?? 0))
         }

@@ -47,6 +47,17 @@ extension ServerNode {
                 anew. Stop all members, then copy all data directories, and see "Two clusters under one ID" in \
                 Operations.md
                 """, metadata: ["member": "\(member.idText)"])
+        case .logWentBackwards(let member, let acknowledged, let last):
+            logger.error(
+                """
+                a member's log went backwards: it has lost entries that it acknowledged. Was its disk lost, or \
+                restored from an older image? If it goes on, it gets them again, and votes for no member that lacks \
+                them. See "Disk images" in Operations.md
+                """,
+                metadata: [
+                    "member": "\(member.idText)", "acknowledged": "\(acknowledged)",
+                    "last entry": "\(last)",
+                ])
         case .removed:
             logger.critical(removedText)
         case .requestFailed(let error):

@@ -109,13 +109,12 @@ final class ServerNode {
         checkpointer = Checkpointer(checkpoints)
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
+        let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         peers = PeerNetwork(
-            identity: PeerIdentity(identity, of: settings.member),
-            group: peerGroup, tls: tls, inbox: inbox,
-            directory: PeerDirectory(stored, beginningWith: opened, status: status),
-            snapshots: snapshots, takeover: try ServerNode.takeover(in: directory),
-            gate: gate, metrics: metrics.peers, callers: configuration.callersOfMembers,
-            logger: logger
+            identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
+            inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
+            metrics: metrics.peers, callers: configuration.callersOfMembers,
+            evidence: PeerEvidence(directory, opening, logger, ended), logger: logger
         ) { ended(.removed) }
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
@@ -162,6 +161,8 @@ final class ServerNode {
         case .connect:
             try listenToPeers()
             peers.connect()
+            guard peers.directory.bootstrapsAlone else { break }
+            peers.evidence?.awaitPeers(advertising: configuration.initialAdvertisePeerURLs)
         case .turns:
             try replicaLoop.start()
             group.next().scheduleRepeatedTask(
@@ -176,6 +177,7 @@ final class ServerNode {
                 confirmed: { [inbox] in inbox.add(.confirmed) },
                 failed: { [ended] in ended(.failed) })
         case .serve:
+            guard peers.evidence?.isSuperseded != true else { break }
             let ports = ClientPorts(
                 configuration: configuration, loops: loops, services: services, logger: logger)
             opening.start(ports, logger: logger) { [configuration, logger, ended] error in
@@ -298,6 +300,15 @@ final class ServerNode {
             default: break
             }
         }
+    }
+
+    private static func peerDirectory(
+        _ stored: StoredIdentity, _ opened: OpenedStore, _ status: SharedStatus,
+        _ settings: ReplicaSettings, in directory: DataDirectory
+    ) throws(NodeError) -> PeerDirectory {
+        PeerDirectory(
+            stored, beginningWith: opened, status: status, advertising: settings.member.peerURLs,
+            takeover: try takeover(in: directory))
     }
 
     private static func backups(

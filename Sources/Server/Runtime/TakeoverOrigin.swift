@@ -64,6 +64,13 @@ enum TakeoverOrigin {
         case .apart:
             "no entry is in the logs of both this member and another one, so nothing shows that they belong together. "
                 + "Leave out the one that is older: move its directory away, and \(newStart) once the others serve"
+        case .ownPagesOutdated:
+            "another member runs on the data of an earlier migration, which lacks writes that were acknowledged since "
+                + "the rollback. To keep these writes, stop that member, and roll it back or move its directory away. "
+                + "To give them up, move this member's directory away, and \(newStart)"
+        case .askersPagesOutdated:
+            "another member has writes that were acknowledged after this one prepared an earlier migration: start the "
+                + "other members, and they migrate the newer data"
         case .none, .ahead, .promised: nil
         }
     }

@@ -221,6 +221,13 @@ final class TakeoverSession: @unchecked Sendable {
             else { return nil }
             return files.piece(
                 of: .with { $0.digest = question.digest }, at: question.offset)
+        case .bootstrapQuestion, .seatQuestion:
+            // Nodes of k8s-dqlite never bootstrap a cluster together.
+            guard case .etcd = origin else { return nil }
+            monitor.lock()
+            let waiting = MigratingMember(identity: identity, members: members)
+            monitor.unlock()
+            return kind == .seatQuestion ? waiting.seat.encoded() : waiting.response.encoded()
         default: return nil
         }
     }

@@ -96,6 +96,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
         guard isNew || own.memberID != 0 else {
             return .refuse(.busy, "this member is about to begin; try again")
         }
+        if !isNew { settings.handler.peerIntroduced(hello, showing: inspection.certificate) }
         let isClusterOpen = isNew && (hello.clusterID == 0 || own.clusterID == 0)
         guard hello.clusterID == own.clusterID || isClusterOpen else {
             return .refuse(

@@ -4,6 +4,12 @@
 
 public import Calls
 
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#endif
+
 /// Something an operator may want to know about connections between members.
 public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
     /// A connection stands; `isDialed` tells which side asked for it.
@@ -89,6 +95,15 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
             case .wrongMember, .unknownMember, .busy: false
             }
         case .unreachable, .handshake, .noCertificate: false
+        }
+    }
+
+    /// Whether the host is up, and the member may start at any moment.
+    var isBeforeStart: Bool {
+        switch self {
+        case .unreachable(_, let reason): reason == String(cString: strerror(ECONNREFUSED))
+        case .refusedByPeer(_, let refusal, _): refusal == .busy
+        case .handshake, .distrusted, .refusedByUs, .noCertificate: false
         }
     }
 

@@ -14,6 +14,10 @@ public import NIOCore
 public protocol PeerHandler: AnyObject, Sendable {
     /// What this member's data is, for others to judge by.
     var peerHistory: PeerHistory { get }
+    /// A member with a valid certificate has introduced itself; its cluster and member ids are not checked yet.
+    ///
+    /// - Parameter certificate: what it showed; nil where certificates don't tell members apart.
+    func peerIntroduced(_ hello: PeerHello, showing certificate: PeerCertificate?)
     /// What to tell a member that was removed from the cluster; nil if it was not.
     ///
     /// Asked whomever it means: others may have taken the places of all that it knew.
@@ -30,6 +34,11 @@ public protocol PeerHandler: AnyObject, Sendable {
     func peerClosed(_ connection: PeerConnection)
     /// Sending was refused because the queue was full, and now half of it is free.
     func peerDrained(_ connection: PeerConnection)
+}
+
+extension PeerHandler {
+    /// Ignores the hello.
+    public func peerIntroduced(_ hello: PeerHello, showing certificate: PeerCertificate?) {}
 }
 
 /// What all connections of this member have in common.

@@ -24,6 +24,11 @@ extension PeerHello {
             history.lastTerm = try PeerWire.read(&rest)
             history.lastIndex = try PeerWire.read(&rest)
         }
+        if rest.readableBytes >= 9 {
+            let flags = try PeerWire.read(&rest, as: UInt8.self)
+            (history.isUnreached, history.isURLUnconfirmed) = (flags & 1 != 0, flags & 2 != 0)
+            history.migration = try PeerWire.read(&rest)
+        }
     }
 
     var encoded: ByteBuffer {
@@ -39,6 +44,11 @@ extension PeerHello {
         body.writeInteger(history.incarnation, endianness: .little)
         body.writeInteger(history.lastTerm, endianness: .little)
         body.writeInteger(history.lastIndex, endianness: .little)
+        let flags: UInt8 = (history.isUnreached ? 1 : 0) | (history.isURLUnconfirmed ? 2 : 0)
+        if flags != 0 || history.migration != 0 {
+            body.writeInteger(flags)
+            body.writeInteger(history.migration, endianness: .little)
+        }
         return PeerWire.envelope(body)
     }
 }

@@ -38,6 +38,10 @@ public struct PeerLimits: Sendable {
     public var backoffMinNanoseconds: Int64 = 20_000_000
     /// The longest wait between attempts.
     public var backoffMaxNanoseconds: Int64 = 1_000_000_000
+    /// The same on the log channel while the host is up and its member is not, or is starting.
+    ///
+    /// A member that starts with an empty disk learns of its cluster only from those that dial it.
+    public var startingBackoffMaxNanoseconds: Int64 = 200_000_000
     /// The same where the last one failed for a reason that lasts, as a certificate does.
     public var lastingBackoffMaxNanoseconds: Int64 = 10_000_000_000
     /// A connection that lasted this long was a good one: when it is lost, the next attempt is made

@@ -163,7 +163,10 @@ public final class PeerLink: Sendable {
             settings.report(
                 .dialFailed(member: member, channel: channel, error, count: count))
         }
-        wait(isLasting: error.isLasting)
+        let limits = settings.limits
+        let isUrgent = channel == .log && error.isBeforeStart
+        let shortest = max(limits.backoffMinNanoseconds, limits.startingBackoffMaxNanoseconds)
+        wait(isLasting: error.isLasting, atMost: isUrgent ? shortest : .max)
     }
 
     private func closed(_ connection: PeerConnection) {
@@ -175,8 +178,8 @@ public final class PeerLink: Sendable {
         wait()
     }
 
-    private func wait(isLasting: Bool = false) {
-        let delay = state.value.backoff.next(isLasting: isLasting)
+    private func wait(isLasting: Bool = false, atMost limit: Int64 = .max) {
+        let delay = min(limit, state.value.backoff.next(isLasting: isLasting))
         state.value.retry = loop.scheduleTask(in: .nanoseconds(delay)) {
             self.state.value.retry = nil
             self.dial()

@@ -104,6 +104,16 @@ public final class PeerTLS: Sendable {
     private let acceptingSource: TLSContextSource
     private let dialingSource: TLSContextSource
 
+    /// The same certificates for an HTTP request at a peer URL.
+    package var clientTLS: ClientTLS {
+        var tls = ClientTLS()
+        tls.trustedCAFile = configuration.trustedCAFile ?? ""
+        tls.certificateFile = configuration.clientCertificateFile ?? configuration.certificateFile
+        tls.keyFile = configuration.clientKeyFile ?? configuration.keyFile
+        tls.skipsVerification = !configuration.verifiesServers
+        return tls
+    }
+
     /// Loads all files; `report` hears about later changes that cannot be loaded.
     public init(
         _ configuration: PeerTLSConfiguration, report: @escaping @Sendable (PeerEvent) -> Void

@@ -22,6 +22,9 @@
 //     28      1      channel: 1 log, 2 forward, 3 snapshot, 4 bootstrap
 //     29      2 + n  name of the dialer
 //             2 + n  peer URL of the dialer, for people to read
+//             24     incarnation, term and index of its last log entry
+//             1      flags: 1 no member has reached it, 2 its URL is unconfirmed     } left out if
+//             8      the migration that its data comes from                          } both are 0
 //
 // Body of the answer. After any status but 0 the acceptor closes the connection.
 //

@@ -1,0 +1,45 @@
+// Replica+Regression.swift: what the replica does about a log that went backwards, another member's or its own.
+// Belongs here: feeding the decision and reporting it. Never here: the decision (LogRegression.swift).
+
+internal import Raft
+
+extension Replica {
+    /// A member has connected, and has said where its log ends.
+    func introduced(_ member: UInt64, lastIndex: UInt64) {
+        guard hasCommittedInTerm,
+            let found = regression.check(
+                MemberID(member), endsAt: LogIndex(lastIndex),
+                committed: EntryID(term: node.term, index: node.commit))
+        else { return }
+        status.note(lost: regression.lost)
+        output.report(
+            .logWentBackwards(
+                member: member, acknowledged: found.through.index.rawValue, last: lastIndex))
+    }
+
+    /// Notes what a message says about lost entries; false if it must not reach the core.
+    func checkRegression(_ message: Message, stamp: SenderStamp?) -> Bool {
+        if let entry = stamp?.lostThrough, entry != .zero,
+            regression.learn(lostThrough: entry, ownLast: node.last)
+        {
+            output.report(
+                .logWentBackwards(
+                    member: node.id.rawValue, acknowledged: entry.index.rawValue,
+                    last: node.last.index.rawValue))
+        }
+        switch message.body {
+        case .appendAccepted(let match):
+            guard let start = part.leadership?.termStart, message.term == node.term,
+                start <= match, match <= node.last.index
+            else { break }
+            let entry = EntryID(term: message.term, index: match)
+            if regression.note(entry, acknowledgedBy: message.from) {
+                status.note(lost: regression.lost)
+            }
+        case .preVoteRequest, .voteRequest, .preVoteAnswer, .voteAnswer:
+            return regression.allows(message.body, ownLast: node.last)
+        default: break
+        }
+        return true
+    }
+}

@@ -1,0 +1,69 @@
+// PeerEvidence.swift: what a running member does when a peer shows that it has newer data.
+// Belongs here: recording it, stopping, and the wait of a first start. Never here: what counts as evidence
+// (Supersession.swift, TakeoverVote.swift).
+
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Settings
+internal import Storage
+
+/// Acts on evidence; called on the loop of the peer connections, except for `awaitPeers`.
+final class PeerEvidence: Sendable {
+    private let directory: DataDirectory
+    private let opening: ClientOpening
+    private let logger: Logger
+    private let warnings: RareWarning
+    private let ended: @Sendable (NodeEnd) -> Void
+    private let superseded = StopSignal()
+
+    /// Twice the time between two attempts of a peer to connect (`PeerLimits.startingBackoffMaxNanoseconds`).
+    private static let waitNanoseconds: UInt64 = 400_000_000
+
+    init(
+        _ directory: DataDirectory, _ opening: ClientOpening, _ logger: Logger,
+        _ ended: @escaping @Sendable (NodeEnd) -> Void
+    ) {
+        self.directory = directory
+        self.opening = opening
+        self.logger = logger
+        self.ended = ended
+        warnings = RareWarning(logger)
+    }
+
+    /// Whether this member is stopping because of evidence.
+    var isSuperseded: Bool { superseded.wasGiven }
+
+    /// Gives the members of a cluster that this one may have forgotten the time to connect, before a client can.
+    ///
+    /// A member that advertises only loopback URLs does not wait: it is a test, or a developer's.
+    func awaitPeers(advertising urls: [EndpointURL]) {
+        let isLocal = urls.allSatisfy {
+            $0.scheme.isUnix || ["localhost", "::1"].contains($0.host) || $0.host.hasPrefix("127.")
+        }
+        guard !isLocal else { return }
+        _ = superseded.pause(until: MonotonicClock.nanoseconds + Self.waitNanoseconds)
+    }
+
+    /// Records the evidence, so that no later start serves this store either, and stops the member.
+    func stop(for supersession: Supersession) {
+        do throws(StorageError) {
+            try directory.note(supersession)
+        } catch {
+            logger.error(
+                "the evidence can't be recorded: do not start this member again while its peers are down",
+                metadata: ["error": "\(error)"])
+        }
+        let refusal = BootstrapError.superseded("\(supersession)", marker: directory.supersededPath)
+        logger.critical("\(refusal)")
+        superseded.give()
+        ended(.failed)
+    }
+
+    /// Warns of a peer that may have newer data, and keeps clients out until a quorum confirms this member's.
+    func contest(by member: UInt64, _ message: Logger.Message) {
+        opening.allow(.contested)
+        warnings.log(message, ["member": "\(member.idText)"], at: MonotonicClock.now)
+    }
+}

@@ -1,0 +1,43 @@
+// PeerNetwork+Evidence.swift: hellos and requests of peers that show data which this member lacks.
+// Belongs here: passing them to the decisions. Never here: the decisions (Supersession.swift, TakeoverVote.swift), what
+// follows from them (PeerEvidence.swift).
+
+internal import Calls
+internal import Etcd
+internal import Logging
+internal import Member
+internal import Storage
+internal import Transport
+
+extension PeerNetwork {
+    /// Looks at the hello of a member that connects, whether or not it will be admitted.
+    func examine(_ hello: PeerHello, showing certificate: PeerCertificate?) {
+        if let found = directory.notice(hello, showing: certificate, by: own) {
+            evidence?.stop(for: found)
+        } else if hello.clusterID == identity.clusterID, directory.isOfOtherMigration(hello) {
+            evidence?.contest(
+                by: hello.from,
+                "a member has data of another migration from etcd: this one serves only with a quorum"
+            )
+        }
+    }
+
+    /// Answers a member that waits to migrate etcd's data.
+    func answerMigration(_ bytes: [UInt8], _ connection: PeerConnection) throws(WireError) {
+        let takeover = directory.takeover
+        let question = try TakeoverQuestion(decoding: bytes)
+        if let found = directory.notice(question, showing: connection.certificate, by: own) {
+            evidence?.stop(for: found)
+        } else if question.clusterID == identity.clusterID,
+            takeover?.lacksEntries(of: question) ?? (directory.initialMemberCount > 0)
+        {
+            evidence?.contest(
+                by: question.from,
+                """
+                a member has data of etcd that this cluster lacks, under the same cluster ID: this one serves only \
+                with a quorum. If that data is the newer, stop this member and move its data directory away
+                """)
+        }
+        tell(connection, try takeover?.answer(to: bytes, by: own))
+    }
+}
