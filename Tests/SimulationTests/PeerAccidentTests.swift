@@ -1,0 +1,301 @@
+// PeerAccidentTests.swift: lost disks, old images, clones and rollbacks, played on simulated clusters.
+// Belongs here: each accident with its rule, and the planted bugs that must break it. Never here: the decisions one by
+// one (PeerEvidenceTests.swift). These accidents break the simulator's own invariants, so each has a rule of its own.
+
+import Raft
+import Storage
+import Testing
+
+@testable import Member
+@testable import Simulation
+
+/// An operator's accident.
+enum PeerAccident: CaseIterable {
+    case lostFirstDisk, firstMemberSetBack, staleMember, clone, oldImage, secondMigration
+}
+
+/// The files of a machine at one moment; nil stands for a directory.
+private typealias DiskImage = [(path: String, bytes: [UInt8]?)]
+
+/// One accident in one world.
+private final class Drill {
+    /// A rule of the accident is broken.
+    struct Broken: Error { let rule: String }
+    /// The accident could not be set up.
+    struct Unprepared: Error { let step: String }
+
+    private let world: World
+    private var dice: Dice
+
+    init(members: Int, seed: UInt64) throws {
+        let scenario = try ScenarioParser.parse(
+            "members \(members)\nworkload kv", file: "drill.txt")
+        world = World(setup: Swarm.setup(scenario, seed: seed), keepsLines: false)
+        world.judges = .ownChecks
+        dice = Dice(seed: seed, .faults, number: 9)
+    }
+
+    /// The rule that the accident breaks; nil if all hold.
+    static func run(_ accident: PeerAccident, seed: UInt64) throws -> String? {
+        let beginsAlone = [.lostFirstDisk, .firstMemberSetBack, .staleMember].contains(accident)
+        let drill = try Drill(members: beginsAlone ? 1 : 3, seed: seed)
+        defer { drill.world.release() }
+        do {
+            switch accident {
+            case .lostFirstDisk: try drill.forgetCluster(keepsImage: false)
+            case .firstMemberSetBack: try drill.forgetCluster(keepsImage: true)
+            case .staleMember: try drill.startStaleMember()
+            case .clone: try drill.startClone()
+            case .oldImage: try drill.restoreOldImage()
+            case .secondMigration: try drill.migrateAgain()
+            }
+        } catch let broken as Broken {
+            return broken.rule
+        }
+        return drill.world.failure?.text
+    }
+
+    // MARK: steps
+
+    private func pass(_ microseconds: UInt64) {
+        world.run(until: world.now.after(microseconds: microseconds))
+    }
+
+    private func reaches(within seconds: UInt64 = 60, _ goal: () -> Bool) -> Bool {
+        world.run(until: world.now.after(microseconds: .seconds(seconds)), unless: goal)
+        return goal()
+    }
+
+    private func prepare(_ step: String, _ isDone: Bool) throws {
+        if !isDone { throw Unprepared(step: step) }
+    }
+
+    private func demand(_ rule: String, _ holds: Bool) throws {
+        if !holds { throw Broken(rule: rule) }
+    }
+
+    /// Whether a machine acknowledges a write within some attempts.
+    private func writes(_ node: SimulatedNode, attempts: Int = 30) -> Bool {
+        for _ in 0..<attempts {
+            var isAnswered: Bool?
+            let put = Put(Array("key".utf8), Array("\(world.now.microseconds)".utf8))
+            world.clients.run(ClientGroup.prober, node.place, .put(put), timeout: .seconds(1)) {
+                if case .answered = $0 { isAnswered = true } else { isAnswered = false }
+            }
+            _ = reaches { isAnswered != nil }
+            if isAnswered == true { return true }
+            pass(.milliseconds(500))
+        }
+        return false
+    }
+
+    private func cut(_ one: SimulatedNode, _ other: SimulatedNode) {
+        world.network.block(from: one.place, to: other.place, resets: true)
+        world.network.block(from: other.place, to: one.place, resets: true)
+    }
+
+    private func image(of node: SimulatedNode) throws -> DiskImage {
+        let paths = node.disk.files { _ in true }
+        return try paths.map { path in
+            guard !paths.contains(where: { $0.hasPrefix(path + "/") }) else { return (path, nil) }
+            let file = try node.disk.open(path, create: false)
+            var bytes = [UInt8](repeating: 0, count: Int(try file.size()))
+            try file.read(into: &bytes, at: 0)
+            return (path, bytes)
+        }
+    }
+
+    /// Stops a machine and replaces its disk.
+    private func restore(_ image: DiskImage, on node: SimulatedNode) throws {
+        world.end(node, .killed)
+        node.disk.wipe()
+        for (path, bytes) in image {
+            if let bytes {
+                let file = try node.disk.open(path, create: true)
+                try file.write(bytes, at: 0)
+                try file.sync()
+            } else {
+                try node.disk.createDirectory(path)
+            }
+            try node.disk.syncDirectory(DataDirectory.parent(of: path))
+        }
+    }
+
+    /// Adds members until three vote.
+    private func grow(_ first: SimulatedNode) throws {
+        for _ in 0..<60 {
+            guard let members = first.process?.replica.node.membership else { break }
+            if members.voters.count == 3 { return }
+            world.clients.operators.changeMembers()
+            pass(.seconds(2))
+        }
+        throw Unprepared(step: "the cluster grows to three")
+    }
+
+    /// Bootstraps three members.
+    private func three() throws -> (leader: SimulatedNode, SimulatedNode, SimulatedNode) {
+        world.found()
+        try prepare("the cluster serves", world.nodes.allSatisfy { writes($0) })
+        pass(.seconds(1))
+        let leader = try #require(world.clients.operators.leader)
+        let others = dice.reordered(Array(0..<3).filter { $0 != leader.place })
+        return (leader, world.nodes[others[0]], world.nodes[others[1]])
+    }
+
+    // MARK: accidents
+
+    /// The first member of a grown cluster comes back empty, or as it was before the cluster grew.
+    private func forgetCluster(keepsImage: Bool) throws {
+        world.found()
+        let first = world.nodes[0]
+        try prepare("it serves", writes(first))
+        let old = keepsImage ? try image(of: first) : []
+        try grow(first)
+        let others = Array(world.nodes.dropFirst())
+        try prepare("all serve", others.allSatisfy { writes($0) })
+        try restore(old, on: first)
+        let isLate = dice.chance(percent: 50)
+        if isLate { for other in others { cut(first, other) } }
+        pass(dice.within(0...UInt64.seconds(3)))
+        world.start(first)
+        if isLate {
+            try prepare("it serves while it is cut off", writes(first))
+            world.network.healAll()
+        }
+        try demand("it stops", reaches(within: 10) { first.process == nil })
+        for other in others { cut(first, other) }
+        first.disk.powerLost(.nothing)
+        world.start(first)
+        try demand("it stays down without its peers", first.process == nil)
+        try demand("the majority serves", others.allSatisfy { writes($0) })
+    }
+
+    /// A cluster is wiped and grown again, and then a member of the earlier one starts.
+    private func startStaleMember() throws {
+        world.found()
+        let first = world.nodes[0]
+        try prepare("it serves", writes(first))
+        try grow(first)
+        let stale = Array(world.nodes.dropFirst())
+        try prepare("all serve", stale.allSatisfy { writes($0) })
+        for node in stale { world.end(node, .killed) }
+        try restore([], on: first)
+        world.start(first)
+        try prepare("the new cluster serves", writes(first))
+        try grow(first)
+        for node in stale { world.start(node) }
+        pass(.seconds(5))
+        try demand("the healthy cluster goes on", first.process != nil && writes(first))
+    }
+
+    /// A member that is cut off reaches only the clone of another, which lacks what the majority has committed.
+    private func startClone() throws {
+        let (leader, original, lonely) = try three()
+        let copy = try image(of: original)
+        cut(lonely, leader)
+        cut(lonely, original)
+        try prepare("the majority serves", writes(leader))
+        // To the member that is cut off, the clone is the same machine at another address.
+        world.end(leader, .killed)
+        try restore(copy, on: original)
+        (original.isElsewhere, original.isClone) = (true, true)
+        world.network.healAll()
+        world.start(original)
+        try demand("a clone makes no majority", !writes(lonely, attempts: 10))
+    }
+
+    /// A follower is set back, and the leader is lost before it has sent the lost entries again.
+    private func restoreOldImage() throws {
+        let (leader, restored, behind) = try three()
+        let old = try image(of: restored)
+        // The third member keeps the leader in office, and gets no entries.
+        let ways = [behind, restored].map { Network.way(leader.place, $0.place) }
+        world.network.filters[ways[0]] = [.appends]
+        for _ in 0..<dice.within(1...5) { try prepare("the majority serves", writes(leader)) }
+        try restore(old, on: restored)
+        world.network.filters[ways[1]] = [.appends]
+        world.start(restored)
+        pass(.seconds(2))
+        try demand("the leader reports the loss", leader.regressionsSeen == 1)
+        try demand("the member reports the loss", restored.regressionsSeen == 1)
+        world.end(leader, .killed)
+        try demand("no leader lacks committed entries", !writes(behind, attempts: 10))
+        for way in ways { world.network.filters[way] = [] }
+        world.start(leader)
+        try demand("all serve again", world.nodes.allSatisfy { writes($0) })
+    }
+
+    /// Two members are rolled back, etcd commits more on them, and they migrate again beside the third one's old store.
+    private func migrateAgain() throws {
+        let rows = (0..<3).map {
+            MemberRow(
+                id: 0xa1 + UInt64($0), name: "n\($0)", peerURLs: [SimulatedNode.peerURL($0)],
+                clientURLs: [], role: .voter)
+        }
+        for row in rows {
+            _ = world.addNode(
+                identity: Identity(clusterID: 0xc1, memberID: row.id), founders: [], peers: rows)
+        }
+        let heritage = TakeoverHeritage(
+            world: world, committed: 20, voters: rows.map(\.id), removals: [])
+        func migrate(_ nodes: [SimulatedNode], through last: UInt64, earlierStarts: Int) {
+            var outline = EtcdLogOutline()
+            for index in 1...last {
+                outline.append(index: index, term: index <= 20 ? 2 : 3, checksum: UInt32(index))
+            }
+            outline.committed = last
+            for node in nodes {
+                node.takeover = TakeoverAgent(
+                    world: world, node: node, heritage: heritage,
+                    legacy: TakeoverLegacy(past: .common, outline: outline, rows: rows),
+                    earlierStarts: earlierStarts)
+                world.start(node)
+            }
+        }
+        migrate(world.nodes, through: 20, earlierStarts: 0)
+        try prepare("the first migration", world.nodes.allSatisfy { writes($0, attempts: 100) })
+        let rolledBack = dice.reordered([0, 1, 2]).prefix(2).map { world.nodes[$0] }
+        for node in rolledBack { try restore([], on: node) }
+        let last = 20 + dice.within(1...5)
+        migrate(rolledBack, through: last, earlierStarts: 1000)
+        try demand("the migration ends", reaches { rolledBack.allSatisfy { $0.process != nil } })
+        for node in rolledBack {
+            let pages = heritage.pages[node.process?.takeover?.founded ?? ""]
+            try demand("etcd's writes are kept", pages?.legacy.outline.last == last)
+        }
+        try demand("the majority serves", rolledBack.allSatisfy { writes($0) })
+        let incarnations = Set(world.nodes.compactMap { $0.process?.status.incarnation })
+        try demand("the old store stays apart", incarnations.count == 2)
+    }
+}
+
+// A planted bug is there for all worlds of the process, but these change nothing without an accident.
+@Suite("peer accidents", .serialized)
+struct PeerAccidentTests {
+    private static let seeds: ClosedRange<UInt64> = 1...6
+
+    @Test("accident: its rules hold", arguments: PeerAccident.allCases)
+    func holds(_ accident: PeerAccident) throws {
+        for seed in Self.seeds {
+            #expect(try Drill.run(accident, seed: seed) == nil, "seed \(seed)")
+        }
+    }
+
+    #if SIMULATION
+        @Test("accident: each planted bug breaks a rule", arguments: PeerBug.allCases)
+        func planted(_ bug: PeerBug) throws {
+            let (accident, rule): (PeerAccident, String) =
+                switch bug {
+                case .supersessionIgnored: (.firstMemberSetBack, "it stops")
+                case .strayStopsCluster: (.staleMember, "the healthy cluster goes on")
+                case .cloneAdmitted: (.clone, "a clone makes no majority")
+                case .lostEntriesUnnoticed: (.oldImage, "the leader reports the loss")
+                case .lostEntriesVote: (.oldImage, "no leader lacks committed entries")
+                case .outdatedPagesAccepted: (.secondMigration, "etcd's writes are kept")
+                }
+            PeerBug.planted = bug
+            defer { PeerBug.planted = nil }
+            #expect(try Self.seeds.contains { try Drill.run(accident, seed: $0) == rule })
+        }
+    #endif
+}
