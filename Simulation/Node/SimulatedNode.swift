@@ -49,6 +49,10 @@ final class SimulatedNode {
     ///
     /// Without this a machine that is elsewhere stands for a member whose update its own table has, and no other.
     var isClone = false
+    /// Whether each start surveys its files, as a real one does; otherwise only a superseded machine's does.
+    var surveysFiles = false
+    /// Why its last start was refused; nil if it was not.
+    var refusal: StartRefusal?
     /// How often its processes have reported a log that went backwards.
     var regressionsSeen = 0
     /// Its disk shows that it took part in the cluster; a founder whose does not waits at its start to be confirmed.
@@ -74,7 +78,7 @@ final class SimulatedNode {
         return process
     }
 
-    /// Whether its directory has the marker on which a start is refused (Bootstrapper+Superseded.swift).
+    /// Whether its directory has the marker on which a start is refused (StartDecision.swift).
     var isSuperseded: Bool { !disk.files { $0.hasSuffix("/SUPERSEDED") }.isEmpty }
 
     /// Whether a process would run, were there one.

@@ -275,7 +275,7 @@ public final class World {
     func start(_ node: SimulatedNode) {
         guard node.process == nil, !node.isHeldDown, !node.awaitsIdentity else { return }
         if let takeover = node.takeover { return takeover.start() }
-        guard !node.isSuperseded else { return }
+        guard admitsStart(of: node) else { return }
         guard !node.isRetired, !setup.organisesItself || belongsToMember(node) else { return }
         // A snapshot that lies ready needs space to be installed.
         let hasData =

@@ -40,10 +40,10 @@ import Testing
     }
 
     private func refusal(
-        _ configuration: Configuration, stored: Identity? = nil, _ running: BootstrapResponse?
+        _ configuration: Configuration, _ running: BootstrapResponse?
     ) -> BootstrapError? {
         do throws(BootstrapError) {
-            _ = try BootstrapPlan.decide(configuration, stored: stored, running: running)
+            _ = try BootstrapPlan.decide(configuration, running: running)
             return nil
         } catch {
             return error
@@ -57,7 +57,7 @@ import Testing
         var lists: [[MemberRow]] = []
         var identities: [Identity] = []
         for name in ["a", "b", "c"] {
-            let plan = try BootstrapPlan.decide(settings(name), stored: nil, running: nil)
+            let plan = try BootstrapPlan.decide(settings(name), running: nil)
             guard case .found(let identity, let members) = plan else {
                 Issue.record("\(plan)")
                 return
@@ -77,7 +77,7 @@ import Testing
     func knownIDs() throws {
         // SHA-1 of URL and token, and of the three ids, computed apart from this code
         let plan = try BootstrapPlan.decide(
-            settings("a", "--initial-cluster-token=tkn"), stored: nil, running: nil)
+            settings("a", "--initial-cluster-token=tkn"), running: nil)
         guard case .found(let identity, let members) = plan else {
             Issue.record("\(plan)")
             return
@@ -92,17 +92,17 @@ import Testing
 
     @Test("found: members that are just being founded, too, are no obstacle")
     func foundingTogether() throws {
-        let plan = try BootstrapPlan.decide(settings("a"), stored: nil, running: nil)
+        let plan = try BootstrapPlan.decide(settings("a"), running: nil)
         guard case .found(let identity, let members) = plan else { return }
         var others = BootstrapResponse(clusterID: identity.clusterID, answererID: 7)
         others.members = members.map(WireMember.init)
-        #expect(try BootstrapPlan.decide(settings("a"), stored: nil, running: others) == plan)
+        #expect(try BootstrapPlan.decide(settings("a"), running: others) == plan)
     }
 
     @Test(
         "found: an id that the others know as started is refused, and the text says how to rejoin")
     func alreadyBootstrapped() throws {
-        let plan = try BootstrapPlan.decide(settings("a"), stored: nil, running: nil)
+        let plan = try BootstrapPlan.decide(settings("a"), running: nil)
         guard case .found(let identity, let members) = plan else { return }
         var others = BootstrapResponse(clusterID: identity.clusterID, answererID: 7)
         others.members = members.map {
@@ -160,27 +160,8 @@ import Testing
                 .hasPrefix("initial cluster a=http://a:1,b=http://a:1 has duplicated url"))
     }
 
-    // MARK: restarting
-
-    @Test("restart: with data the settings of the first start mean nothing, however wrong (K10)")
-    func restart() throws {
-        let stored = Identity(clusterID: 1, memberID: 2)
-        let wrong = try loadConfiguration("--name=x", Self.cluster).configuration
-        #expect(
-            try BootstrapPlan.decide(wrong, stored: stored, running: nil) == .restart(stored))
-        let existing = try settings("a", "--initial-cluster-state=existing")
-        #expect(
-            try BootstrapPlan.decide(existing, stored: stored, running: running())
-                == .restart(stored))
-    }
-
-    @Test("restart: a member that was removed meanwhile is told so (K5)")
-    func restartRemoved() throws {
-        var answer = running()
-        answer.isRemoved = true
-        let error = try refusal(
-            settings("a"), stored: Identity(clusterID: 1, memberID: 0xab), answer)
-        #expect(error == .removed(0xab))
+    @Test("found: a member that was removed is told how to come back (K5)")
+    func removedText() {
         let text = "\(BootstrapError.removed(0xab))"
         #expect(text.contains("permanently removed from the cluster"))
         // One that rejoined from another disk was not removed by anybody, and must not be added.
@@ -198,7 +179,7 @@ import Testing
             "--initial-cluster=a=http://a:1,b=http://b:1,c=http://c2:1,c=http://c:1"
         ).configuration
         #expect(
-            try BootstrapPlan.decide(configuration, stored: nil, running: answer)
+            try BootstrapPlan.decide(configuration, running: answer)
                 == .join(
                     Identity(clusterID: 0xc1, memberID: 2),
                     members: answer.members.map(MemberRow.init)))
@@ -212,7 +193,7 @@ import Testing
         answer.members[1].peerURLs = ["http://b:1", "http://b2:1"]
         let joiner = try loadConfiguration("--name=c", "--initial-cluster-state=existing", cluster)
         #expect(
-            try BootstrapPlan.decide(joiner.configuration, stored: nil, running: answer)
+            try BootstrapPlan.decide(joiner.configuration, running: answer)
                 == .join(
                     Identity(clusterID: 0xc1, memberID: 3),
                     members: answer.members.map(MemberRow.init)))
@@ -259,10 +240,10 @@ import Testing
         var answer = running(started: ["a", "c"])
         answer.mayBeOld = true
         #expect(
-            try BootstrapPlan.decide(joiner, stored: nil, running: answer) == .askAgain)
+            try BootstrapPlan.decide(joiner, running: answer) == .askAgain)
         // A rejoin needs a quorum anyway.
         answer.members[1].clientURLs = ["http://b:2"]
-        let plan = try BootstrapPlan.decide(joiner, stored: nil, running: answer)
+        let plan = try BootstrapPlan.decide(joiner, running: answer)
         guard case .rejoin = plan else {
             Issue.record("\(plan)")
             return
@@ -283,7 +264,7 @@ import Testing
         let joiner = try settings("b", "--initial-cluster-state=existing")
         let answer = running(started: ["a", "b", "c"])
         let old = MemberRow(answer.members[1])
-        let plan = try BootstrapPlan.decide(joiner, stored: nil, running: answer)
+        let plan = try BootstrapPlan.decide(joiner, running: answer)
         #expect(
             plan
                 == .rejoin(
@@ -293,7 +274,7 @@ import Testing
         #expect("\(plan)".contains("fresh identity"))
         // Once replaced, the entry is one that never started: an answer that was lost does no harm
         let again = try BootstrapPlan.decide(
-            joiner, stored: nil, running: running(started: ["a", "c"]))
+            joiner, running: running(started: ["a", "c"]))
         guard case .join(Identity(clusterID: 0xc1, memberID: 2), _) = again else {
             Issue.record("\(again)")
             return
@@ -308,7 +289,7 @@ import Testing
         var answer = running(started: ["a", "c"])
         answer.members[1].id = ClusterIdentity.memberID(
             peerURLs: own.peerURLs, token: joiner.initialClusterToken)
-        let plan = try BootstrapPlan.decide(joiner, stored: nil, running: answer)
+        let plan = try BootstrapPlan.decide(joiner, running: answer)
         #expect(
             plan
                 == .rejoin(

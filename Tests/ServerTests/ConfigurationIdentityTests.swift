@@ -11,7 +11,7 @@ import Testing
 @Suite struct ConfigurationIdentityTests {
     /// The ids with which a founder fills an empty directory.
     private func founding(_ configuration: Configuration) throws -> Identity {
-        let plan = try BootstrapPlan.decide(configuration, stored: nil, running: nil)
+        let plan = try BootstrapPlan.decide(configuration, running: nil)
         guard case .found(let identity, _) = plan else {
             preconditionFailure("the test expected a founder, not \(plan)")
         }

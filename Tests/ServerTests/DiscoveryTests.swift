@@ -200,7 +200,7 @@ private final class FakeNames: NameService {
             let configuration = try start(
                 settings("n\(number)", "http://10.0.0.\(number):2380"),
                 in: DataDirectory(path: "data", disk: FaultyDisk()), names)
-            let plan = try BootstrapPlan.decide(configuration, stored: nil, running: nil)
+            let plan = try BootstrapPlan.decide(configuration, running: nil)
             guard case .found(let identity, let members) = plan else {
                 Issue.record("\(plan)")
                 return

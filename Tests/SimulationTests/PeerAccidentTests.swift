@@ -14,27 +14,7 @@ enum PeerAccident: CaseIterable {
     case lostFirstDisk, firstMemberSetBack, staleMember, clone, oldImage, secondMigration
 }
 
-/// The files of a machine at one moment; nil stands for a directory.
-private typealias DiskImage = [(path: String, bytes: [UInt8]?)]
-
-/// One accident in one world.
-private final class Drill {
-    /// A rule of the accident is broken.
-    struct Broken: Error { let rule: String }
-    /// The accident could not be set up.
-    struct Unprepared: Error { let step: String }
-
-    private let world: World
-    private var dice: Dice
-
-    init(members: Int, seed: UInt64) throws {
-        let scenario = try ScenarioParser.parse(
-            "members \(members)\nworkload kv", file: "drill.txt")
-        world = World(setup: Swarm.setup(scenario, seed: seed), keepsLines: false)
-        world.judges = .ownChecks
-        dice = Dice(seed: seed, .faults, number: 9)
-    }
-
+extension Drill {
     /// The rule that the accident breaks; nil if all hold.
     static func run(_ accident: PeerAccident, seed: UInt64) throws -> String? {
         let beginsAlone = [.lostFirstDisk, .firstMemberSetBack, .staleMember].contains(accident)
@@ -53,93 +33,6 @@ private final class Drill {
             return broken.rule
         }
         return drill.world.failure?.text
-    }
-
-    // MARK: steps
-
-    private func pass(_ microseconds: UInt64) {
-        world.run(until: world.now.after(microseconds: microseconds))
-    }
-
-    private func reaches(within seconds: UInt64 = 60, _ goal: () -> Bool) -> Bool {
-        world.run(until: world.now.after(microseconds: .seconds(seconds)), unless: goal)
-        return goal()
-    }
-
-    private func prepare(_ step: String, _ isDone: Bool) throws {
-        if !isDone { throw Unprepared(step: step) }
-    }
-
-    private func demand(_ rule: String, _ holds: Bool) throws {
-        if !holds { throw Broken(rule: rule) }
-    }
-
-    /// Whether a machine acknowledges a write within some attempts.
-    private func writes(_ node: SimulatedNode, attempts: Int = 30) -> Bool {
-        for _ in 0..<attempts {
-            var isAnswered: Bool?
-            let put = Put(Array("key".utf8), Array("\(world.now.microseconds)".utf8))
-            world.clients.run(ClientGroup.prober, node.place, .put(put), timeout: .seconds(1)) {
-                if case .answered = $0 { isAnswered = true } else { isAnswered = false }
-            }
-            _ = reaches { isAnswered != nil }
-            if isAnswered == true { return true }
-            pass(.milliseconds(500))
-        }
-        return false
-    }
-
-    private func cut(_ one: SimulatedNode, _ other: SimulatedNode) {
-        world.network.block(from: one.place, to: other.place, resets: true)
-        world.network.block(from: other.place, to: one.place, resets: true)
-    }
-
-    private func image(of node: SimulatedNode) throws -> DiskImage {
-        let paths = node.disk.files { _ in true }
-        return try paths.map { path in
-            guard !paths.contains(where: { $0.hasPrefix(path + "/") }) else { return (path, nil) }
-            let file = try node.disk.open(path, create: false)
-            var bytes = [UInt8](repeating: 0, count: Int(try file.size()))
-            try file.read(into: &bytes, at: 0)
-            return (path, bytes)
-        }
-    }
-
-    /// Stops a machine and replaces its disk.
-    private func restore(_ image: DiskImage, on node: SimulatedNode) throws {
-        world.end(node, .killed)
-        node.disk.wipe()
-        for (path, bytes) in image {
-            if let bytes {
-                let file = try node.disk.open(path, create: true)
-                try file.write(bytes, at: 0)
-                try file.sync()
-            } else {
-                try node.disk.createDirectory(path)
-            }
-            try node.disk.syncDirectory(DataDirectory.parent(of: path))
-        }
-    }
-
-    /// Adds members until three vote.
-    private func grow(_ first: SimulatedNode) throws {
-        for _ in 0..<60 {
-            guard let members = first.process?.replica.node.membership else { break }
-            if members.voters.count == 3 { return }
-            world.clients.operators.changeMembers()
-            pass(.seconds(2))
-        }
-        throw Unprepared(step: "the cluster grows to three")
-    }
-
-    /// Bootstraps three members.
-    private func three() throws -> (leader: SimulatedNode, SimulatedNode, SimulatedNode) {
-        world.found()
-        try prepare("the cluster serves", world.nodes.allSatisfy { writes($0) })
-        pass(.seconds(1))
-        let leader = try #require(world.clients.operators.leader)
-        let others = dice.reordered(Array(0..<3).filter { $0 != leader.place })
-        return (leader, world.nodes[others[0]], world.nodes[others[1]])
     }
 
     // MARK: accidents
@@ -269,8 +162,7 @@ private final class Drill {
     }
 }
 
-// A planted bug is there for all worlds of the process, but these change nothing without an accident.
-@Suite("peer accidents", .serialized)
+@Suite("peer accidents")
 struct PeerAccidentTests {
     private static let seeds: ClosedRange<UInt64> = 1...6
 
@@ -293,9 +185,10 @@ struct PeerAccidentTests {
                 case .lostEntriesVote: (.oldImage, "no leader lacks committed entries")
                 case .outdatedPagesAccepted: (.secondMigration, "etcd's writes are kept")
                 }
-            PeerBug.planted = bug
-            defer { PeerBug.planted = nil }
-            #expect(try Self.seeds.contains { try Drill.run(accident, seed: $0) == rule })
+            let isFound = try PeerBug.$planted.withValue(bug) {
+                try Self.seeds.contains { try Drill.run(accident, seed: $0) == rule }
+            }
+            #expect(isFound)
         }
     #endif
 }

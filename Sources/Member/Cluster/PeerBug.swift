@@ -3,8 +3,6 @@
 // They show only after an operator's accident, which no scenario has: PeerAccidentTests.swift looks for them.
 
 #if SIMULATION
-    internal import Synchronization
-
     /// A bug in the handling of evidence from peers.
     enum PeerBug: String, CaseIterable, Sendable {
         /// A single-node cluster ignores members of the cluster that it has forgotten.
@@ -20,13 +18,8 @@
         /// A migration continues on pages that lack entries which etcd has committed.
         case outdatedPagesAccepted
 
-        private static let current = Mutex<PeerBug?>(nil)
-
-        /// The bug of all worlds of this process.
-        static var planted: PeerBug? {
-            get { current.withLock { $0 } }
-            set { current.withLock { $0 = newValue } }
-        }
+        /// The bug of the worlds that one test runs; other tests of the process do not see it.
+        @TaskLocal static var planted: PeerBug?
 
         var isPlanted: Bool { Self.planted == self }
     }

@@ -10,6 +10,7 @@ extension DataDirectory {
 
     /// Classifies the files; this may repair the log as a start does.
     package func state() throws(StorageError) -> StoreFinding {
+        if try has(supersededPath) { return .superseded }
         let isNew = try has(newMark)
         if try identity() != nil {
             if try wasRemoved() { return .member }
@@ -34,11 +35,13 @@ extension DataDirectory {
     }
 
     /// Gives the log of a new member its first segment; from then on a missing log is refused.
-    package func createLog() throws(StorageError) {
+    package func createLog(segmentBytes: Int = Storage.LogLimits.segmentBytes) throws(StorageError)
+    {
         guard try has(newMark) else { return }
         if try !hasSegment() {
             let (log, _) = try LogStore.open(
-                disk: disk, directory: logPath, options: LogOptions(salt: 0))
+                disk: disk, directory: logPath,
+                options: LogOptions(salt: 0, segmentBytes: segmentBytes))
             do throws(StorageError) {
                 try log.housekeep()
             } catch .disk(.full) {

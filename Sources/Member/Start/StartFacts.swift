@@ -7,6 +7,8 @@ package enum StoreFinding: CaseIterable, Sendable {
     case none
     /// An identity and a log.
     case member
+    /// A store, and the record that a peer has shown it not to be the cluster's.
+    case superseded
     /// No store, but a record that peers refused this member as an initial member.
     case refused
     /// No store, but the guard or the old files that a store leaves beside it.
@@ -45,14 +47,36 @@ package enum EtcdFinding: CaseIterable, Sendable {
     case twoWALs
 }
 
+/// What the other members in `--initial-cluster` say of this one.
+package enum PeerFinding: CaseIterable, Sendable {
+    case notAsked
+    /// None responds, or those that do have no data either.
+    case silent
+    /// This member has never started, and the leader says so.
+    case unstarted
+    /// This member has never started according to a follower, whose tables may be old.
+    case unconfirmed
+    /// This member has started, or may have voted as an initial member: its data is lost.
+    case started
+    /// This member's id was removed.
+    case removed
+    /// A peer waits to migrate etcd's data, in which this member has started.
+    case migrating
+    /// They run a cluster that the flags do not describe.
+    case otherCluster
+}
+
 /// The inputs of `StartDecision`.
 package struct StartFacts: Equatable, Sendable {
     package var store: StoreFinding
     package var etcd: EtcdFinding
     /// Whether `--initial-cluster-state` is `existing`.
     package var joins: Bool
+    package var peers: PeerFinding
 
-    package init(store: StoreFinding, etcd: EtcdFinding, joins: Bool) {
-        (self.store, self.etcd, self.joins) = (store, etcd, joins)
+    package init(
+        store: StoreFinding, etcd: EtcdFinding = .none, joins: Bool, peers: PeerFinding = .notAsked
+    ) {
+        (self.store, self.etcd, self.joins, self.peers) = (store, etcd, joins, peers)
     }
 }

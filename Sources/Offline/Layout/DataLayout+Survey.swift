@@ -17,8 +17,9 @@ extension DataLayout {
         if try isUnmounted() { return (.unmounted, .none) }
         if hasOldStore, hasNewStore { return (.duplicate, .none) }
         var (store, origin) = try storeState(logFolder: logFolder)
-        var etcdState = try etcd.state(besideStore: store == .member)
-        if store == .member, etcdState == .complete, let origin,
+        let isStore = store == .member || store == .superseded
+        var etcdState = try etcd.state(besideStore: isStore)
+        if isStore, etcdState == .complete, let origin,
             try origin.outline.isAlike(etcd.open().outline)
         {
             etcdState = .migrated

@@ -27,7 +27,7 @@ package struct DataLayout {
 
     static let storeSuffix = "member/martlet"
     /// Files that show that a store was at least begun in a folder.
-    private static let evidence = ["db.meta", "takeover", "REFUSED", "UNFINISHED"]
+    private static let evidence = ["db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED"]
 
     /// Looks at a directory, which need not exist.
     ///

@@ -36,6 +36,11 @@ package enum DowngradeCommand {
                         + "directory's contents"
                     : "\(root) is no data directory of Martlet")
         }
+        guard !InputFile.isFile("\(layout.newFolder)/SUPERSEDED") else {
+            throw .refused(
+                "a peer has shown that the store in \(root) is not that of its cluster, and an older release would "
+                    + "serve it. Nothing was changed. Let the member rejoin first")
+        }
         guard !layout.isMemberMounted else {
             throw .refused(
                 "\(layout.member) is a volume of its own, and a downgrade would move the data off it. Nothing was "

@@ -15,6 +15,15 @@ extension DataLayout {
             + "changed. Move \(member) away to use the first, or everything else in \(root) to use the second"
     }
 
+    /// The evidence that a peer gave against this store.
+    private func supersession() -> String {
+        do throws(StorageError) {
+            return try DataDirectory(path: folder, disk: OverlayDisk()).supersession() ?? ""
+        } catch {
+            return "\(error)"
+        }
+    }
+
     /// Names the evidence and the remedy.
     ///
     /// - Parameter walDirectory: what `--wal-dir` says; empty if it is not given.
@@ -22,42 +31,45 @@ extension DataLayout {
         let wal = walDirectory.isEmpty ? "\(member)/wal" : walDirectory
         let place = hasOldStore || !hasNewStore ? root : member
         return switch refusal {
-        case .unmounted:
+        case .store(.unmounted):
             "\(member) was on another volume, and is missing or empty now: mount it. To start without that data, "
                 + "remove \(member) and \(markerPath)"
-        case .duplicateStore: duplicateText
-        case .unfinishedRestore: "\(StorageError.unfinished(directory: root))"
-        case .identityMissing:
+        case .store(.duplicate): duplicateText
+        case .store(.unfinished): "\(StorageError.unfinished(directory: root))"
+        case .store(.identityMissing):
             "\(BootstrapError.identityMissing(directory: hasNewStore ? newFolder : root))"
-        case .logMissing:
+        case .store(.logMissing):
             "\(folder) has the identity of a member, but \(folder)/log has no segment, so acknowledged writes may be "
                 + "missing. Nothing was changed. Mount or put back the log. If it is lost, move \(place) away: "
                 + Self.rejoin
-        case .storeDeleted:
+        case .store(.deleted):
             "\(root) belonged to a Martlet member, but its store in \(newFolder) is missing. Nothing was changed. "
                 + "Put it back. If it is lost, empty \(root): \(Self.rejoin)"
-        case .migrationInterrupted:
+        case .store(.migrating):
             "\(folder)/takeover records a migration, but neither the member's identity nor etcd's files are there. "
                 + "Nothing was changed. Put them back. If they are lost, move \(place) away: \(Self.rejoin)"
-        case .etcdBesideStore:
+        case .twoStores:
             "etcd has run in \(root), or its files were restored there, and Martlet has a store there too. Nothing "
                 + "was changed. To use Martlet's data, move \(member)/snap away. To use etcd's, on every member, "
                 + "move away \(hasOldStore ? "everything in \(root) but member" : newFolder)"
-        case .etcdDatabaseMissing:
+        case .etcd(.databaseMissing):
             "etcd's database \(member)/snap/db is missing or empty, and its WAL in \(wal) can't rebuild it. Nothing "
                 + "was changed. Put the database back. If it is lost, move \(member) away: \(Self.rejoin)"
-        case .etcdWALMissing:
+        case .etcd(.walMissing):
             "etcd's database is in \(member)/snap, but there is no WAL in \(wal), so acknowledged writes may be "
                 + "missing. Nothing was changed. Mount the WAL, or name it with --wal-dir. To start a new cluster "
                 + "from the database alone, run \"martlet import \(member)/snap/db\" with another --data-dir"
-        case .strayWAL:
+        case .etcd(.strayWAL):
             "\(wal) has the WAL of an etcd member, but \(root) has no data: is it mounted? Nothing was changed. To "
                 + "rebuild the data from that WAL, create the directory \(member)/snap. To start empty, move the WAL "
                 + "away, or start with --initial-cluster-state=existing and the member rejoins"
-        case .twoWALs:
+        case .etcd(.twoWALs):
             "etcd has a WAL in \(wal) and a newer one in \(member)/wal, as a restore without --wal-dir leaves them. "
                 + "Nothing was changed. Move away the one that does not belong to \(member)/snap/db"
-        case .refusedBefore: "\(BootstrapError.refusedBefore(file: "\(folder)/REFUSED"))"
+        case .store(.refused): "\(BootstrapError.refusedBefore(file: "\(folder)/REFUSED"))"
+        case .store(.superseded):
+            "\(BootstrapError.superseded(supersession(), marker: "\(folder)/SUPERSEDED"))"
+        case .store, .etcd, .peers: preconditionFailure("\(refusal) is no refusal of a disk")
         }
     }
 }

@@ -1,12 +1,14 @@
 // Bootstrapper.swift: whose an empty data directory becomes, after asking the members that run.
-// Belongs here: asking, and writing the answer down. Never here: the decision (BootstrapPlan.swift).
+// Belongs here: asking, and writing the answer down. Never here: the decision (StartDecision.swift).
 // Source: Rules.md K9, K10; Replication.md, "Members": an id whose data was lost must not be used again.
 
+internal import CTimer
 internal import Calls
 internal import Etcd
 internal import Glibc
 internal import Logging
 internal import Member
+internal import Offline
 internal import Settings
 internal import Storage
 
@@ -28,53 +30,69 @@ struct Bootstrapper {
 
     /// Whose the directory is; an empty one becomes this member's.
     func claim() throws(NodeError) -> StoredIdentity {
-        let path = directory.path
-        if let rejoined = try rejoinIfSuperseded() { return rejoined }
-        let hasData: Bool
-        let wasRefused: Bool
-        do throws(StorageError) {
-            if let stored = try directory.identity() {
-                guard try configuration.beginsAnew(stored, directory) else { return stored }
-                try directory.disown()
-            }
-            hasData = try directory.hasData()
-            wasRefused = try directory.wasRefused()
-        } catch {
-            throw .storage(error, directory: path)
-        }
-        guard !hasData else { throw .bootstrap(.identityMissing(directory: path)) }
-        guard !wasRefused || configuration.initialClusterState == .existing else {
+        let (store, stored, evidence) = try ServerNode.storing(in: directory, look)
+        let facts = StartFacts(store: store, joins: configuration.joins(with: store))
+        switch (StartDecision(facts), stored) {
+        case (.restart, let stored?): return stored
+        case (.askPeers, _): break
+        case (.refuse(.store(.superseded)), _):
+            throw .bootstrap(.superseded(evidence, marker: directory.supersededPath))
+        case (.refuse(.store(.refused)), _):
             throw .bootstrap(.refusedBefore(file: directory.refusalPath))
+        default: throw .bootstrap(.identityMissing(directory: directory.path))
         }
         let made: StoredIdentity
         do throws(BootstrapError) {
-            made = try begin()
+            made = try begin(store)
         } catch {
             switch error {
             case .alreadyBootstrapped, .migrationWaits, .removed:
-                directory.disown(after: error, logger: logger)
+                if store != .superseded { directory.disown(after: error, logger: logger) }
             default: break
             }
             throw .bootstrap(error)
         }
-        do throws(StorageError) {
+        // The old store stays in place until the cluster has accepted this member.
+        if store == .superseded { try setSupersededStoreAside() }
+        try ServerNode.storing(in: directory) { () throws(StorageError) in
             try directory.found(made)
-        } catch {
-            throw .storage(error, directory: path)
         }
         return made
     }
 
-    func begin() throws(BootstrapError) -> StoredIdentity {
+    /// What the directory holds now that a migration is over; an identity that was never used gives way to the flags.
+    private func look() throws(StorageError) -> (StoreFinding, StoredIdentity?, evidence: String) {
+        if let evidence = try directory.supersession() { return (.superseded, nil, evidence) }
+        if let stored = try directory.identity() {
+            guard try configuration.beginsAnew(stored, directory) else {
+                return (.member, stored, "")
+            }
+            try directory.disown()
+        }
+        if try directory.hasData() { return (.identityMissing, nil, "") }
+        return (try directory.wasRefused() ? .refused : .none, nil, "")
+    }
+
+    private func setSupersededStoreAside() throws(NodeError) {
+        do throws(OfflineError) {
+            guard let kept = try SupersededStore.setAside(in: directory) else { return }
+            logger.warning(
+                "kept the database that this member served alone: its writes are not in the cluster",
+                metadata: ["file": "\(kept)"])
+        } catch {
+            throw .takeover(error)
+        }
+    }
+
+    private func begin(_ store: StoreFinding) throws(BootstrapError) -> StoredIdentity {
         var round = 0
         var told: BootstrapPlan?
         while true {
             let running = askMembers()
-            let plan = try BootstrapPlan.decide(configuration, stored: nil, running: running)
+            let plan = try BootstrapPlan.decide(configuration, store: store, running: running)
             if plan != told { logger.info("\(plan)") }
             told = plan
             switch plan {
-            case .restart(let identity): return StoredIdentity(identity)
             case .found(let identity, let members):
                 return StoredIdentity(identity, founders: members)
             case .join(let identity, let members): return StoredIdentity(identity, peers: members)
@@ -149,6 +167,11 @@ struct Bootstrapper {
 }
 
 extension Configuration {
+    /// Whether the flags ask to join a running cluster; a superseded member's old flags name nobody to ask.
+    func joins(with store: StoreFinding) -> Bool {
+        initialClusterState == .existing && (store != .superseded || initialCluster.count > 1)
+    }
+
     /// Whether this is a founder that nobody has founded with, and that is told something else now: that the cluster
     /// runs, or who else founds it.
     ///

@@ -98,24 +98,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
     let signals = StopSignals(
         takesHangup: configuration.writesFiles,
         also: configuration.k8sDqlite.isOn ? [SIGQUIT, SIGPWR] : [])
-    let sink: LogSink
-    do throws(ConfigurationError) {
-        sink = try LogSink(
-            configuration.logOutputs, format: configuration.logFormat,
-            rotation: configuration.rotatesLogs ? configuration.logRotation : .never)
-    } catch {
-        say("martlet: \(error)")
-        exit(2)
-    }
-    let logger = configuration.makeLogger(writingTo: sink)
-    logger.info(
-        "starting",
-        metadata: ["version": "\(Product.version)", "served-version": "\(Product.etcdVersion)"])
-    for warning in warnings { logger.warning("\(warning)") }
-    if access("/proc/self/stat", R_OK) != 0 {
-        logger.warning(
-            "/proc is not mounted: process metrics are 0, and CPU limits may not be detected")
-    }
+    let (sink, logger) = openLog(configuration, warnings)
     let audit = openAudit(configuration, logger, sink)
     signals.hungUp = { reopen(sink, audit, logger) }
     let stopped: @Sendable () -> Void = {
@@ -169,6 +152,29 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
         if case .configuration(.refused) = error { end(2, audit, sink) }
         end(1, audit, sink)
     }
+}
+
+/// Opens the log and writes its first lines; ends the process if it can't be opened.
+private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (LogSink, Logger) {
+    let sink: LogSink
+    do throws(ConfigurationError) {
+        sink = try LogSink(
+            configuration.logOutputs, format: configuration.logFormat,
+            rotation: configuration.rotatesLogs ? configuration.logRotation : .never)
+    } catch {
+        say("martlet: \(error)")
+        exit(2)
+    }
+    let logger = configuration.makeLogger(writingTo: sink)
+    logger.info(
+        "starting",
+        metadata: ["version": "\(Product.version)", "served-version": "\(Product.etcdVersion)"])
+    for warning in warnings { logger.warning("\(warning)") }
+    if access("/proc/self/stat", R_OK) != 0 {
+        logger.warning(
+            "/proc is not mounted: process metrics are 0, and CPU limits may not be detected")
+    }
+    return (sink, logger)
 }
 
 /// Opens the files of logs anew, which may have been moved.

@@ -48,9 +48,10 @@ extension ServerNode {
         _ configuration: Configuration, _ directory: DataDirectory, _ beginning: MembersStart?,
         _ client: BootstrapClient, _ logger: Logger
     ) throws(NodeError) -> StoredIdentity {
-        // A removed member that joins again gets a new log.
+        // A member that gives up its store and joins again gets a new log.
         try storing(in: directory) { () throws(StorageError) in
-            if try directory.wasRemoved() { try directory.markNew() }
+            let isSuperseded = try directory.supersession() != nil
+            if try directory.wasRemoved() || isSuperseded { try directory.markNew() }
         }
         try beginning?.run()
         let stored = try Bootstrapper(

@@ -2,6 +2,7 @@
 // Belongs here: assembly. Never here: behaviour of any part.
 // Source: Architecture.md, "Threads and owners".
 
+internal import CTimer
 internal import Calls
 internal import Etcd
 internal import Glibc

@@ -90,7 +90,10 @@ struct StartPreparation {
     ) throws(OfflineError) -> StartDecision {
         let found = try layout.survey(etcd: etcd, logFolder: logFolder)
         var facts = StartFacts(
-            store: found.store, etcd: found.etcd, joins: given.initialClusterState == .existing)
+            store: found.store, etcd: found.etcd, joins: given.joins(with: found.store))
+        // After a refusal these look for the running cluster themselves; `Bootstrapper` checks what they find.
+        let findsCluster = !given.seeds.isEmpty || given.discovery.isOn || given.k8sDqlite.isOn
+        if facts.store == .refused, findsCluster { facts.joins = true }
         // There the source of a migration is dqlite's data, which `K8sDqliteStart` checks.
         if given.k8sDqlite.isOn, facts.store == .migrating { facts.etcd = .complete }
         let decision = StartDecision(facts)

@@ -1,0 +1,35 @@
+// World+Start.swift: a machine's files are surveyed before its process starts.
+// Belongs here: running `StartDecision` on a simulated disk. Never here: losing files (StartAccidentTests.swift).
+// Source: Server/Start/StartPreparation.swift.
+
+import Storage
+
+@testable import Member
+
+extension World {
+    /// Whether the machine's process may open its store; one that bootstraps gets its identity and its log here.
+    func admitsStart(of node: SimulatedNode) -> Bool {
+        guard node.surveysFiles || node.isSuperseded else { return true }
+        node.refusal = nil
+        do throws(StorageError) {
+            let directory = try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk)
+            let joins = node.founders.isEmpty && !node.isSuperseded
+            let facts = StartFacts(store: try directory.state(), joins: joins)
+            switch StartDecision(facts) {
+            case .refuse(let refusal):
+                node.refusal = refusal
+                return false
+            case .askPeers:
+                try directory.markNew()
+                try directory.found(
+                    StoredIdentity(node.identity, founders: node.founders, peers: node.peers))
+            default: break
+            }
+            try directory.createLog(segmentBytes: setup.segmentBytes)
+            return true
+        } catch {
+            note(.ended, node.place, 1, 0, "can't open: \(error)")
+            return false
+        }
+    }
+}

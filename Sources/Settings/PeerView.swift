@@ -1,0 +1,111 @@
+// PeerView.swift: how a running member sees one that starts without data.
+// Belongs here: comparing its response with the settings. Never here: what follows (StartDecision.swift).
+// Source: Rules.md G17, K9, K10.
+
+internal import Etcd
+internal import Member
+internal import Storage
+
+/// A peer's response, read with this member's settings.
+struct PeerView {
+    private let configuration: Configuration
+    private let own: InitialMember
+    private let running: BootstrapResponse?
+    /// The ids that the settings give this member as an initial member.
+    let initialIdentity: Identity
+
+    /// - Parameter running: nil if no peer responded.
+    init(_ configuration: Configuration, _ own: InitialMember, _ running: BootstrapResponse?) {
+        (self.configuration, self.own, self.running) = (configuration, own, running)
+        initialIdentity = Identity(
+            clusterID: ClusterIdentity.clusterID(
+                memberIDs: configuration.foundingMembers.map(\.id)),
+            memberID: ClusterIdentity.memberID(
+                peerURLs: own.peerURLs, token: configuration.initialClusterToken))
+    }
+
+    private var joins: Bool { configuration.initialClusterState == .existing }
+
+    /// This member in the peer's table.
+    ///
+    /// A restored cluster may have been made with another token, and then has it under another id.
+    private var listed: WireMember? {
+        running?.members.first {
+            Self.matches($0, own) || (!joins && $0.id == initialIdentity.memberID)
+        }
+    }
+
+    var finding: PeerFinding {
+        guard let running else { return .silent }
+        if running.isRemoved { return .removed }
+        if joins, mismatch(running) != nil { return .otherCluster }
+        // A member publishes its client URLs when it starts (K9).
+        guard listed?.clientURLs.isEmpty ?? true else {
+            return running.isMigrating ? .migrating : .started
+        }
+        // An initial member votes before it publishes anything: without its data it never comes back under its id.
+        if joins, listed?.id == initialIdentity.memberID { return .started }
+        if !joins, running.clusterID != initialIdentity.clusterID { return .otherCluster }
+        return running.mayBeOld ? .unconfirmed : .unstarted
+    }
+
+    /// The members of the running cluster.
+    var rows: [MemberRow] { running?.members.map(MemberRow.init) ?? [] }
+
+    /// This member's row; only for a member that joins or rejoins.
+    var listedRow: MemberRow {
+        guard let listed else { preconditionFailure("\(finding) names no member") }
+        return MemberRow(listed)
+    }
+
+    /// Its ids in the running cluster; only for a member that joins or rejoins.
+    var listedIdentity: Identity {
+        Identity(clusterID: running?.clusterID ?? 0, memberID: listedRow.id)
+    }
+
+    /// The error for a finding that forbids the start.
+    var refusal: BootstrapError {
+        guard let running else {
+            return .noAnswer(BootstrapPlan.peersToAsk(configuration).urls.map(\.description))
+        }
+        return switch finding {
+        case .removed: .removed(initialIdentity.memberID)
+        case .migrating: .migrationWaits(peer: running.answererID)
+        case .otherCluster:
+            (joins ? mismatch(running) : nil)
+                ?? .otherCluster(running: running.clusterID, own: initialIdentity.clusterID)
+        default: .alreadyBootstrapped(initialIdentity.memberID)
+        }
+    }
+
+    /// How `--initial-cluster` differs from the members of the running cluster; nil if it does not.
+    private func mismatch(_ running: BootstrapResponse) -> BootstrapError? {
+        let given = initialMembers(as: running.members)
+        guard given.count == running.members.count else {
+            return .memberCount(running: running.members, given: given.count)
+        }
+        for member in running.members where !given.contains(where: { Self.matches(member, $0) }) {
+            return .unmatched(member, running: running.members)
+        }
+        guard listed == nil else { return nil }
+        return .ownURLsUnknown(own.peerURLs.map(\.description), running: running.members)
+    }
+
+    /// Whether both have the same URLs; they are compared as text, no name is looked up.
+    private static func matches(_ member: WireMember, _ given: InitialMember) -> Bool {
+        Set(member.peerURLs) == Set(given.peerURLs.map(\.description))
+    }
+
+    /// The members given; those without a name have the URLs that the cluster knows together.
+    private func initialMembers(as known: [WireMember]) -> [InitialMember] {
+        var given = configuration.initialCluster.filter { !$0.name.isEmpty }
+        var nameless = configuration.initialCluster.filter(\.name.isEmpty).flatMap(\.peerURLs)
+        for member in known {
+            let urls = nameless.filter { member.peerURLs.contains($0.description) }
+            guard !urls.isEmpty else { continue }
+            given.append(InitialMember(name: "", peerURLs: urls))
+            nameless.removeAll(where: urls.contains)
+        }
+        return given + nameless.map { InitialMember(name: "", peerURLs: [$0]) }
+    }
+}
