@@ -30,6 +30,8 @@ UNIT_FLAGS := --scratch-path .build-unit $(IMPORTS) $(addprefix -Xswiftc ,-DSIMU
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
 PYTHON = $(MARTLET_TOOLS)/venv/bin/python
 PYTEST = ./as_root.sh $(PYTHON) -m pytest
+# The conformance tests that belong to `make test`.
+GATE := not slow and not soak
 UNIT := .build-unit/debug/martletPackageTests.xctest --testing-library swift-testing
 # The conformance tests mostly wait, for elections and restarts: four times as many as processors keep two busy.
 JOBS ?= 8
@@ -139,11 +141,16 @@ unit-run:
 	$(UNIT)
 	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
 
-# What failed runs once more with the machine for itself, and counts if it fails again: beside seven others on two cores
-# a process can be late for a limit of time. Both outputs are shown.
+# Every test runs once. Those that assert a wall-clock limit run last and serially, because a process that shares two
+# cores with seven other tests can miss any limit. The seed is printed first, so that a run that is killed shows it too.
 conformance: conformance-ready
-	cd Tests/Conformance && { $(PYTEST) -q -n $(JOBS) --dist worksteal || \
-	    $(PYTEST) -q --last-failed --last-failed-no-failures none; }
+	@cd Tests/Conformance; \
+	export MARTLET_CRASH_SEED=$${MARTLET_CRASH_SEED:-$$SRANDOM}; \
+	echo "The kill -9 tests run with MARTLET_CRASH_SEED=$$MARTLET_CRASH_SEED."; \
+	status=0; \
+	$(PYTEST) -q -m 'not timed and $(GATE)' -n $(JOBS) --dist worksteal || status=$$?; \
+	$(PYTEST) -q -m 'timed and $(GATE)' || status=$$?; \
+	exit $$status
 
 conformance-ready: build
 	Tests/Conformance/tools.sh --etcd

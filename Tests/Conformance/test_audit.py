@@ -107,6 +107,7 @@ def test_changes_tell_their_revision_and_what_came_of_them():
         assert "revision" not in read
 
 
+@pytest.mark.timed
 def test_a_lease_that_ends_by_itself_tells_which_keys_went():
     with Audited() as server, Client(server.endpoint) as client:
         lease = client.grant(1).ID
@@ -120,6 +121,7 @@ def test_a_lease_that_ends_by_itself_tells_which_keys_went():
         assert "secret" not in server.audit.read_text()
 
 
+@pytest.mark.timed
 def test_of_a_cluster_one_member_tells_that_a_lease_ended():
     with Cluster(flags=("--martlet-audit-log=stderr",)) as cluster:
         client = cluster.client(cluster.follower())

@@ -69,6 +69,7 @@ def test_a_follower_with_a_slow_disk_holds_nobody_up(slowable: Cluster) -> None:
     print(load.verify())
 
 
+@pytest.mark.timed
 def test_a_leader_whose_disk_fails_is_followed_at_once(shim: Path) -> None:
     """It tried to hand over first, which it can't, and then waited for its clients.
 
@@ -121,6 +122,7 @@ def test_a_lone_member_whose_disk_hangs_is_not_ready(shim: Path) -> None:
         wait_until(lambda: requests.get(ready, timeout=20).status_code == 200, "it is ready", 30)
 
 
+@pytest.mark.timed
 def test_a_lock_is_kept_through_a_slow_write(shim: Path) -> None:
     """Its owner's keep-alive waited for the write of somebody else, longer than the lease had left.
 

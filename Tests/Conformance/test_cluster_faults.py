@@ -262,28 +262,21 @@ def test_the_leader_only_hears_or_only_speaks(wired, direction):
     print(load.verify())
 
 
+@pytest.mark.timed
 @pytest.mark.netns
 def test_a_leader_on_a_slow_way_stays_leader():
     """An entry takes longer than an election timeout; heartbeats don't wait behind it."""
-    def stays() -> bool:
-        before, leader = wired.reign(), wired.leader()
-        client = wired.client(leader)
-        try:
-            client.put(b"small", b"1")
-            wired.network.slow(leader, megabits=8)
-            for number in range(4):
-                # 2.8 s to both followers; random, for entries are compressed.
-                client.put(b"large%d" % number, os.urandom(1_400_000))
-            return wired.reign() == before
-        except grpc.RpcError as error:
-            print(f"a put ended with its leader: {error.details()}")
-            return False
-        finally:
-            wired.network.heal()
     # Given explicitly, this time rules; else 250 ms of silence are too many (Failover.md).
     with Cluster(3, network=True, flags=("--election-timeout=1000",)) as wired:
-        # A busy machine may miss a timeout once; heartbeats that waited missed it each time.
-        assert any(stays() for _ in range(3))
+        before, leader = wired.reign(), wired.leader()
+        client = wired.client(leader)
+        client.put(b"small", b"1")
+        wired.network.slow(leader, megabits=8)
+        for number in range(4):
+            # 2.8 s to both followers; random, for entries are compressed.
+            client.put(b"large%d" % number, os.urandom(1_400_000))
+        assert wired.reign() == before
+        wired.network.heal()
         wired.check_same()
 
 
@@ -358,6 +351,7 @@ def test_G8_what_needs_a_quorum_times_out(alone):
         assert told in expected
 
 
+@pytest.mark.timed
 def test_G9_hasleader_fails_at_once(alone):
     with alone.connect(alone.survivor, metadata=[("hasleader", "true")]) as client:
         def is_refused() -> bool:
@@ -438,6 +432,7 @@ def test_G9_a_watch_of_a_go_client_outlives_its_leader(number):
 # -- leases ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.timed
 def test_L7_a_lease_outlives_its_leader_and_then_expires(cluster):
     """Never early: the new leader gives it its full time again, though it heard of no keepalive."""
     leader, follower = cluster.leader(), cluster.follower()

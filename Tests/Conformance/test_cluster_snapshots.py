@@ -86,7 +86,7 @@ def test_a_member_far_behind_is_brought_up():
 @pytest.mark.netns
 def test_a_member_behind_what_memory_holds_takes_the_log_as_fast_as_it_comes():
     """40 MiB over 100 Mbit/s are 3.4 s; sent again whenever an answer takes long, they never arrived."""
-    with Cluster(3, network=True) as cluster:
+    with Cluster(3, network=True, flags=STEADY) as cluster:
         leader, victim = cluster.leader(), cluster.members[cluster.follower()]
         victim.kill()
         client = cluster.client(leader)
@@ -97,24 +97,22 @@ def test_a_member_behind_what_memory_holds_takes_the_log_as_fast_as_it_comes():
         cluster.wait_revision(last, seconds=40)
 
 
+@pytest.mark.timed
 @pytest.mark.martlet
 @pytest.mark.netns
 def test_a_snapshot_delays_no_heartbeat():
     """It takes all of the leader's way to the others for 13 seconds, and the timeouts are the default ones."""
-    def stays() -> bool:
-        with Cluster(3, network=True, flags=(*STEADY, *SHORT_LOG)) as cluster:
-            victim = fall_behind(cluster)
-            for member in cluster.members:
-                member.flags = list(SHORT_LOG)
-            for member in cluster.running:
-                member.restart()
-            before, leader = cluster.reign(), cluster.leader()
-            cluster.network.slow(leader, megabits=100)
-            victim.start(wait=False)
-            wait_until(lambda: "installed a snapshot" in victim.log(), "it fetches a snapshot", 120)
-            return cluster.reign() == before
-    # A busy machine may miss a timeout once.
-    assert any(stays() for _ in range(3))
+    with Cluster(3, network=True, flags=(*STEADY, *SHORT_LOG)) as cluster:
+        victim = fall_behind(cluster)
+        for member in cluster.members:
+            member.flags = list(SHORT_LOG)
+        for member in cluster.running:
+            member.restart()
+        before, leader = cluster.reign(), cluster.leader()
+        cluster.network.slow(leader, megabits=100)
+        victim.start(wait=False)
+        wait_until(lambda: "installed a snapshot" in victim.log(), "it fetches a snapshot", 120)
+        assert cluster.reign() == before
 
 
 def pages_sent(cluster: Cluster) -> list[int]:

@@ -20,6 +20,7 @@ SEED = int(os.environ.get("MARTLET_CRASH_SEED", random.SystemRandom().getrandbit
 
 
 def test_kill_under_load_loses_nothing() -> None:
+    print(f"To repeat this run, set MARTLET_CRASH_SEED={SEED}.")
     counts = Crash(ROUNDS, SEED).run()
     assert counts["rounds"] == ROUNDS
     assert counts["acknowledged"] > 10 * ROUNDS, "hardly any load"

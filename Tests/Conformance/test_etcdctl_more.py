@@ -31,6 +31,7 @@ def ctl(request: pytest.FixtureRequest) -> Iterator[Etcdctl]:
 # -- lease ----------------------------------------------------------------------------------
 
 
+@pytest.mark.timed
 def test_lease(ctl: Etcdctl) -> None:
     ctl.transcript("""
 $ lease grant 1000

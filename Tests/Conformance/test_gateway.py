@@ -276,6 +276,7 @@ def test_an_authorization_header_is_passed_on_and_ignored_without_auth(gateway, 
         assert gateway.call("kv/put", {"key": b64(p)}, headers={"Authorization": header})
 
 
+@pytest.mark.timed
 def test_grpc_timeout_is_the_deadline(gateway, client, p, grant):
     gateway.call("lock/lock", {"name": b64(p), "lease": grant()})
     began = time.monotonic()

@@ -176,6 +176,7 @@ def test_L3_keepalive_keeps_a_lease_beyond_its_ttl(client, p, grant):
         assert stream.ping(lease).TTL == 0
 
 
+@pytest.mark.timed
 def test_L3_keepalive_resets_the_remaining_time(client, grant):
     lease = grant(100)
     end = time.monotonic() + 5
@@ -189,6 +190,7 @@ def test_L3_keepalive_resets_the_remaining_time(client, grant):
 
 # -- time to live, list -------------------------------------------------------------------------
 
+@pytest.mark.timed
 def test_L4_time_to_live_counts_down(client, grant):
     reply = client.time_to_live(grant(300))
     assert (reply.grantedTTL, list(reply.keys)) == (300, [])
@@ -323,6 +325,7 @@ def test_L10_put_with_lease_0_and_delete_detach(client, p, grant):
 
 # -- restart ------------------------------------------------------------------------------------
 
+@pytest.mark.timed
 def test_L7_leases_and_attachments_survive_a_restart_with_their_full_ttl(start):
     server, client = start()
     lease = client.grant(60).ID

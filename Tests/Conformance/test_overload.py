@@ -49,6 +49,7 @@ def keep_alive(client: Client, lease: int) -> None:
     print(f"slowest keepalive {slowest * 1000:.0f} ms")
 
 
+@pytest.mark.timed
 def test_a_lease_is_kept_alive_through_a_storm_of_writes():
     with Server() as server, Client(server.endpoint) as client:
         lease = client.grant(TTL).ID
@@ -159,6 +160,7 @@ def test_silent_connections_do_not_take_every_descriptor():
         server.check_alive()
 
 
+@pytest.mark.timed
 @pytest.mark.cluster
 def test_L9_a_lease_is_kept_alive_through_a_follower_under_a_storm():
     with Cluster(3) as cluster:
