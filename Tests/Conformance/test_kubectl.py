@@ -40,6 +40,8 @@ class Member(Server):
         path.mkdir()
         (path / "martlet").symlink_to(binary())
         self.environment["PATH"] = f"{path}:{os.environ['PATH']}"
+        # Disables fast failover, which would replace a leader that a busy machine starves for 250 ms.
+        self.environment["ETCD_ELECTION_TIMEOUT"] = "1000"
 
     def _new_ports(self) -> None:
         self.port = member_port([])

@@ -12,7 +12,7 @@ import pytest
 import requests
 
 from client import NO_SPACE, Client, op_delete, op_put, prefix_end, rejected
-from cluster import Cluster, wait_until
+from cluster import STEADY, Cluster, wait_until
 from server import is_etcd
 
 QUOTA = 4 << 20
@@ -187,7 +187,7 @@ def test_an_only_member_keeps_no_log_behind_its_checkpoints(start):
 @pytest.mark.martlet
 @pytest.mark.cluster
 def test_members_keep_log_for_those_that_are_behind():
-    with Cluster(3) as cluster:
+    with Cluster(3, flags=STEADY) as cluster:
         client = cluster.client(cluster.leader())
         value = random.Random(1).randbytes(1 << 20)
         for number in range(320):
