@@ -53,7 +53,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -Xfrontend -Xswiftc -assume-single-threaded \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
-.PHONY: help setup build run cluster demo-kubernetes format lint \
+.PHONY: help setup setup-python build run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset patroni v2 \
         fuzz bench bench-cluster failover steady sim sim-build sim-figures \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
@@ -62,7 +62,7 @@ help:
 	@echo 'make run     build and start one node on 127.0.0.1:2379 (FLAGS="--name=n" adds flags)'
 	@echo 'make cluster start three nodes with TLS on 127.0.0.1, and say how to use them'
 	@echo 'make demo-kubernetes KUBE_BIN=DIR  API servers on three members, one of which is killed'
-	@echo 'make test    format check, unit tests, conformance tests with real clients'
+	@echo 'make test    make lint, unit tests, conformance tests with real clients'
 	@echo 'make build   the release binary $(MARTLET)'
 	@echo 'make unit    the unit tests alone; make conformance: the others alone'
 	@echo 'make crash   kill -9 under load, ROUNDS=200 times, checking that nothing is lost'
@@ -84,18 +84,22 @@ help:
 	@echo 'make steady  an hour of steady load on three nodes: no election (STEADY="-t 60": a minute)'
 	@echo 'make deb     packages for Debian and Ubuntu; make tarball, make image: for other systems, for containers'
 	@echo 'make try-packages  installs them on new machines, upgrades, removes, moves from etcd and back'
+	@echo 'make lint    check the format of Swift files; run ruff and mypy on Python files'
 	@echo 'make format  rewrite the sources in the one format'
 	@echo 'make clean   remove what building and testing left here'
 
+# $(call install,PACKAGES)
+install = echo 'installing $(1)'; \
+    sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; \
+    $$sudo apt-get -qq update; \
+    DEBIAN_FRONTEND=noninteractive $$sudo apt-get -qq install -y --no-install-recommends $(1) >/dev/null
+
 # Installs only what pkg-config cannot find, so a prepared machine needs no network and no root.
 setup:
-	@if ! pkg-config --exists $(MODULES) 2>/dev/null; then \
-	    echo 'installing $(PACKAGES)'; \
-	    sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; \
-	    $$sudo apt-get -qq update; \
-	    DEBIAN_FRONTEND=noninteractive $$sudo apt-get -qq install -y --no-install-recommends \
-	        $(PACKAGES) >/dev/null; \
-	fi
+	@if ! pkg-config --exists $(MODULES) 2>/dev/null; then $(call install,$(PACKAGES)); fi
+
+setup-python:
+	@if ! python3 -c 'import ensurepip, venv' 2>/dev/null; then $(call install,python3-venv); fi
 
 build: setup
 	swift build $(RELEASE) --product martlet
@@ -126,8 +130,9 @@ demo-kubernetes:
 format:
 	swift format --in-place --recursive --parallel $(SOURCES)
 
-lint:
+lint: setup-python
 	swift format lint --strict --recursive --parallel $(SOURCES)
+	Tools/lint/python.sh
 
 # With preconditions, assertions and @testable; the binary that real clients meet is release.
 unit: unit-build
@@ -154,12 +159,13 @@ conformance: conformance-ready
 
 conformance-ready: build
 	Tests/Conformance/tools.sh --etcd
+	Tools/lint/python.sh --install
 
 # A build of whole modules often has work for one processor only: the release build takes what that of the unit tests
 # leaves, and ends beside their run. The output of that run comes last: all of it if a test failed, and then which.
 # Installing tools mostly waits, so it begins at once, if it need not ask for a password. It is never broken off: half a
 # package could be left. `conformance-ready` repeats both steps whose output is not shown, and so says what went wrong.
-test: setup
+test: setup setup-python
 	@{ if [ "$$(id -u)" = 0 ] || sudo -n true; then Tests/Conformance/tools.sh --etcd; fi; } >/dev/null 2>&1 &
 	swift package resolve
 	@nice -n 15 $(MAKE) build >/dev/null 2>&1 & release=$$!; \
