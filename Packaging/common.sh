@@ -17,6 +17,14 @@ needs() { # COMMAND PACKAGE: installs a package of Debian if a command is missin
   DEBIAN_FRONTEND=noninteractive $sudo apt-get -qq install -y --no-install-recommends "$2" >/dev/null
 }
 
+architecture() { # PROGRAM: what it was built for, from its ELF header; Debian and OCI use the same names
+  case $(od -An -tu2 -j18 -N2 "$1" | tr -d ' ') in
+    62) echo amd64 ;;
+    183) echo arm64 ;;
+    *) echo "$1 is built neither for amd64 nor for arm64" >&2; return 1 ;;
+  esac
+}
+
 libraries() { # PROGRAM...: the files that they load, the loader among them
   ldd "$@" | awk '$2 == "=>" && $3 ~ /^\// { print $3 } $1 ~ /^\// && $2 ~ /^\(/ { print $1 }' | sort -u
 }

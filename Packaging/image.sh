@@ -1,22 +1,29 @@
 #!/usr/bin/env bash
-# image.sh: makes a container image with the server, etcdctl and a shell, without a container engine; `make image`.
+# image.sh: makes a container image with the server, etcdctl, curl and a shell, without a container engine; `make image`.
 #   image.sh [MARTLET [FOLDER]]      default: .build/release/martlet, .build/packages
-# docker load, podman load and ctr images import take the file.
+# docker load, podman load and ctr images import take the file. MARTLET_IMAGE_DEBS may name a folder that already has
+# the Debian packages that are otherwise downloaded.
 # Belongs here: what is in the image, and how it starts. Never here: what else packages share (common.sh).
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
+needs curl curl
+architecture=$(architecture "$MARTLET")
 
 root=$WORK/root
 mkdir -p "$root"/{etc,tmp,usr/bin,usr/lib,usr/lib64,usr/share/doc/martlet,var/lib/{martlet,dpkg/status.d}} "$WORK/debs"
 for name in bin lib lib64; do ln -s "usr/$name" "$root/$name"; done
 chmod 1777 "$root/tmp"
-echo 'martlet:x:65532:65532::/var/lib/martlet:/bin/sh' >"$root/etc/passwd"
-echo 'martlet:x:65532:' >"$root/etc/group"
+# It belongs to the user martlet and to the group root, so that either can use a new volume without capabilities.
+chmod 775 "$root/var/lib/martlet"
+printf '%s\n' root:x:0:0::/:/bin/sh martlet:x:65532:65532::/var/lib/martlet:/bin/sh >"$root/etc/passwd"
+printf '%s\n' root:x:0: martlet:x:65532: >"$root/etc/group"
 copyright >"$root/usr/share/doc/martlet/copyright"
 
 # A shell and etcdctl, for hooks and for people.
-(cd "$WORK/debs" && apt-get -qq download busybox-static etcd-client 2>/dev/null)
-for deb in "$WORK"/debs/*.deb; do
+debs=${MARTLET_IMAGE_DEBS:-$WORK/debs}
+[ -n "${MARTLET_IMAGE_DEBS:-}" ] ||
+  (cd "$debs" && apt-get -qq download {busybox-static,etcd-client}:"$architecture" ca-certificates 2>/dev/null)
+for deb in "$debs"/{busybox-static,etcd-client,ca-certificates}_*.deb; do
   dpkg-deb --fsys-tarfile "$deb" | tar -C "$root" -x --keep-directory-symlink --exclude=./usr/share
   dpkg-deb -f "$deb" >"$root/var/lib/dpkg/status.d/$(dpkg-deb -f "$deb" Package)"
 done
@@ -24,17 +31,29 @@ for name in $("$root/bin/busybox" --list); do
   [ -e "$root/bin/$name" ] || ln -s busybox "$root/bin/$name"
 done
 
+# The CAs come from the package, not from this machine, which may trust private ones. OpenSSL looks in /usr/lib/ssl.
+dpkg-deb -x "$debs"/ca-certificates_*.deb "$WORK/ca"
+mkdir -p "$root/etc/ssl/certs" "$root/usr/lib/ssl"
+LC_ALL=C sed -s '$a\' "$WORK"/ca/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
+ln -s ../../../etc/ssl/certs/ca-certificates.crt "$root/usr/lib/ssl/cert.pem"
+ln -s ../../../etc/ssl/certs "$root/usr/lib/ssl/certs"
+
+# The chart's bootstrap job calls the API server with it. Busybox's wget does not verify certificates.
+curl=/usr/bin/curl
+install "$curl" "$root/bin/curl"
+
 strip -o "$root/bin/martlet" "$MARTLET"
 # The name by which kubeadm's manifests call it.
 ln -s martlet "$root/bin/etcd"
-mapfile -t files < <(libraries "$MARTLET")
+mapfile -t files < <(libraries "$MARTLET" "$curl")
 for file in "${files[@]}"; do install -D "$file" "$root$file"; done
-for package in $(owners "${files[@]}"); do dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
+for package in curl $(owners "${files[@]}"); do dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
 
-target=$PACKAGES/martlet-$VERSION-image-amd64.tar
-"$ROOT/Packaging/oci.py" "$root" "martlet:$VERSION" "$target" <<'END'
+target=$PACKAGES/martlet-$VERSION-image-$architecture.tar
+# It runs as root, as etcd's image does: kubeadm's manifest names no user, and only root can read its keys.
+"$ROOT/Packaging/oci.py" "$root" "martlet:$VERSION" "$architecture" "$target" <<'END'
 {
-  "User": "65532",
+  "User": "0",
   "Entrypoint": ["martlet"],
   "WorkingDir": "/var/lib/martlet",
   "Volumes": {"/var/lib/martlet": {}},

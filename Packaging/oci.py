@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """oci.py: writes a folder as a container image.
 
-    oci.py FOLDER NAME:TAG TARGET.tar <config.json
+    oci.py FOLDER NAME:TAG ARCHITECTURE TARGET.tar <config.json
 
 Standard input is the image's `config`. The file is an OCI layout with one layer, and has the list by which Docker finds
 its way in older archives, so every engine loads it. Tools that write this format leave out `Healthcheck`, which Docker
@@ -22,12 +22,13 @@ from pathlib import Path
 
 TIME = int(os.environ["SOURCE_DATE_EPOCH"])
 MEDIA = "application/vnd.oci.image"
+MARTLET_UID = 65532
 
 
-def layer(folder: Path, user: int) -> bytes:
-    """The folder as an archive. All belongs to root but the home of the image's user."""
+def layer(folder: Path) -> bytes:
+    """The folder as an archive. All belongs to root but the home of the user martlet."""
     def owned(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        entry.uid = entry.gid = user if entry.name.startswith("var/lib/martlet") else 0
+        entry.uid, entry.gid = MARTLET_UID if entry.name.startswith("var/lib/martlet") else 0, 0
         entry.uname = entry.gname = ""
         entry.mtime = TIME
         return entry
@@ -40,7 +41,7 @@ def layer(folder: Path, user: int) -> bytes:
 
 
 def main() -> None:
-    folder, name, target = sys.argv[1:]
+    folder, name, architecture, target = sys.argv[1:]
     config = json.load(sys.stdin)
     with tarfile.open(target, "w") as archive:
         def put(path: str, data: bytes) -> None:
@@ -56,10 +57,10 @@ def main() -> None:
         def text(value: object) -> bytes:
             return json.dumps(value).encode()
 
-        files = layer(Path(folder), int(config["User"]))
-        packed = blob("layer.v1.tar+gzip", gzip.compress(files, mtime=0))
+        files = layer(Path(folder))
+        packed = blob("layer.v1.tar+gzip", gzip.compress(files, compresslevel=6, mtime=0))
         about = blob("config.v1+json", text({
-            "architecture": "amd64", "os": "linux", "config": config,
+            "architecture": architecture, "os": "linux", "config": config,
             "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(files).hexdigest()}"]}}))
         manifest = blob("manifest.v1+json", text({
             "schemaVersion": 2, "mediaType": f"{MEDIA}.manifest.v1+json", "config": about, "layers": [packed]}))

@@ -5,7 +5,7 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
-name=martlet-$VERSION-linux-$(dpkg --print-architecture)
+name=martlet-$VERSION-linux-$(architecture "$MARTLET")
 place=$WORK/$name
 mkdir -p "$place/lib"
 mapfile -t files < <(libraries "$MARTLET")

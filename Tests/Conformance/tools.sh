@@ -25,7 +25,7 @@ trap 'rm -rf "$WORK"' EXIT
 # ---- commands of this machine's own suite -------------------------------------------------------
 missing=()
 for pair in ip:iproute2 h2load:nghttp2-client curl:curl sqlite3:sqlite3 openssl:openssl dh:debhelper \
-  haproxy:haproxy dnsmasq:dnsmasq-base jq:jq btrfs:btrfs-progs; do
+  haproxy:haproxy dnsmasq:dnsmasq-base jq:jq btrfs:btrfs-progs systemd-sysusers:systemd adduser:adduser; do
   command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
 done
 python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)
@@ -87,6 +87,21 @@ if [ ! -x "$TOOLS/bin/etcdctl-3.5" ] ||
   [ $WITH_ETCD = 0 ] || place_binary trixie etcd etcd-3.5
   [ $WITH_ETCD = 0 ] || place_binary trixie etcdutl etcdutl-3.5
 fi
+
+# ---- whole packages, for tests that build the image or run dpkg without a network ----------------
+keep() { # SUITE PACKAGE...: their .deb files in $TOOLS/debs/SUITE
+  local suite=$1 place=$TOOLS/debs/$1 package
+  shift
+  [ "$(cat "$place/packages" 2>/dev/null)" != "$*" ] || return 0
+  say "packages $* of $suite"
+  unpack "$suite" "$@"
+  rm -rf "$place"
+  mkdir -p "$place"
+  for package; do cp "$WORK/$suite/debs/${package}_"*.deb "$place"; done
+  echo "$*" >"$place/packages"
+}
+keep bookworm busybox-static ca-certificates etcd-client etcd-server
+keep trixie etcd-server
 
 if [ ! -x "$TOOLS/bin/promtool" ]; then
   say 'promtool of bookworm'
