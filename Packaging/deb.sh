@@ -7,7 +7,8 @@ set -euo pipefail
 needs dh debhelper
 
 mkdir "$WORK/martlet"
-cp -r "$ROOT/Packaging/debian" "$ROOT"/{Documentation,Deploy} "$MARTLET" "$WORK/martlet"
+cp -r "$ROOT/Packaging/debian" "$ROOT"/{Documentation,Deploy} "$WORK/martlet"
+cp "$MARTLET" "$WORK/martlet/martlet"
 "$ROOT/Packaging/manual.py" "$MARTLET" "$WORK/martlet"
 cd "$WORK/martlet"
 copyright >debian/copyright

@@ -1,7 +1,7 @@
 """test_packages.py: what people install beside the binary: the Debian package, the alerts, the dashboard.
 
-Belongs here: that they fit the server of these sources, in a few seconds. Never here: installing them, which
-Packaging/try.sh does on whole machines; what the metrics count (test_metrics.py).
+Belongs here: that they fit the server of these sources, in a few seconds. Never here: installing them
+(test_dpkg.py, and Packaging/try.sh on whole machines); what the metrics count (test_metrics.py).
 """
 
 from __future__ import annotations
