@@ -4,12 +4,12 @@
 # Has to be set: what `make image` makes, pushed to a registry that the cluster reaches.
 image: ""
 
-# How many members found the cluster. Afterwards `kubectl scale statefulset martlet --replicas=5` is enough, and
-# `helm upgrade` leaves their number alone.
+# The number of initial members. Afterwards use `kubectl scale statefulset martlet --replicas=5`; `helm upgrade` and
+# `helm rollback` keep that number.
 members: 3
 
-# Once the cluster serves, false removes the job that founded it. `helm upgrade` does so by itself; tools that apply
-# what `helm template` prints do not.
+# Whether a job bootstraps the cluster. Under Helm it does so only once. With tools that apply what `helm template`
+# prints, set this to false once the cluster serves.
 found: true
 
 tls:

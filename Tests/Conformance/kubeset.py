@@ -79,6 +79,10 @@ class API(Control):
                     raise
                 time.sleep(1)
 
+    def token_of(self, account: str) -> str:
+        made = self.ask("POST", f"{CORE}/serviceaccounts/{account}/token", {"spec": {"expirationSeconds": 86400}})
+        return made["status"]["token"]
+
     def close(self) -> None:
         self.processes.end()
 
@@ -101,13 +105,15 @@ class KubernetesSet(StatefulSet):
     def _open_api(self, host: str) -> API:
         api = API(host, self.folder / "kubernetes", self.programs)
         api.kubectl("create", "secret", "generic", "martlet-tls", f"--from-file={self.folder / 'tls'}")
+        self._install(api)
+        self.replicas = self.object["spec"]["replicas"]
+        return api
+
+    def _install(self, api: API) -> None:
         for file in sorted(KUBERNETES.glob("*.yaml")):
             text = self._fitting(api, file.read_text())
             print(api.insist("apply", "--warnings-as-errors", "--filename=-", given=text), end="")
-        account = api.ask("POST", f"{CORE}/serviceaccounts/{self.name}/token", {"spec": {"expirationSeconds": 86400}})
-        api.token = account["status"]["token"]
-        self.replicas = self.object["spec"]["replicas"]
-        return api
+        api.token = api.token_of(self.name)
 
     @staticmethod
     def _fitting(api: API, text: str) -> str:
@@ -159,14 +165,18 @@ class KubernetesSet(StatefulSet):
     def _tell(self, name: str, status: dict) -> None:
         self.api.ask("PATCH", f"{CORE}/pods/{name}/status", {"status": status}, kind=PATCH)
 
+    def _job_place(self, node: int, spec: dict) -> Place:
+        return Place(self.network, node, NAMESPACE, {}, {"/etc": self.folders["/etc"]}, self.secrets)
+
     def _run_job(self, about: dict, node: int, spec: dict) -> None:
         """Until it succeeds."""
-        place = Place(self.network, node, NAMESPACE, {}, {"/etc": self.folders["/etc"]}, self.secrets)
-        container = self.jobs[about["uid"]] = Container(spec, about["name"], place)
+        container = self.jobs[about["uid"]] = Container(spec, about["name"], self._job_place(node, spec))
 
         def run() -> None:
             status = None
-            while status != 0 and not self._closed.wait(TICK_SECONDS):
+            while status != 0:
+                if self._closed.wait(TICK_SECONDS) or about["uid"] not in self.jobs:
+                    return
                 container.start()
                 status = container.process.wait()
             self._until_answered(lambda: self._tell(about["name"], {"phase": "Succeeded"}))

@@ -1,8 +1,8 @@
 """test_on_kubernetes.py: what Deploy/ has for Kubernetes, given to its own API server, with controllers and scheduler.
 
 These take its programs, so they run only where KUBE_BIN names their directory: `KUBE_BIN=DIR pytest -m slow
-test_on_kubernetes.py`. Belongs here: what Kubernetes makes of the manifests and the chart. Never here: members that
-come and go at random, which is `make statefulset KUBE_BIN=DIR` (scaling.py).
+test_on_kubernetes.py`. Belongs here: what Kubernetes makes of the manifests. Never here: the chart (test_helm.py);
+members that come and go at random, which is `make statefulset KUBE_BIN=DIR` (scaling.py).
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ import pytest
 
 from cluster import wait_until
 from kubeset import KubernetesSet
-from manifests import DEPLOY, helm
 from scaling import begin, tell
 from statefulset import NAMESPACE
 
@@ -61,39 +60,3 @@ def test_a_pod_that_stays_needs_this_role_to_know_it(played: KubernetesSet):
         assert "the API server answers with status 403" in pod.log()
     finally:
         played.api.kubectl("replace", "--force", "--filename=-", given=json.loads(binding))
-
-
-def test_the_chart_is_installed_and_upgraded(played: KubernetesSet):
-    """In a namespace whose pods nobody runs."""
-    place = "--namespace=elsewhere"
-
-    def chart(command: str, *settings: str) -> None:
-        done = helm(command, "martlet", DEPLOY / "chart", place, "--set=image=REGISTRY/martlet:VERSION", *settings,
-                    env=os.environ | played.api.processes.environment)
-        assert done.returncode == 0, done.stderr
-
-    def pods(owner: str) -> list[dict]:
-        return [pod for pod in played.api.objects("pods", place)
-                if pod["metadata"]["ownerReferences"][0]["kind"] == owner and "nodeName" in pod["spec"]]
-
-    def trusted() -> str:
-        return played.api.objects("secrets", place, "--field-selector=metadata.name=martlet-tls")[0]["data"]["ca.crt"]
-
-    chart("install", "--create-namespace")
-    wait_until(lambda: (len(pods("StatefulSet")), len(pods("Job"))) == (3, 1), "all pods have a machine", SECONDS)
-    assert len({pod["spec"]["nodeName"] for pod in pods("StatefulSet")}) == 3
-
-    def budget() -> dict:
-        return played.api.objects("poddisruptionbudgets", place)[0]["status"]
-    wait_until(lambda: budget().get("expectedPods") == 3, "the budget counts the members", SECONDS)
-    assert budget()["desiredHealthy"] == 2
-
-    authority = trusted()
-    played.api.kubectl("scale", place, "statefulset", "martlet", "--replicas=5")
-    wait_until(lambda: len(pods("StatefulSet")) == 5, "two pods more", SECONDS)
-    chart("upgrade", "--set=settings.ETCD_LOG_LEVEL=warn")
-    changed, = played.api.objects("statefulsets", place)
-    assert changed["spec"]["replicas"] == 5
-    assert {"name": "ETCD_LOG_LEVEL", "value": "warn"} in changed["spec"]["template"]["spec"]["containers"][0]["env"]
-    assert trusted() == authority
-    assert played.api.objects("jobs", place) == []

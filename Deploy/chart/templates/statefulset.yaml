@@ -1,12 +1,17 @@
-{{- /* `kubectl scale` decides how many members there are, and an upgrade keeps that. */ -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- /* `kubectl scale` decides how many members there are, and upgrades and rollbacks keep that. */ -}}
+{{- $state := include "state" . | fromJson }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "labels" . | nindent 4 }}
+  {{- if not $state.replicas }}
+  annotations: {martlet/replicas: not managed by Helm}
+  {{- end }}
 spec:
-  replicas: {{ if $running }}{{ $running.spec.replicas }}{{ else }}{{ .Values.members }}{{ end }}
+  {{- with $state.replicas }}
+  replicas: {{ . }}
+  {{- end }}
   serviceName: {{ .Release.Name }}
   # None is ready before a majority runs.
   podManagementPolicy: Parallel
