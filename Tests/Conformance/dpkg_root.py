@@ -12,10 +12,10 @@ import shlex
 import subprocess
 from pathlib import Path
 
-from server import HOST, Server
+from server import HOST, Server, binary
 
 PATH = "PATH=/usr/sbin:/usr/bin"
-# Arguments: an empty folder, and a folder that appears as /debs. It waits until its input is closed.
+# Arguments: an empty folder, a folder that appears as /debs, and the server. It waits until its input is closed.
 PREPARE = r"""
 mount -t tmpfs -o mode=755 tmpfs "$1"
 cd "$1"
@@ -27,6 +27,11 @@ rm -f usr/bin/etcd usr/sbin/policy-rc.d usr/lib/systemd/system/etcd.service
 mount --rbind /dev dev
 mount --rbind /proc proc
 mount --bind -o ro "$2" debs
+# A debug build loads Swift's libraries from the toolchain.
+for each in $(ldd "$3" | sed -n 's,.*=> \(/.*\)/libswiftCore.*,\1,p'); do
+  mkdir -p ".$each"
+  mount --bind -o ro "$each" ".$each"
+done
 cp -a /etc/alternatives /etc/pam.d /etc/security /etc/login.defs etc
 echo root:x:0:0::/:/bin/sh >etc/passwd
 printf 'root:x:0:\nnogroup:x:65534:\n' >etc/group
@@ -40,7 +45,8 @@ class Root:
     def __init__(self, folder: Path, debs: Path) -> None:
         folder.mkdir()
         self.holder = subprocess.Popen(["unshare", "--mount", "--propagation=private", "sh", "-euc", PREPARE, "sh",
-                                        folder, debs], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+                                        folder, debs, binary()], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                       text=True)
         assert self.holder.stdout.readline() == "ready\n", "the root file system could not be mounted"
         self.launcher = ["nsenter", f"--target={self.holder.pid}", "--mount", "chroot", str(folder), "env", "-i", PATH]
 

@@ -96,6 +96,18 @@ def test_a_purge_keeps_the_data_of_a_unit_with_its_own_command(root: Root, servi
     assert "/var/lib/etcd/default still has Martlet's data" in root.run(REMOVE)
 
 
+def test_a_removal_leaves_etcd_s_data_alone_if_it_was_put_back(root: Root, service: Service):
+    root.install("etcd-client", "bookworm")
+    exchange(service, b"etcd")
+    root.run("cp -a /var/lib/etcd/default/member /srv")
+    root.install("martlet", "martlet-etcd")
+    exchange(service, b"martlet")
+    root.run("cd /var/lib/etcd/default; rm -r member; mv /srv/member .")
+    assert "Martlet's" not in root.run(REMOVE)
+    root.install("bookworm")
+    assert exchange(service, b"etcd again") == b"etcd"
+
+
 def test_the_separate_directory_of_an_earlier_release_stays_in_use(root: Root, service: Service):
     root.install("etcd-client", "bookworm")
     exchange(service, b"stale")
