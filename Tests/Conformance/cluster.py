@@ -35,6 +35,8 @@ CALL_SECONDS = 3.0  # of the calls that only look: a paused member must not hold
 TOKEN = "cluster-under-test"
 # Flags of a cluster whose leader goes only when it is told to, however busy the machine is.
 STEADY = ("--election-timeout=5000", "--heartbeat-interval=500")
+# Any explicit timeout disables fast failover, which replaces a leader that a busy machine starves for 250 ms.
+NO_FAST_FAILOVER = "--election-timeout=1000"
 # A member that came back is reached at once; one that is gone fails the call at once.
 OPTIONS = CHANNEL_OPTIONS + [
     ("grpc.enable_retries", 0), ("grpc.initial_reconnect_backoff_ms", 50),
@@ -88,7 +90,7 @@ class Member(Server):
                 f"--peer-cert-file={self.peer_pair.cert}",
                 f"--peer-key-file={self.peer_pair.key}",
                 f"--peer-trusted-ca-file={ca}", "--peer-client-cert-auth"]
-        return line + self.flags
+        return line + ([] if self.cluster.fast_failover else [NO_FAST_FAILOVER]) + self.flags
 
     def pause(self) -> None:
         """SIGSTOP: alive for the network, dead for everybody. Returns once no thread of it runs any more."""
@@ -128,12 +130,15 @@ class Cluster:
     """`size` members on loopback (or in namespaces), agreed on a leader when this returns.
 
     shim: slow_disk.c, compiled (conftest.py), for members whose disks can be slowed.
+    fast_failover: keeps the default failure detection. Only for tests that survive an election at any moment, and
+    for those marked `timed`.
     """
 
     def __init__(self, size: int = 3, *, certificates: ClusterCertificates | None = None,
                  network: bool = False, flags: tuple[str, ...] = (), shim: Path | None = None,
-                 start: bool = True) -> None:
+                 start: bool = True, fast_failover: bool = False) -> None:
         self.certificates, self.flags, self.shim = certificates, flags, shim
+        self.fast_failover = fast_failover
         self.network = Network() if network else None
         self.metadata: list | None = None  # what the cluster's own clients send, as a token
         self.members: list[Member] = []

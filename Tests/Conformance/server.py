@@ -22,6 +22,7 @@ import socket
 import subprocess
 import tempfile
 import time
+from collections import deque
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -37,6 +38,7 @@ HOST = "127.0.0.1"
 
 _pick = random.SystemRandom()
 _open: set[Server] = set()  # those that were not closed
+_recent: deque[int] = deque(maxlen=200)  # ports that were handed out, and that a process may not have bound yet
 
 
 class ServerFailed(AssertionError):
@@ -71,13 +73,14 @@ def free_port(taken: tuple[int, ...] = ()) -> int:
     kept = {port for server in list(_open) for port in (server.port, server.peer_port)}
     for _ in range(200):
         port = _pick.choice(_own_ports())
-        if port in taken or port in kept:
+        if port in taken or port in kept or port in _recent:
             continue
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
             try:
                 probe.bind((HOST, port))
             except OSError:
                 continue
+            _recent.append(port)
             return port
     raise ServerFailed(f"no free port in {PORTS.start}..{PORTS.stop - 1}")
 

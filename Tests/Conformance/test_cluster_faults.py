@@ -39,14 +39,14 @@ TIMED_OUT = (
 
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
-    with Cluster(3) as three:
+    with Cluster(3, fast_failover=True) as three:
         yield three
 
 
 @pytest.fixture
 def wired() -> Iterator[Cluster]:
     """Three members whose connections can be cut."""
-    with Cluster(3, network=True) as three:
+    with Cluster(3, network=True, fast_failover=True) as three:
         yield three
 
 
@@ -453,6 +453,7 @@ def test_L7_a_lease_outlives_its_leader_and_then_expires(cluster):
     assert survivor.time_to_live(lease).TTL == -1
 
 
+@pytest.mark.timed
 def test_a_lease_kept_alive_through_any_member_outlives_leaders(cluster):
     lease = cluster.client(cluster.follower()).grant(5).ID
     cluster.client(0).put(b"kept", b"v", lease=lease)

@@ -102,7 +102,7 @@ def test_a_member_behind_what_memory_holds_takes_the_log_as_fast_as_it_comes():
 @pytest.mark.netns
 def test_a_snapshot_delays_no_heartbeat():
     """It takes all of the leader's way to the others for 13 seconds, and the timeouts are the default ones."""
-    with Cluster(3, network=True, flags=(*STEADY, *SHORT_LOG)) as cluster:
+    with Cluster(3, network=True, flags=(*STEADY, *SHORT_LOG), fast_failover=True) as cluster:
         victim = fall_behind(cluster)
         for member in cluster.members:
             member.flags = list(SHORT_LOG)

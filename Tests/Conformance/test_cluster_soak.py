@@ -30,7 +30,7 @@ if not is_etcd():  # which wants a wiped member removed first, and syncs without
 def test_soak_one_leader_stays_under_steady_load(tmp_path: Path):
     """With TLS and default flags, as Installation.md starts members."""
     certificates = make_cluster_certificates(tmp_path, [HOST, "localhost"])
-    with Cluster(3, certificates=certificates) as cluster:
+    with Cluster(3, certificates=certificates, fast_failover=True) as cluster:
         first = cluster.reign()
         until = time.monotonic() + SECONDS
         while time.monotonic() < until:
@@ -49,7 +49,7 @@ def test_soak_any_fault_again_and_again(shim):
     print(f"MARTLET_SOAK_SEED={seed}")
     choose = random.Random(seed)
     until = time.monotonic() + SECONDS
-    with Cluster(3, network=True, shim=shim) as cluster:
+    with Cluster(3, network=True, shim=shim, fast_failover=True) as cluster:
         while time.monotonic() < until:
             with Load(cluster, writers=6) as load:
                 for _ in range(10):
@@ -108,7 +108,7 @@ def lose_disk(cluster: Cluster, member: Member, seconds: float, is_added_again: 
 
 
 def test_soak_the_leader_hangs_for_minutes():
-    with Cluster(3) as cluster:
+    with Cluster(3, fast_failover=True) as cluster:
         with Load(cluster) as load:
             load.warm_up()
             leader = cluster.members[cluster.leader()]

@@ -163,7 +163,7 @@ def test_silent_connections_do_not_take_every_descriptor():
 @pytest.mark.timed
 @pytest.mark.cluster
 def test_L9_a_lease_is_kept_alive_through_a_follower_under_a_storm():
-    with Cluster(3) as cluster:
+    with Cluster(3, fast_failover=True) as cluster:
         follower = cluster.members[cluster.follower()]
         client = cluster.client(follower)
         lease = client.grant(TTL).ID

@@ -442,7 +442,7 @@ def test_what_only_the_survivor_wrote_down_is_kept() -> None:
 def test_force_new_cluster_drops_lost_members_once() -> None:
     """etcd's flag; unlike there it does nothing while there is a leader, and counts once for as long as it is given."""
     flag = "--force-new-cluster"
-    with Cluster(3, flags=("--election-timeout=100", "--heartbeat-interval=10")) as cluster:
+    with Cluster(3) as cluster:
         fill(cluster.client(0), 100)
         cluster.check_same()
         first, *others = cluster.members

@@ -123,6 +123,7 @@ def test_time_to_live(v2, k):
     assert v2.put(k, "1", ttl="soon").error == (400, 202, 'invalid value for "ttl"')
 
 
+@pytest.mark.timed
 def test_keys_and_directories_expire(v2, k):
     began = time.monotonic()
     v2.put(k + "/key", "1", ttl=3)
