@@ -54,7 +54,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
 .PHONY: help setup setup-python build run cluster demo-kubernetes format lint \
-        unit unit-build unit-run conformance conformance-ready test crash soak statefulset patroni v2 \
+        unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni v2 \
         fuzz bench bench-cluster failover steady sim sim-build sim-figures \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
@@ -69,6 +69,7 @@ help:
 	@echo 'make soak    every fault of a cluster in long loops (MARTLET_SOAK_SECONDS=600)'
 	@echo 'make statefulset  a StatefulSet is scaled at random while machines fail, ROUNDS=100 (SEED=7)'
 	@echo '             (KUBE_BIN=DIR: by the controllers of Kubernetes instead of played ones)'
+	@echo 'make upgrade OLD=BINARY  a rolling upgrade from that release under load, and the downgrade'
 	@echo 'make patroni Patroni fails a real PostgreSQL over (installs both from Debian)'
 	@echo 'make v2      100,000 random requests to API v2 of Martlet and of etcd 3.5: the same answers (SEED=7)'
 	@echo 'make fuzz    fuzz parsers and permissions, SECONDS_PER_TARGET=60'
@@ -195,6 +196,10 @@ statefulset: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && ./as_root.sh $(PYTHON) scaling.py --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) \
 	    $(if $(KUBE_BIN),--kube-bin '$(abspath $(KUBE_BIN))')
+
+upgrade: build
+	Tests/Conformance/tools.sh --etcd
+	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow test_rolling_upgrade.py
 
 # Not by as_root.sh: as root PostgreSQL runs as the user `postgres`, whom a user namespace lacks.
 patroni: build

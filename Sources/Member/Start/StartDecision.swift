@@ -64,7 +64,7 @@ package enum StartDecision: Equatable, Sendable {
         }
     }
 
-    /// Joining is safe whatever was lost, because the data then comes from a quorum. Bootstrapping needs a clean disk.
+    /// Bootstrapping needs a clean disk; joining is safe whatever was lost, because a quorum then supplies the data.
     private static func withoutData(_ facts: StartFacts) -> StartDecision {
         guard facts.joins || facts.store == .none else { return .refuse(.store(facts.store)) }
         return switch (facts.peers, facts.joins) {
