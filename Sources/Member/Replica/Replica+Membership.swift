@@ -86,7 +86,11 @@ extension Replica {
     private func saveCommit() throws(StorageError) {
         let state = LogHardState(
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
-        _ = try log.append([], hardState: state)
+        do throws(StorageError) {
+            _ = try log.append([], hardState: state)
+        } catch .busy {
+            // The queue is full of entries, and the next one carries the commit index.
+        }
     }
 
     /// Whether a change of members could be proposed now.
