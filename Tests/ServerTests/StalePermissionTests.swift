@@ -96,7 +96,7 @@ import Testing
         catchUp(rig)
         enableAuthAndWriteSecret(rig)
         #expect(calls.allSatisfy { $0.isOpen })
-        rig.front.desk.end(calls[0], EtcdError.canceled.status)
+        rig.front.desk.end(calls[0], EtcdError.timeout.status)
         rig.run()
         #expect(calls.last?.status == EtcdError.userNameEmpty.status)
     }
