@@ -60,6 +60,7 @@ package enum ImportCommand {
         let disk = PosixDisk()
         let layout = try EtcdDirectory(
             source, logFolder: flags.text("source-wal-dir"), disk: disk)
+        try DataLayout(source).warnOfOtherStore(reading: "etcd")
         let store = try layout.openStore()
         var old = EtcdV2Outcome.taken(keys: 0)
         try plan.make(of: store, replay: try layout.replay(after: store, disk: disk)) {

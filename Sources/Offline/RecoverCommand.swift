@@ -48,7 +48,7 @@ package enum RecoverCommand {
             for word in try survivor.takeOver() { Console.say(word) }
         }
         let recovery = try Recovery(
-            StoppedStore(path, writes: !isDry),
+            StoppedStore(path, writes: !isDry, logFolder: configuration.logFolder),
             name: flags.isGiven("name") ? configuration.name : nil,
             peerURLs: flags.isGiven("initial-advertise-peer-urls")
                 ? configuration.initialAdvertisePeerURLs.map(\.description) : nil)

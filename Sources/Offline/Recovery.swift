@@ -118,7 +118,9 @@ final class Recovery {
                     + "compacted: clients read anew"
                 : "  the revision goes on from \(revision). If writes were lost, their revisions will be "
                     + "used again: \(RevisionBump.advice)")
-        lines.append("  to be able to go back, copy \(path) first")
+        let log = store.directory.logPath
+        let also = log.hasPrefix("\(store.directory.path)/") ? "" : " and \(log)"
+        lines.append("  to be able to go back, copy \(path)\(also) first")
         return lines.joined(separator: "\n")
     }
 

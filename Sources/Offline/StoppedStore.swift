@@ -13,13 +13,18 @@ final class StoppedStore {
 
     /// Whether a directory has a store, or the beginnings of one.
     static func lies(in directory: String) throws(OfflineError) -> Bool {
-        try DataLayout(directory).hasStore
+        let layout = try DataLayout(directory)
+        return layout.hasStore || layout.isUnmounted
     }
 
     /// Opens it, as a start of the server does.
     ///
-    /// - Parameter writes: false to leave every file as it is.
-    convenience init(_ path: String, writes: Bool = true) throws(OfflineError) {
+    /// - Parameters:
+    ///   - writes: false to leave every file as it is.
+    ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
+    convenience init(_ path: String, writes: Bool = true, logFolder: String? = nil)
+        throws(OfflineError)
+    {
         guard InputFile.isDirectory(path) else { throw .refused("\(path) is not a directory") }
         let layout = try DataLayout(path)
         try layout.checkSettled()
@@ -34,7 +39,8 @@ final class StoppedStore {
                     ? "\(BootstrapError.identityMissing(directory: folder))"
                     : "\(path) is no data directory of Martlet")
         }
-        try self.init(try layout.openStopped(writes: writes))
+        layout.warnOfOtherStore(reading: "Martlet")
+        try self.init(try layout.openStopped(writes: writes, logFolder: logFolder))
     }
 
     /// Opens that of a directory which this process has locked.

@@ -87,6 +87,12 @@ def test_member_is_a_volume(server):
         write(server, b"old", etcd=True)
         write(server, b"new")
     assert "mount it" in refusal(server)
+    # Stale files below the mount point are refused too, but a copy of the whole directory is not.
+    shutil.copytree(volume, member, dirs_exist_ok=True)
+    assert "mount it" in refusal(server)
+    refused("export", server.data_dir, f"--output={server.folder / 'x.db'}", saying="mount it")
+    with Server(data_dir=shutil.copytree(server.data_dir, server.folder / "copy", symlinks=True), start=False) as copy:
+        assert served(copy) == b"new"
     shutil.rmtree(server.data_dir)
     with mounted(volume, member):
         assert served(server) == b"new"
@@ -217,3 +223,22 @@ def test_root_keeps_the_owner_and_makes_parents_that_anyone_can_enter(server):
                    check=True, capture_output=True, umask=0o077)
     modes = [(server.folder / name).stat().st_mode & 0o777 for name in ("lib", "lib/martlet", "lib/martlet/default")]
     assert modes == [0o755, 0o755, 0o700]
+
+
+def test_recover_on_a_copy_leaves_the_log_of_the_original_alone(server):
+    server.flags = [f"--wal-dir={server.folder / 'wal'}"]
+    write(server, b"v")
+    copy = shutil.copytree(server.data_dir, server.folder / "copy", symlinks=True)
+    refused("recover", f"--data-dir={copy}", "--yes", saying="would take over its log")
+    wal = shutil.copytree(server.folder / "wal", server.folder / "wal-copy")
+    martlet("recover", f"--data-dir={copy}", f"--wal-dir={wal}", "--yes")
+    assert served(server) == b"v"
+
+
+def test_the_rollback_does_nothing_once_etcds_files_are_deleted(server):
+    write(server, b"old", etcd=True)
+    write(server, b"new")
+    shutil.rmtree(server.data_dir / "member/snap.etcd")
+    with pytest.raises(subprocess.CalledProcessError):
+        roll_back(server)
+    assert etcd_refuses(server)

@@ -98,6 +98,11 @@ def test_an_upgrade_is_killed_at_every_step(server, killer, name, is_mounted):
             is_untouched = (server.data_dir / "db.meta").exists() and not (server.data_dir / "db").is_symlink()
             assert is_untouched or older_release_is_kept_out(server)
             server.environment = {}
+            assert name == "plain" or (server.data_dir / "member").exists(), "etcd could start empty"
+            if is_mounted and older_release_is_kept_out(server):
+                subprocess.run(["umount", server.data_dir / "member"], check=True)
+                assert "mount it" in refusal(server)
+                subprocess.run(["mount", "--bind", volume, server.data_dir / "member"], check=True)
             assert served(server) == b"v", f"killed at step {step}"
     assert step > 15
 
@@ -164,3 +169,24 @@ def test_an_incomplete_directory_is_refused(server, name, command, saying):
     subprocess.run(command, shell=True, check=True, cwd=server.data_dir)
     server.start(wait=False)
     assert server.wait_exit() == 1 and saying in server.log()
+
+
+@pytest.mark.netns
+def test_the_store_stays_if_the_volume_at_member_is_too_small(server):
+    unpack("plain", server)
+    member = server.data_dir / "member"
+    member.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m", "tmpfs", member], check=True)
+    try:
+        assert served(server) == b"v"
+        assert "the store stays in" in server.log() and not list(member.iterdir())
+    finally:
+        subprocess.run(["umount", "--lazy", member], check=True)
+
+
+def test_a_migration_that_the_older_release_began_is_finished(server):
+    unpack("migrated", server)
+    # It was killed while it built the database, before it recorded anything else.
+    subprocess.run("rm identity takeover member member.v2 log/* && mv member.etcd member", shell=True, check=True,
+                   cwd=server.data_dir)
+    assert served(server) == b"old"

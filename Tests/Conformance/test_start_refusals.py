@@ -16,6 +16,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from client import Client
 from cluster import Cluster, wait_until
 from layout import STORE, refusal, roll_back, served, write
 from migration import etcdutl, martlet, restore_flags, tool
@@ -73,6 +74,19 @@ def test_a_deleted_segment_is_refused(server):
     assert "the segment before it is missing" in refusal(server)
 
 
+def test_the_loss_of_the_newest_segments_is_refused(server):
+    server.start()
+    with Client(server.endpoint) as client:
+        for number in range(50):
+            client.put(b"%d" % number, os.urandom(1_400_000))
+    wait_until(lambda: list((server.data_dir / "log").glob("0-last-segment-*")), "the second segment is recorded")
+    server.kill()
+    for path in (server.data_dir / "log").glob("*[2-9].wal"):
+        path.unlink()
+    server.start(wait=False)
+    assert server.wait_exit() == 1 and "was in use, and is missing" in server.log()
+
+
 @pytest.mark.parametrize("also", ["", "member/snap"])
 def test_etcds_old_files_do_not_replace_a_deleted_store(server, also):
     write(server, b"old", etcd=True)
@@ -87,6 +101,8 @@ def test_after_a_rollback_the_operator_chooses_between_two_stores(server):
     roll_back(server)
     write(server, b"etcd", etcd=True)
     assert f"move away {server.data_dir / STORE}" in refusal(server)
+    told = martlet("export", server.data_dir, f"--output={server.folder / 'x.db'}").stderr
+    assert "has data of both etcd and Martlet" in told
     (server.data_dir / STORE).rename(server.folder / "aside")
     assert served(server) == b"etcd"
 

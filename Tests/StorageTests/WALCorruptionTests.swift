@@ -136,6 +136,41 @@ struct WALCorruptionTests {
         }
     }
 
+    @Test(
+        "the loss of the newest segments shows by the record of the last one, and no crash looks like it"
+    )
+    func missingNewestSegments() throws {
+        var options = WALRun.options
+        options.recordsLastSegment = true
+        func fill(_ disk: FaultyDisk) throws(StorageError) {
+            let store = try LogStore.open(disk: disk, directory: "wal", options: options).store
+            for index in UInt64(1)...9 {
+                _ = try store.append([WALRun.entry(index, term: 1, bytes: 1900)])
+                _ = try store.flush()
+                try store.housekeep()
+            }
+        }
+        let whole = FaultyDisk()
+        try fill(whole)
+        for count in 0..<whole.operations.count {
+            let disk = FaultyDisk()
+            disk.crash(afterOperation: count)
+            _ = Result { () throws(StorageError) in try fill(disk) }
+            for survival in [Survival.nothing, .everything, .evens, .odds] {
+                _ = try WALFound(disk.afterCrash(survival))
+            }
+        }
+        for name in try whole.list("wal")
+        where LogStore.isSegment(name) && "wal/\(name)" > Self.first {
+            try whole.remove("wal/\(name)")
+        }
+        guard case .failure(.corrupt(_, _, let reason)) = Self.reopened(whole) else {
+            Issue.record("opened")
+            return
+        }
+        #expect(reason.hasSuffix("was in use, and is missing"))
+    }
+
     @Test("the loss of the last segment in use shows by the prepared one behind it")
     func missingLastSegment() throws {
         let (disk, _) = try Self.threeSegments()

@@ -164,6 +164,14 @@ package struct LogDirectory {
         }
     }
 
+    /// The other store folder that last used this log and still names it; nil if there is none.
+    package func otherUser() throws(StorageError) -> String? {
+        guard lock != nil, let owner = try LogMark.read("\(path)/\(Self.ownerName)", disk),
+            try LogMark.read(Self.home(owner.place), disk)?.place == path
+        else { return nil }
+        return owner.place == directory ? nil : owner.place
+    }
+
     /// Removes the files that the log created, and no others.
     func clear() throws(DiskError) {
         for name in try disk.list(path) where LogStore.creates(name) {
@@ -185,7 +193,8 @@ package struct LogDirectory {
 
     private static func advice(_ path: String, wanted: String) -> String {
         "--wal-dir: the log stays in \(path), where this member has it. To have it on the other disk, stop the member, "
-            + "run mkdir -p \(DataDirectory.parent(of: wanted)) && mv \(path) \(wanted), and start it as now"
+            + "run mkdir -p \(DataDirectory.parent(of: wanted).shellWord) && mv \(path.shellWord) \(wanted.shellWord), "
+            + "and start it as now"
     }
 }
 

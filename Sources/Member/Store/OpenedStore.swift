@@ -30,20 +30,21 @@ package struct OpenedStore {
     ///   - disk: the directory's, or one that stands before it.
     ///   - seed: for a new log's salt.
     ///   - segmentBytes: the size of new segments of the log.
+    ///   - recordsLastSegment: as in `LogOptions`.
     ///   - options: of the page store.
     package init(
         directory: DataDirectory, disk: any Disk, seed: UInt64,
-        segmentBytes: Int = Storage.LogLimits.segmentBytes,
+        segmentBytes: Int = Storage.LogLimits.segmentBytes, recordsLastSegment: Bool = false,
         options: PageStoreOptions = PageStoreOptions()
     ) throws(StorageError) {
         directoryPath = directory.path
         let found: RecoveredLog
+        var logOptions = LogOptions(
+            salt: seed, segmentBytes: segmentBytes, queueBytesMax: ReplicaLimits.logQueueBytesMax,
+            freeBytesKept: SpaceGuard.reserveBytes)
+        logOptions.recordsLastSegment = recordsLastSegment
         (log, found) = try LogStore.open(
-            disk: disk, directory: directory.logPath,
-            options: LogOptions(
-                salt: seed, segmentBytes: segmentBytes,
-                queueBytesMax: ReplicaLimits.logQueueBytesMax,
-                freeBytesKept: SpaceGuard.reserveBytes),
+            disk: disk, directory: directory.logPath, options: logOptions,
             settled: try PageStore.storedIndex(disk: disk, directory: directory.path))
         tornTail = found.tornTail
         logDamage = found.damage

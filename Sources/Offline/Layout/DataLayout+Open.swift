@@ -18,7 +18,7 @@ extension DataLayout {
 
     /// Finishes an upgrade or downgrade of the layout that was interrupted, by upgrading.
     package func settled(on disk: PosixDisk) throws(OfflineError) -> DataLayout {
-        guard marker == .moving else { return self }
+        guard marker.isMoving, !isUnmounted else { return self }
         try LayoutMove(self, on: disk).upgrade()
         return try DataLayout(root)
     }
@@ -79,7 +79,7 @@ extension DataLayout {
     {
         try onFiles(of: root) { () throws(DiskError) in
             try Paths.createParents(of: root, on: disk)
-            if path != root, try hasMigrationNote() { try disk.remove(member) }
+            if path != root { try EtcdFiles(self, walDirectory: "").replaceMigrationNote(on: disk) }
             if try !Paths.exists(path) { try DataDirectory.make(path, disk) }
             if let logFolder, !InputFile.isFile("\(path)/log") {
                 try Paths.createParents(of: logFolder, on: disk)
@@ -90,7 +90,7 @@ extension DataLayout {
     /// Writes the marker and the links, and leaves alone any name that somebody else has taken.
     func mark(on disk: PosixDisk) throws(DiskError) {
         let found = try LayoutMarker(reading: markerPath)
-        let wanted = LayoutMarker.current(isMounted: isMemberMounted)
+        let wanted = LayoutMarker.current(mountedIn: mountedIn)
         if found != wanted, found != .unknown, found != .identity {
             try disk.replace(markerPath, with: wanted.text)
         }
@@ -116,22 +116,41 @@ extension DataLayout {
 
     /// Locks the store of a stopped member in the layout that it has.
     ///
-    /// - Parameter writes: false to leave every file as it is; that works on a read-only mount too.
-    func openStopped(writes: Bool) throws(OfflineError) -> DataDirectory {
+    /// - Parameters:
+    ///   - writes: false to leave every file as it is; that works on a read-only mount too.
+    ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
+    func openStopped(writes: Bool, logFolder: String?) throws(OfflineError) -> DataDirectory {
         try checkSettled()
-        return try storing(in: folder) { () throws(StorageError) in
-            var directory = try DataDirectory(path: folder, disk: writes ? disk() : OverlayDisk())
+        let (directory, other) = try storing(in: folder) { () throws(StorageError) in
+            var directory = try DataDirectory(
+                path: folder, logFolder: logFolder, disk: writes ? disk() : OverlayDisk())
             directory.root = root
-            return directory
+            return (directory, writes ? try directory.log.otherUser() : nil)
         }
+        if let other, Paths.resolved(other) != Paths.resolved(folder) {
+            throw .refused(
+                "\(folder) is a copy of \(other), and would take over its log in \(directory.logPath). Nothing was "
+                    + "changed. Copy the directory of --wal-dir too, and name that copy with --wal-dir"
+            )
+        }
+        return directory
+    }
+
+    /// Warns if etcd and Martlet both have data here, as after a rollback, and a command reads only one of them.
+    func warnOfOtherStore(reading own: String) {
+        guard hasStore, InputFile.isFile("\(member)/snap/db") else { return }
+        Console.warn(
+            "martlet: \(root) has data of both etcd and Martlet. This reads \(own)'s, and the other may be newer: "
+                + "\"martlet export\" reads Martlet's, and \"martlet import\" etcd's")
     }
 
     /// Refuses a directory in which a command could see only a part of the data.
     func checkSettled() throws(OfflineError) {
-        guard marker != .moving else {
+        guard !isUnmounted else { throw .refused(text(of: .store(.unmounted), walDirectory: "")) }
+        guard !marker.isMoving else {
             throw .refused(
-                "an upgrade or downgrade of \(root) was interrupted: start the member once, or run \"martlet "
-                    + "downgrade --data-dir \(root.shellWord)\"")
+                "an upgrade or downgrade of \(root) was interrupted: start the member once to finish it"
+            )
         }
         guard !(hasOldStore && hasNewStore) else { throw .refused(duplicateText) }
     }

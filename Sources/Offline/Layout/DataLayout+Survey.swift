@@ -14,7 +14,8 @@ extension DataLayout {
     package func survey(
         etcd: EtcdFiles, logFolder: String?
     ) throws(OfflineError) -> (store: StoreFinding, etcd: EtcdFinding) {
-        if try isUnmounted() { return (.unmounted, .none) }
+        if isUnmounted { return (.unmounted, .none) }
+        try checkMemberIsNoFile()
         if hasOldStore, hasNewStore { return (.duplicate, .none) }
         var (store, origin) = try storeState(logFolder: logFolder)
         let isStore = store == .member || store == .superseded
@@ -25,7 +26,13 @@ extension DataLayout {
             etcdState = .migrated
         }
         // Layout 1 did not mark the database that a migration was still building.
-        if store == .identityMissing, hasOldStore, origin != nil { store = .migrating }
+        if store == .identityMissing, hasOldStore {
+            let names = try onFiles(of: root) { () throws(DiskError) in
+                try Paths.names(in: "\(root)/log")
+            }
+            let isImage = etcdState == .complete && !names.contains(where: LogStore.isSegment)
+            if origin != nil || isImage { store = .migrating }
+        }
         if store == .none, !hasStore { store = try traces(etcd, etcdState) }
         return (store, etcdState)
     }
@@ -45,16 +52,11 @@ extension DataLayout {
         }
     }
 
-    private func isUnmounted() throws(OfflineError) -> Bool {
-        let (kind, isNote) = try onFiles(of: root) { () throws(DiskError) in
-            (try PathKind(member), try hasMigrationNote())
-        }
-        guard InputFile.isDirectory(member) || !InputFile.isFile(member) || isNote else {
-            throw .refused("\(member) is a file, but a member's state belongs there: move it away")
-        }
-        if kind.isLink, !InputFile.isDirectory(member) { return true }
-        guard marker == .current(isMounted: true), !hasStore, !isMemberMounted else { return false }
-        return !InputFile.isDirectory("\(member)/snap")
+    private func checkMemberIsNoFile() throws(OfflineError) {
+        guard InputFile.isFile(member),
+            try !onFiles(of: root, { () throws(DiskError) in try hasMigrationNote() })
+        else { return }
+        throw .refused("\(member) is a file, but a member's state belongs there: move it away")
     }
 
     /// What a directory without a store shows of an earlier one.

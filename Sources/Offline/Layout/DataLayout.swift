@@ -85,7 +85,7 @@ package struct DataLayout {
     package var folder: String { hasOldStore ? root : newFolder }
 
     /// Whether a store was at least begun here.
-    package var hasStore: Bool { hasOldStore || hasNewStore || marker == .moving }
+    package var hasStore: Bool { hasOldStore || hasNewStore || marker.isMoving }
 
     /// Whether a member was started here, and nothing of its folder is left.
     package var wasReset: Bool { marker.isCurrent && !InputFile.isDirectory(newFolder) }
@@ -104,6 +104,19 @@ package struct DataLayout {
 
     /// Whether `member` is on another mount than the data directory.
     var isMemberMounted: Bool { Paths.areOnDifferentMounts(member, root) }
+
+    /// What the marker is to record of that.
+    var mountedIn: UInt64? { isMemberMounted ? Paths.inode(of: root) : nil }
+
+    /// Whether `member` is a dangling link, or was on a volume that is not mounted now.
+    ///
+    /// Files below the mount point may be stale. In a copy of the data directory they are the ones that were copied.
+    var isUnmounted: Bool {
+        if Paths.resolved(member) == nil, Paths.isLink(member) { return true }
+        guard let inode = marker.mountedIn, !isMemberMounted else { return false }
+        return inode == Paths.inode(of: root) || marker.isMoving
+            || !(hasNewStore || InputFile.isDirectory("\(member)/snap"))
+    }
 
     /// Whether `member` is the note that layout 1 left in its place after a migration.
     func hasMigrationNote() throws(DiskError) -> Bool {

@@ -35,7 +35,8 @@ package enum DefaultDataDirectory {
     private static func hasData(_ path: String) throws(OfflineError) -> Bool {
         guard InputFile.isDirectory(path) else { return false }
         let snap = "\(path)/member/snap"
-        return try DataLayout(path).hasStore || InputFile.isDirectory(snap)
+        let layout = try DataLayout(path)
+        return layout.hasStore || layout.isUnmounted || InputFile.isDirectory(snap)
             || InputFile.isFile(snap)
     }
 }

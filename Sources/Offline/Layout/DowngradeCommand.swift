@@ -21,7 +21,9 @@ package enum DowngradeCommand {
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let layout = try DataLayout(DefaultDataDirectory.path(try flags.configuration()))
         let root = layout.root
-        if layout.marker != .moving { try layout.checkSettled() }
+        // A move to a volume of its own can only be finished, not undone.
+        let canResume = layout.marker == .moving(mountedIn: nil)
+        if !canResume { try layout.checkSettled() }
         guard !layout.hasOldStore else {
             return Console.say("\(root) already has layout 1: nothing was changed")
         }

@@ -134,15 +134,33 @@ package struct EtcdFiles {
         return hasSnap ? try rollbackCommand(in: layout.member) : nil
     }
 
+    /// Replaces the note that layout 1 left in place of `member` with a folder that has the guard.
+    ///
+    /// The two are swapped in one step where possible: without either, etcd would start empty.
+    func replaceMigrationNote(on disk: PosixDisk) throws(DiskError) {
+        let scratch = "\(layout.member).martlet-new"
+        guard try layout.hasMigrationNote() else { return }
+        try disk.createDirectory(scratch)
+        try disk.replace("\(scratch)/snap", with: try guardText())
+        if disk.exchange(scratch, layout.member) {
+            try disk.remove(scratch)
+        } else {
+            try disk.remove(layout.member)
+            try disk.rename(scratch, to: layout.member)
+        }
+        try disk.syncDirectory(layout.root)
+    }
+
     /// - Parameter member: how the command names that folder.
     private func rollbackCommand(in member: String) throws(DiskError) -> String? {
         let snap = "\(member)/snap".shellWord
         if let kept = try keptFolder() {
             let name = member + kept.dropFirst(layout.member.count)
-            return "rm \(snap) && mv \(name.shellWord) \(snap)"
+            return "test -d \(name.shellWord) && rm \(snap) && mv \(name.shellWord) \(snap)"
         }
         guard try Paths.exists(oldKeptFolder) else { return nil }
-        return "rm \(snap) && mv \("\(member).etcd".shellWord)/* \(member.shellWord)/"
+        let old = "\(member).etcd".shellWord
+        return "test -d \(old)/snap && rm \(snap) && mv \(old)/* \(member.shellWord)/"
     }
 
     private func guardText() throws(DiskError) -> String {

@@ -12,9 +12,9 @@ enum LayoutMarker: Equatable {
     /// The identity of a store in layout 1.
     case identity
     /// Files are being moved between the layouts; some may be in either place.
-    case moving
-    /// The store is below DATA/member, which was on another mount than DATA or was not.
-    case current(isMounted: Bool)
+    case moving(mountedIn: UInt64?)
+    /// The store is below DATA/member.
+    case current(mountedIn: UInt64?)
     /// A layout of a later release.
     case newer
     /// Somebody else's file, or a corrupt identity.
@@ -29,9 +29,10 @@ enum LayoutMarker: Equatable {
         }
         let text = InputFile.isFile(path) ? try OverlayDisk().text(of: path, bytesMax: 256) : ""
         let line = String(text.prefix { $0 != "\n" })
-        let known: [Self] = [.moving, .current(isMounted: false), .current(isMounted: true)]
-        if let marker = known.first(where: { $0.firstLine == line }) {
-            self = marker
+        let words = line.dropFirst(Self.prefix.count).split(separator: " ")
+        if line.hasPrefix(Self.prefix), words.first == "2" {
+            let inode = words.contains("mounted") ? words.last.flatMap { UInt64($0) } ?? 0 : nil
+            self = words.contains("moving") ? .moving(mountedIn: inode) : .current(mountedIn: inode)
         } else if line == "martlet 1" {
             self = .identity
         } else {
@@ -42,12 +43,18 @@ enum LayoutMarker: Equatable {
     /// Whether it says that the store is below DATA/member.
     var isCurrent: Bool { if case .current = self { true } else { false } }
 
-    private var firstLine: String {
+    var isMoving: Bool { if case .moving = self { true } else { false } }
+
+    /// If `member` was on another mount, the inode of DATA at that time, which tells DATA from a copy of it.
+    var mountedIn: UInt64? {
         switch self {
-        case .moving: "\(Self.prefix)2 moving"
-        case .current(isMounted: true): "\(Self.prefix)2 mounted"
-        default: "\(Self.prefix)2"
+        case .moving(let inode), .current(let inode): inode
+        default: nil
         }
+    }
+
+    private var firstLine: String {
+        "\(Self.prefix)2" + (isMoving ? " moving" : "") + (mountedIn.map { " mounted \($0)" } ?? "")
     }
 
     /// The file's text.

@@ -19,6 +19,7 @@ struct LayoutMove {
     private static let smallNames = [
         "takeover", "member.v2", "REFUSED", "REMOVED", "FORCED", "UNFINISHED", "NEW",
     ]
+    private static let spareBytes: UInt64 = 16 << 20
     private static let copyBytes = 1 << 20
 
     init(_ layout: DataLayout, on disk: PosixDisk) {
@@ -29,21 +30,37 @@ struct LayoutMove {
 
     /// Moves the store from DATA to DATA/member/martlet; the marker says "moving" until the store is opened.
     func upgrade() throws(OfflineError) {
+        // Only an older release that was started on the half-filled folder leaves both.
+        guard !["\(folder)/identity", parkedIdentity].allSatisfy(InputFile.isFile) else {
+            throw .refused(
+                "another store was begun in \(folder) while the one in \(root) was being moved there. Nothing was "
+                    + "changed. Keep copies of both, and let the member rejoin, or restore a backup"
+            )
+        }
         try onFiles(of: root) { () throws(DiskError) in
             let oldLock = try disk.lock("\(root)/LOCK")
             // Another process may have moved the store before this one got the lock.
             let marker = try LayoutMarker(reading: layout.markerPath)
             guard !marker.isCurrent else { return }
-            let hadNote = try layout.hasMigrationNote()
-            if hadNote { try disk.remove(layout.member) }
+            if !marker.isMoving { try checkSpace() }
+            try EtcdFiles(layout, walDirectory: "").replaceMigrationNote(on: disk)
             try DataDirectory.make(folder, disk)
             let lock = try disk.lock("\(folder)/LOCK")
             defer { withExtendedLifetime((oldLock, lock)) {} }
-            if hadNote { try EtcdFiles(layout, walDirectory: "").putAside(on: disk) }
-            if marker != .moving { try begin(hasIdentity: marker == .identity) }
+            if !marker.isMoving { try begin(hasIdentity: marker == .identity) }
             if try !Paths.exists("\(folder)/identity") { try moveForward() }
             try disk.remove("\(root)/LOCK")
         }
+    }
+
+    /// Throws `full` before anything is moved if `member` is another mount that can't hold the store.
+    private func checkSpace() throws(DiskError) {
+        guard layout.isMemberMounted else { return }
+        var paths = ["db", "db.pages", "incoming/pages"].map { "\(root)/\($0)" }
+        paths += try Paths.names(in: "\(root)/log").map { "\(root)/log/\($0)" }
+        let bytes = paths.reduce(0) { $0 + (Paths.status(ofFile: $1)?.byteCount ?? 0) }
+        guard try disk.freeBytes(layout.member) < bytes + Self.spareBytes else { return }
+        throw .full(path: layout.member)
     }
 
     private func begin(hasIdentity: Bool) throws(DiskError) {
@@ -53,7 +70,8 @@ struct LayoutMove {
             try disk.remove(parkedIdentity)
         }
         try disk.syncDirectory(folder)
-        try disk.replace(layout.markerPath, with: LayoutMarker.moving.text)
+        try disk.replace(
+            layout.markerPath, with: LayoutMarker.moving(mountedIn: layout.mountedIn).text)
     }
 
     private func moveForward() throws(DiskError) {
@@ -95,9 +113,10 @@ struct LayoutMove {
             (try disk.lock("\(folder)/LOCK"), try disk.lock("\(root)/LOCK"))
         }
         defer { withExtendedLifetime(locks) {} }
-        if layout.marker != .moving { try checkNamesAreFree() }
+        if !layout.marker.isMoving { try checkNamesAreFree() }
         try onFiles(of: root) { () throws(DiskError) in
-            try disk.replace(layout.markerPath, with: LayoutMarker.moving.text)
+            try disk.replace(
+                layout.markerPath, with: LayoutMarker.moving(mountedIn: layout.mountedIn).text)
             if try Paths.exists("\(folder)/identity") {
                 try disk.rename("\(folder)/identity", to: parkedIdentity)
                 try disk.syncDirectory(folder)
@@ -158,6 +177,11 @@ struct LayoutMove {
             throw .refused(
                 "\(path) is not Martlet's, and the older layout needs its name: move it away. Nothing was changed"
             )
+        }
+        guard !InputFile.isDirectory("\(folder)/martlet-log") else {
+            throw .refused(
+                "--wal-dir is inside \(folder): move its martlet-log elsewhere, and start once with that --wal-dir. "
+                    + "Nothing was changed")
         }
         if let path = links.first {
             throw .refused(

@@ -42,6 +42,11 @@ enum PathKind: Equatable {
 enum Paths {
     static func exists(_ path: String) throws(DiskError) -> Bool { try PathKind(path) != .missing }
 
+    static func isLink(_ path: String) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFLNK
+    }
+
     /// The names in a directory; none if the path names no directory.
     static func names(in path: String) throws(DiskError) -> [String] {
         guard try exists(path), InputFile.isDirectory(path) else { return [] }
@@ -61,6 +66,12 @@ enum Paths {
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
         let time = status.st_mtim
         return (UInt64(status.st_size), time.tv_sec &* 1_000_000_000 &+ time.tv_nsec)
+    }
+
+    /// The inode that a path leads to; 0 if there is none.
+    static func inode(of path: String) -> UInt64 {
+        var status = stat()
+        return stat(path, &status) == 0 ? UInt64(status.st_ino) : 0
     }
 
     /// Whether two directories are on different mounts, so that no file can be renamed from one to the other.
@@ -93,20 +104,5 @@ enum Paths {
     /// Removes a directory if it is empty.
     static func removeIfEmpty(_ path: String) {
         _ = rmdir(path)
-    }
-}
-
-extension String {
-    /// The text as one word of a shell's command.
-    var shellWord: String {
-        let isPlain = utf8.allSatisfy {
-            $0 > 0x7f || UInt8(ascii: "a")...UInt8(ascii: "z") ~= $0
-                || UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0
-                || UInt8(ascii: "-")...UInt8(ascii: "9") ~= $0 || $0 == UInt8(ascii: "_")
-        }
-        guard !isPlain else { return self }
-        return "'"
-            + split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''")
-            + "'"
     }
 }

@@ -32,8 +32,8 @@ extension DataLayout {
         let place = hasOldStore || !hasNewStore ? root : member
         return switch refusal {
         case .store(.unmounted):
-            "\(member) was on another volume, and is missing or empty now: mount it. To start without that data, "
-                + "remove \(member) and \(markerPath)"
+            "\(member) was on another volume, which is not there now: mount it. Nothing was changed. If the volume "
+                + "is gone on purpose, remove \(Paths.isLink(member) ? "that link and " : "")\(markerPath)"
         case .store(.duplicate): duplicateText
         case .store(.unfinished): "\(StorageError.unfinished(directory: root))"
         case .store(.identityMissing):
@@ -52,6 +52,7 @@ extension DataLayout {
             "etcd has run in \(root), or its files were restored there, and Martlet has a store there too. Nothing "
                 + "was changed. To use Martlet's data, move \(member)/snap away. To use etcd's, on every member, "
                 + "move away \(hasOldStore ? "everything in \(root) but member" : newFolder)"
+                + (walDirectory.isEmpty ? "" : " and \(walDirectory)/martlet-log")
         case .etcd(.databaseMissing):
             "etcd's database \(member)/snap/db is missing or empty, and its WAL in \(wal) can't rebuild it. Nothing "
                 + "was changed. Put the database back. If it is lost, move \(member) away: \(Self.rejoin)"

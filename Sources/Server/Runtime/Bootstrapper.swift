@@ -2,6 +2,7 @@
 // Belongs here: asking, and writing the answer down. Never here: the decision (StartDecision.swift).
 // Source: Rules.md K9, K10; Replication.md, "Members": an id whose data was lost must not be used again.
 
+internal import CProcess
 internal import CTimer
 internal import Calls
 internal import Etcd

@@ -2,6 +2,7 @@
 // Belongs here: assembly. Never here: behaviour of any part.
 // Source: Architecture.md, "Threads and owners".
 
+internal import CProcess
 internal import CTimer
 internal import Calls
 internal import Etcd
@@ -102,7 +103,8 @@ final class ServerNode {
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
         let settings = ServerNode.settings(configuration, stored, group)
         let opened = try ServerNode.storing(in: directory) { () throws(StorageError) in
-            try OpenedStore(directory: directory, disk: disk, seed: settings.seed)
+            try OpenedStore(
+                directory: directory, disk: disk, seed: settings.seed, recordsLastSegment: true)
         }
         (pages, log) = (opened.pages, opened.log)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)

@@ -99,6 +99,9 @@ public final class PosixDisk: Disk {
         throw DiskError(errno, path: from, operation: "rename")
     }
 
+    /// Swaps two names in one step; false where the file system can't.
+    public func exchange(_ one: String, _ other: String) -> Bool { file_exchange(one, other) == 0 }
+
     /// Syncs a directory with fsync(2).
     public func syncDirectory(_ path: String) throws(DiskError) {
         let descriptor = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

@@ -112,6 +112,7 @@ extension LogStore {
         housekeeping.lock()
         defer { housekeeping.unlock() }
         while let segment = try nextRetired() { try giveBack(segment) }
+        try recordLastSegment()
         guard wantsSpare() else { return }
         _ = try prepareSpare(leaving: options.freeBytesKept)
     }

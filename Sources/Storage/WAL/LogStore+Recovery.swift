@@ -65,13 +65,15 @@ extension LogStore {
         _ disk: any Disk, _ directory: String, _ options: LogOptions, _ settled: UInt64,
         _ found: inout RecoveredState
     ) throws(StorageError) {
-        let scans = try openSegments(disk, directory)
+        let names = try onDisk { () throws(DiskError) in try disk.list(directory) }
+        let scans = try openSegments(disk, directory, names)
         let lastUsed = scans.lastIndex { $0.header != nil }
         let used = lastUsed.map { scans[...$0] } ?? []
         var unused = Array(scans[used.count...])
         try checkOrder(used)
         try checkPrepared(unused, after: used.last?.sequence)
         for position in unused.indices { try unused[position].checkUnused() }
+        try checkLastSegment(used.last?.sequence, among: names, in: directory)
         for (position, scan) in used.enumerated() {
             let next = position + 1 < used.count ? used[position + 1].header : nil
             do throws(StorageError) {
@@ -92,9 +94,8 @@ extension LogStore {
 
     /// Opens every segment file, in the order of their numbers.
     private static func openSegments(
-        _ disk: any Disk, _ directory: String
+        _ disk: any Disk, _ directory: String, _ names: [String]
     ) throws(StorageError) -> [SegmentScan] {
-        let names = try onDisk { () throws(DiskError) in try disk.list(directory) }
         var scans: [SegmentScan] = []
         for name in names {
             guard let sequence = LogSegment.sequence(ofName: name) else { continue }
@@ -277,7 +278,9 @@ extension LogStore {
     }
 
     /// Whether a log creates files of this name.
-    public static func creates(_ name: String) -> Bool { isSegment(name) || name == "prepare.tmp" }
+    public static func creates(_ name: String) -> Bool {
+        isSegment(name) || name == "prepare.tmp" || lastSegment(ofName: name) != nil
+    }
 
     private static func parent(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/") else { return "." }

@@ -70,6 +70,8 @@ public struct LogOptions: Equatable, Sendable {
     ///
     /// No client learns it, so none can make a value that looks like part of the log.
     public var salt: UInt64
+    /// Whether a file records the last segment in use, so that its loss is noticed.
+    public var recordsLastSegment = false
 
     /// Creates options; only the salt has no default.
     public init(

@@ -1,0 +1,49 @@
+// LogStore+LastSegment.swift: an empty file whose name says which segment the log has reached.
+// Belongs here: writing that name, and checking it. Never here: segments themselves (LogStore+Housekeeping.swift).
+// Nothing in a segment says that another one follows, so without this file the loss of the newest segments, as by an
+// interrupted copy, would look like a shorter log. The name is a lower bound: it changes only after the segment's head
+// is durable, and it sorts before all segments, so a copy has it first.
+
+extension LogStore {
+    private static let lastSegmentPrefix = "0-last-segment-"
+
+    /// The number in the name of such a file; nil for any other name.
+    static func lastSegment(ofName name: String) -> UInt64? {
+        guard name.hasPrefix(lastSegmentPrefix) else { return nil }
+        return UInt64(name.dropFirst(lastSegmentPrefix.count), radix: 16)
+    }
+
+    /// Refuses a log that ends before the segment which it is known to have reached.
+    static func checkLastSegment(
+        _ found: UInt64?, among names: [String], in directory: String
+    ) throws(StorageError) {
+        guard let reached = names.compactMap(lastSegment(ofName:)).max(), reached > found ?? 0
+        else { return }
+        throw .corrupt(
+            file: directory, offset: 0,
+            reason: "segment \(String(reached, radix: 16)) was in use, and is missing")
+    }
+
+    /// Brings the name up to date; `housekeeping` is held.
+    func recordLastSegment() throws(StorageError) {
+        monitor.lock()
+        let sequence = segments.last?.sequence ?? 0
+        monitor.unlock()
+        // A log without its first segment is recognised by other means.
+        guard options.recordsLastSegment, sequence > 1 else { return }
+        let name = Self.lastSegmentPrefix + String(sequence, radix: 16)
+        do throws(DiskError) {
+            let old = try disk.list(directory).first { Self.lastSegment(ofName: $0) != nil }
+            guard old != name else { return }
+            if let old {
+                try disk.rename("\(directory)/\(old)", to: "\(directory)/\(name)")
+            } else {
+                _ = try disk.open("\(directory)/\(name)", create: true)
+            }
+            try disk.syncDirectory(directory)
+        } catch {
+            // Without space the older name stays, and is still a lower bound.
+            guard error.isPassing else { throw latch(error) }
+        }
+    }
+}
