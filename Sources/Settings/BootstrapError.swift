@@ -127,7 +127,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
         }
     }
 
-    private static let hint = ": give it as etcdctl member add printed it"
+    private static let hint = ": name all current members in it, as etcdctl member list shows them"
 
     private static func show(_ members: [WireMember]) -> String {
         members.map { "{\($0.id.idText) \($0.name) \(list($0.peerURLs))}" }.joined(separator: " ")

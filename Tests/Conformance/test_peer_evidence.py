@@ -18,7 +18,7 @@ import pytest
 
 from certs import make_cluster_certificates
 from cluster import STEADY, Cluster, Member, wait_until
-from migration import tool
+from migration import etcdctl, etcdutl, tool
 from server import HOST, READY, binary, free_port
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
@@ -203,6 +203,58 @@ def test_a_second_migration_keeps_what_etcd_acknowledged_since_the_first(stopped
     cluster.wait_agreed(others)
     assert [get(cluster, member, b"k") for member in others] == [b"by etcd"] * 2
     assert READY not in old.log()
+
+
+def test_a_member_that_kept_its_store_does_not_undo_a_restore_of_the_others(tmp_path: Path) -> None:
+    """etcdutl gives the restored members the ids of the old cluster."""
+    with Cluster(3) as cluster:
+        stale, *restored = cluster.members
+        for _ in range(6):
+            put(cluster, stale, b"k", b"old")
+        stale.stop()
+        put(cluster, restored[0], b"k", b"newer")
+        etcdctl(restored[0], "snapshot", "save", str(tmp_path / "saved.db"))
+        for member in restored:
+            member.kill()
+            member.wipe()
+            etcdutl("snapshot", "restore", tmp_path / "saved.db", f"--name={member.name}",
+                    f"--data-dir={member.data_dir}", f"--initial-cluster={member.initial_cluster}",
+                    f"--initial-cluster-token={member.token}", f"--initial-advertise-peer-urls={member.peer_url}")
+            # The stale member campaigns long before these do.
+            member.flags.append("--election-timeout=3000")
+        start_as(binary(), stale, *restored)
+        cluster.wait_agreed(restored)
+        assert [get(cluster, member, b"k") for member in restored] == [b"newer"] * 2
+        wait_until(lambda: "another beginning" in stale.log(), "the stale member is refused")
+
+
+def test_the_first_member_stops_on_an_etcd_directory_from_before_the_cluster_grew(tmp_path: Path) -> None:
+    with Cluster(1, start=False, flags=("--strict-reconfig-check=false",)) as cluster:
+        first = cluster.members[0]
+        start_as(tool("etcd-3.5"), first)
+        put(cluster, first, b"k", b"old")
+        first.stop()
+        image = copy_data(first, tmp_path / "etcd")
+        first.start()
+        for _ in range(2):
+            new = cluster.new_member()
+            cluster.change(lambda client, new=new: client.member_add(new.peer_url), first)
+            cluster.members.append(new)
+            new.initial_cluster = cluster.initial_cluster()
+            start_as(tool("etcd-3.5"), new)
+            cluster.wait_agreed(cluster.members)
+        put(cluster, first, b"k", b"real")
+        cluster.check_same(quiet=False)
+        for member in cluster.members:
+            member.kill()
+        restore(first, image)
+        start_as(binary(), first)
+        first.wait_ready()
+        start_as(binary(), *cluster.members[1:])
+        assert first.wait_exit() == 1 and SUPERSEDED in first.log()
+        cluster.wait_agreed(cluster.members[1:])
+        rejoin(cluster, first)
+        assert get(cluster, first, b"k") == b"real"
 
 
 def test_empty_members_bootstrap_nothing_beside_a_member_with_etcds_data(stopped_etcd: Cluster) -> None:

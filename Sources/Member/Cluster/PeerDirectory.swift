@@ -35,6 +35,8 @@ package final class PeerDirectory {
     /// With how many members, itself included, this one bootstrapped its cluster; 0 if it did not.
     package private(set) var initialMemberCount = 0
     private var beganEmpty = false
+    /// Whether it migrated as the only member, from a server that had run; a restore that never ran is deliberate.
+    private var migratedAlone = false
     /// What this member agreed on when its cluster came from etcd.
     package private(set) var takeover: TakeoverState?
 
@@ -81,6 +83,7 @@ package final class PeerDirectory {
             status: status)
         (initialMemberCount, beganEmpty) = (stored.founders.count, store.isUndecided)
         (ownURLs, self.takeover) = (urls, takeover)
+        migratedAlone = stored.peers.count == 1 && takeover?.outline.lastTerm ?? 0 > 1
         status.isUnreached = !urls.isEmpty
         status.migration = takeover?.migration ?? 0
         checkOwnURL()
@@ -157,7 +160,7 @@ package final class PeerDirectory {
     private func own(_ identity: Identity) -> Supersession.Own {
         Supersession.Own(
             identity: identity, members: rows, removed: removed,
-            isSoleInitialMember: initialMemberCount == 1, beganEmpty: beganEmpty,
+            isSoleInitialMember: initialMemberCount == 1 || migratedAlone, beganEmpty: beganEmpty,
             incarnation: status.incarnation,
             leadsAlone: isKnown && status.readsLocally && !status.isDamaged)
     }
@@ -240,8 +243,8 @@ package final class PeerDirectory {
         guard !isOfOtherMigration(hello) else {
             return .refuse(
                 .wrongCluster,
-                "member \(id) and this one have data of different migrations from etcd: the one that was not rolled "
-                    + "back lacks what etcd acknowledged in between; move its data directory away, and let it rejoin"
+                "member \(id) and this one have data of different migrations from etcd: the one that migrated "
+                    + "older files lacks what etcd acknowledged later; move its data directory away, and let it rejoin"
             )
         }
         guard status.isOfOurs(hello.history.incarnation) else {

@@ -26,7 +26,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         var identity: Identity
         var members: [MemberRow]
         var removed: [UInt64] = []
-        /// Whether it bootstrapped its cluster as the only initial member.
+        /// Whether it bootstrapped or migrated its cluster as the only member.
         var isSoleInitialMember = false
         /// Whether this process began without data.
         var beganEmpty = false

@@ -81,6 +81,13 @@ package struct TakeoverFiles: Sendable {
     ) throws(OfflineError) -> TakeoverImage {
         let builder = try StoreBuilder(in: directory)
         try copy(builder)
+        // etcd's ids repeat after a restore or a rollback. Without an incarnation until its first leader, the new store
+        // would follow a member that kept the old one.
+        var generator = SystemRandomNumberGenerator()
+        let incarnation = Int64(bitPattern: generator.next() | 1)
+        try builder.write { (connection) throws(StorageError) in
+            try MetaTable(connection: connection).set(.incarnation, to: incarnation)
+        }
         try builder.closeDatabase()
         let made = "\(path)/db"
         let image = try describe(made)

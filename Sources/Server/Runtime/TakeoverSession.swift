@@ -278,7 +278,10 @@ final class TakeoverSession: @unchecked Sendable {
             )
         }
         logger.warning(
-            "waiting for a majority of \(origin.members) to run Martlet: start it on the others too",
+            """
+            waiting for a majority of \(origin.members) to run Martlet: start it on the others too. If they are lost, \
+            see "martlet recover"; --force-new-cluster does not end this wait
+            """,
             metadata: ["found": "\(found)", "needed": "\(needed)"])
     }
 
