@@ -135,7 +135,7 @@ def test_a_snapshot_that_breaks_off_goes_on_where_it_was(who):
             victim.start(wait=False)
             wait_until(lambda: "fetching a snapshot" in victim.log(), "it fetches a snapshot")
             load.recover(others)  # the transfer holds no write up
-            received = victim.data_dir / "incoming" / "pages"
+            received = victim.data_dir / "member/martlet/incoming/pages"
             wait_until(lambda: received.stat().st_size > VALUES * VALUE_BYTES // 2, "half is there")
             assert time.monotonic() - began > 5, "it came faster than the flag allows"
             broken = victim if who == "receiver" else next(
