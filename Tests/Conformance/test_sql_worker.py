@@ -86,6 +86,7 @@ def busy_workers(server: Server, count: int = 1) -> list[int]:
     return wait_until(busy, "the workers are busy")
 
 
+@pytest.mark.timed
 def test_a_stack_overflow_costs_only_its_query(member):
     with Client(member.endpoint) as client:
         code, details = status(query(client, DEEP_PATH))
@@ -162,6 +163,7 @@ def test_a_worker_is_confined(member):
         call.cancel()
 
 
+@pytest.mark.timed  # A worker has low priority, and beside seven other tests it misses the deadline of 10 s.
 def test_large_stores_and_rows(member):
     """Pages arrive in order, at random and as overflow chains; a row may be almost as large as the memory limit."""
     with Client(member.endpoint) as client:
