@@ -10,7 +10,12 @@ import Testing
     private static let all: [StartFacts] = StoreFinding.allCases.flatMap { store in
         EtcdFinding.allCases.flatMap { etcd in
             PeerFinding.allCases.flatMap { peers in
-                [false, true].map { StartFacts(store: store, etcd: etcd, joins: $0, peers: peers) }
+                MemberSource.allCases.flatMap { source in
+                    [false, true].map {
+                        StartFacts(
+                            store: store, etcd: etcd, joins: $0, source: source, peers: peers)
+                    }
+                }
             }
         }
     }
@@ -28,7 +33,8 @@ import Testing
                 #expect(isEtcdEmpty || [.migrated, .strayWAL].contains(facts.etcd), "\(facts)")
             case .migrate:
                 #expect([.none, .refused, .migrating].contains(facts.store), "\(facts)")
-                #expect([.complete, .migrated].contains(facts.etcd), "\(facts)")
+                let resumesDqlite = facts.store == .migrating && facts.source == .k8sDqlite
+                #expect([.complete, .migrated].contains(facts.etcd) || resumesDqlite, "\(facts)")
             case .join: #expect(facts.joins && facts.peers == .unstarted, "\(facts)")
             case .rejoin: #expect(facts.joins && facts.peers == .started, "\(facts)")
             case .askPeers, .refuse: break
@@ -45,14 +51,14 @@ import Testing
             .dropFirst(2).prefix { $0.hasPrefix("|") }
             .map { line in
                 line.split(separator: "|").map { cell in
-                    cell.split { !$0.isLetter }.map(String.init)
+                    cell.split { !$0.isLetter && !$0.isNumber }.map(String.init)
                 }
             }
         var used: Set<Int> = []
         for facts in Self.all {
             let values = [
                 "\(facts.store)", "\(facts.etcd)", facts.joins ? "existing" : "new",
-                "\(facts.peers)",
+                "\(facts.source)", "\(facts.peers)",
             ]
             let index = try #require(
                 rows.firstIndex { zip($0, values).allSatisfy { $0.isEmpty || $0.contains($1) } })

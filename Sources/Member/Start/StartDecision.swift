@@ -19,7 +19,7 @@ package enum StartRefusal: Equatable, Sendable {
 package enum StartDecision: Equatable, Sendable {
     /// Opens the store that is there.
     case restart
-    /// Builds a store from etcd's data, together with the other members.
+    /// Builds a store from the data of etcd or k8s-dqlite, together with the other members.
     case migrate
     /// The disk has nothing to serve: asks the peers, and decides again.
     case askPeers
@@ -40,6 +40,7 @@ package enum StartDecision: Equatable, Sendable {
         case .unmounted, .duplicate, .unfinished, .identityMissing, .logMissing:
             self = .refuse(.store(facts.store))
         case .member, .superseded: self = Self.withStore(facts)
+        case .migrating where facts.source == .k8sDqlite: self = .migrate
         case .none, .refused, .deleted, .migrating: self = Self.withoutStore(facts)
         }
     }
@@ -58,6 +59,8 @@ package enum StartDecision: Equatable, Sendable {
             // etcd's files are older than the store that was made of them.
             facts.store == .deleted ? .refuse(.store(.deleted)) : .migrate
         case .databaseMissing, .walMissing, .twoWALs: .refuse(.etcd(facts.etcd))
+        // Discovery looks for the running cluster, and the member decides again with the flags that this yields.
+        case _ where facts.store == .refused && facts.source != .flags: .askPeers
         case .strayWAL where !facts.joins: .refuse(.etcd(.strayWAL))
         case .none, .unused, .strayWAL:
             facts.store == .migrating ? .refuse(.store(.migrating)) : withoutData(facts)

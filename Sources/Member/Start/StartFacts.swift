@@ -66,17 +66,30 @@ package enum PeerFinding: CaseIterable, Sendable {
     case otherCluster
 }
 
+/// Where a member without data learns who the other members are.
+package enum MemberSource: CaseIterable, Sendable {
+    /// From `--initial-cluster`.
+    case flags
+    /// From a discovery service, DNS, or automatic membership.
+    case discovery
+    /// From the files of k8s-dqlite, which are also the source of a migration there.
+    case k8sDqlite
+}
+
 /// The inputs of `StartDecision`.
 package struct StartFacts: Equatable, Sendable {
     package var store: StoreFinding
     package var etcd: EtcdFinding
     /// Whether `--initial-cluster-state` is `existing`.
     package var joins: Bool
+    package var source: MemberSource
     package var peers: PeerFinding
 
     package init(
-        store: StoreFinding, etcd: EtcdFinding = .none, joins: Bool, peers: PeerFinding = .notAsked
+        store: StoreFinding, etcd: EtcdFinding = .none, joins: Bool, source: MemberSource = .flags,
+        peers: PeerFinding = .notAsked
     ) {
-        (self.store, self.etcd, self.joins, self.peers) = (store, etcd, joins, peers)
+        (self.store, self.etcd, self.joins) = (store, etcd, joins)
+        (self.source, self.peers) = (source, peers)
     }
 }

@@ -62,6 +62,9 @@ struct Bootstrapper {
     }
 
     /// What the directory holds now that a migration is over; an identity that was never used gives way to the flags.
+    ///
+    /// This is stricter than `DataDirectory.state()`: no migration runs any more, so NEW does not excuse data without
+    /// an identity.
     private func look() throws(StorageError) -> (StoreFinding, StoredIdentity?, evidence: String) {
         if let evidence = try directory.supersession() { return (.superseded, nil, evidence) }
         if let stored = try directory.identity() {

@@ -85,17 +85,18 @@ struct StartPreparation {
         return try DefaultDataDirectory.path(given, isCalledEtcd: isCalledEtcd)
     }
 
+    private var memberSource: MemberSource {
+        if given.k8sDqlite.isOn { return .k8sDqlite }
+        return given.seeds.isEmpty && !given.discovery.isOn ? .flags : .discovery
+    }
+
     private func decide(
         _ layout: DataLayout, _ etcd: EtcdFiles, _ logFolder: String?
     ) throws(OfflineError) -> StartDecision {
         let found = try layout.survey(etcd: etcd, logFolder: logFolder)
-        var facts = StartFacts(
-            store: found.store, etcd: found.etcd, joins: given.joins(with: found.store))
-        // After a refusal these look for the running cluster themselves; `Bootstrapper` checks what they find.
-        let findsCluster = !given.seeds.isEmpty || given.discovery.isOn || given.k8sDqlite.isOn
-        if facts.store == .refused, findsCluster { facts.joins = true }
-        // There the source of a migration is dqlite's data, which `K8sDqliteStart` checks.
-        if given.k8sDqlite.isOn, facts.store == .migrating { facts.etcd = .complete }
+        let facts = StartFacts(
+            store: found.store, etcd: found.etcd, joins: given.joins(with: found.store),
+            source: memberSource)
         let decision = StartDecision(facts)
         if case .refuse(let refusal) = decision {
             throw .refused(layout.text(of: refusal, walDirectory: given.walDirectory))
