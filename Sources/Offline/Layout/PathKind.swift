@@ -3,17 +3,17 @@
 
 internal import Glibc
 internal import Member
-internal import Storage
+package import Storage
 
 /// What a path names, without following a link at its end.
-enum PathKind: Equatable {
+package enum PathKind: Equatable {
     case missing
     case file(byteCount: UInt64)
     case directory
     case link(to: String)
 
     /// Throws unless it can be told: a directory that is closed to this user must not pass for an empty one.
-    init(_ path: String) throws(DiskError) {
+    package init(_ path: String) throws(DiskError) {
         var status = stat()
         guard lstat(path, &status) == 0 else {
             guard errno == ENOENT || errno == ENOTDIR else {

@@ -16,7 +16,7 @@ package import Storage
 /// The files of a takeover; confined to one thread, but for `piece`.
 package struct TakeoverFiles: Sendable {
     private let directory: DataDirectory
-    private var path: String { directory.path }
+    package var path: String { directory.path }
     private var disk: any Disk { directory.disk }
 
     private static let stateBytesMax: UInt64 = 4 << 20
@@ -27,9 +27,6 @@ package struct TakeoverFiles: Sendable {
     }
 
     private var statePath: String { "\(path)/takeover" }
-
-    /// Where etcd has its files.
-    package var etcdPath: String { "\(directory.root)/member" }
 
     /// Where a migration in layout 1 left etcd's files.
     var keptPath: String { "\(directory.root)/member.etcd" }

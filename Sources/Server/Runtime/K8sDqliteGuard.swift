@@ -12,6 +12,7 @@
 internal import Glibc
 internal import Logging
 internal import Member
+internal import Offline
 internal import Storage
 
 /// The guard of one storage directory.
@@ -34,7 +35,7 @@ struct K8sDqliteGuard {
         let problem: String?
         do throws(DiskError) {
             if try !disk.exists(mark) { try disk.replace(mark, with: "0 0\n") }
-            problem = makeLink()
+            problem = try makeLink()
             try disk.syncDirectory(directory)
         } catch {
             return report("\(error)", to: logger)
@@ -43,13 +44,10 @@ struct K8sDqliteGuard {
     }
 
     /// Returns why there is no link; nil if it is there now.
-    private func makeLink() -> String? {
+    private func makeLink() throws(DiskError) -> String? {
         guard symlink(Self.target, link) != 0 else { return nil }
         guard errno == EEXIST else { return "\(link): \(String(cString: strerror(errno)))" }
-        var bytes = [CChar](repeating: 0, count: Self.target.utf8.count + 1)
-        let count = readlink(link, &bytes, bytes.count)
-        let found = bytes.prefix(max(0, count)).map { UInt8(truncatingIfNeeded: $0) }
-        guard !found.elementsEqual(Self.target.utf8) else { return nil }
+        guard try PathKind(link) != .link(to: Self.target) else { return nil }
         return
             "\(link) exists, because k8s-dqlite had not finished joining its cluster: move it away and restart"
     }

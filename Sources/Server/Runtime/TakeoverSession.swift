@@ -103,7 +103,7 @@ final class TakeoverSession: @unchecked Sendable {
     private func look() throws(OfflineError) -> (TakeoverVote.Duty?, isOver: Bool) {
         monitor.lock()
         defer { monitor.unlock() }
-        if let failure { throw .store(failure, directory: files.etcdPath) }
+        if let failure { throw .store(failure, directory: files.path) }
         return (vote.duty, vote.isOver)
     }
 
