@@ -104,6 +104,22 @@ def test_upgrades_and_rollbacks_keep_the_size_and_never_bootstrap_again(release:
     assert release.serving() == []
 
 
+def test_scaling_up_restores_the_cluster_after_a_forced_upgrade(release: HelmSet):
+    release.chart("install", "--server-side=false", "--wait")
+    wait_for_job(release)
+    wait_serving(release, 3)
+    clusters = set(release.clusters)
+    assert "--force" in release.helm("get", "notes", "martlet")
+    with pytest.raises(AssertionError, match="failed to replace object: Job"):
+        release.chart("upgrade", "--server-side=false", "--force-replace")
+    assert replicas(release) == 1
+    wait_until(lambda: len(release.pods) == 1, "two members have left", SECONDS)
+    wait_serving(release, 1)
+    release.scale(3)
+    wait_serving(release, 3)
+    assert set(release.clusters) == clusters
+
+
 @pytest.mark.parametrize(("mistake", "pods"), [
     ("image=registry.example/missing:1", 1), ("settings.ETCD_AUTO_COMPACTION_MODE=sometimes", 3)])
 def test_an_upgrade_that_corrects_a_failed_installation_bootstraps(release: HelmSet, mistake: str, pods: int):
