@@ -205,13 +205,22 @@ def test_a_second_migration_keeps_what_etcd_acknowledged_since_the_first(stopped
     assert READY not in old.log()
 
 
-def test_a_member_that_kept_its_store_does_not_undo_a_restore_of_the_others(tmp_path: Path) -> None:
-    """etcdutl gives the restored members the ids of the old cluster."""
-    with Cluster(3) as cluster:
+@pytest.mark.parametrize("history", ["bootstrapped", "migrated", "etcd"])
+def test_a_member_that_kept_its_store_does_not_undo_a_restore_of_the_others(history: str, tmp_path: Path) -> None:
+    """etcdutl gives the restored members the ids of the old cluster, and the first entries of its log."""
+    with Cluster(3, start=False) as cluster:
         stale, *restored = cluster.members
+        start_as(binary() if history == "bootstrapped" else tool("etcd-3.5"), *cluster.members)
+        cluster.wait_agreed(cluster.members)
+        if history == "migrated":
+            for member in cluster.members:
+                member.kill()
+            start_as(binary(), *cluster.members)
+            cluster.wait_agreed(cluster.members)
         for _ in range(6):
             put(cluster, stale, b"k", b"old")
         stale.stop()
+        cluster.wait_agreed(restored)
         put(cluster, restored[0], b"k", b"newer")
         etcdctl(restored[0], "snapshot", "save", str(tmp_path / "saved.db"))
         for member in restored:
@@ -222,10 +231,15 @@ def test_a_member_that_kept_its_store_does_not_undo_a_restore_of_the_others(tmp_
                     f"--initial-cluster-token={member.token}", f"--initial-advertise-peer-urls={member.peer_url}")
             # The stale member campaigns long before these do.
             member.flags.append("--election-timeout=3000")
-        start_as(binary(), stale, *restored)
+        start_as(binary(), stale, restored[0])
+        if history != "bootstrapped":
+            wait_until(lambda: "cluster that was restored" in restored[0].log(), "it names the other history")
+        start_as(binary(), restored[1])
         cluster.wait_agreed(restored)
         assert [get(cluster, member, b"k") for member in restored] == [b"newer"] * 2
-        wait_until(lambda: "another beginning" in stale.log(), "the stale member is refused")
+        refusal = {"bootstrapped": "another beginning", "migrated": "different migrations",
+                   "etcd": "cluster that was restored"}[history]
+        wait_until(lambda: refusal in stale.log(), "the stale member is refused")
 
 
 def test_the_first_member_stops_on_an_etcd_directory_from_before_the_cluster_grew(tmp_path: Path) -> None:

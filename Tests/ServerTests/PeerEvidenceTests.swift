@@ -200,6 +200,30 @@ import Testing
         return [asking.isOver, told.isOver]
     }
 
+    @Test("a restored database is related only to the same restore")
+    func restoredDatabase() {
+        var restored = Self.log(through: 3)
+        restored.restoredRevision = 4
+        var other = restored
+        #expect(restored.relation(to: other) == .common)
+        other.restoredRevision = 5
+        for log in [other, Self.log(through: 3), Self.log(through: 20)] {
+            #expect(restored.relation(to: log) == .diverged(at: 3))
+            #expect(log.relation(to: restored) == .diverged(at: 3))
+            #expect(!restored.isContinued(by: log))
+        }
+    }
+
+    @Test("a short log is told apart from a long one of another cluster with the same terms")
+    func shortAndLongLogs() {
+        var short = EtcdLogOutline()
+        for index in UInt64(1)...100 { short.append(index: index, term: 2, checksum: 0) }
+        short.committed = 100
+        let long = Self.log(through: 20_000)
+        #expect(short.relation(to: long) == .diverged(at: 64))
+        #expect(Self.log(through: 100).relation(to: long) == .common)
+    }
+
     @Test("no member joins a migration that lacks entries which etcd has committed")
     func outdatedPages() throws {
         // This member lagged, and the pages were made of a longer log.

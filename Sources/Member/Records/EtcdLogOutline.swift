@@ -50,6 +50,11 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     private(set) var spans: [Span] = []
     /// Of the newest entries, and of some of the others, by ascending index.
     private(set) var samples: [Sample] = []
+    /// The revision of a restored database that no leader has written to yet; otherwise 0.
+    ///
+    /// A restore leaves the same first entries as the bootstrap of the old cluster did. By its log alone, the restored
+    /// member would look like one of the old cluster that lags.
+    package var restoredRevision: UInt64 = 0
 
     static var empty: Self { Self() }
 
@@ -57,6 +62,8 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     private static let spansMax = 4096
     /// So many of the newest entries have a sample each.
     private static let newestMax: UInt64 = 1024
+    /// So do this many of the first, which tell apart clusters with the same ids however short one of the logs is.
+    private static let firstMax: UInt64 = 64
     /// Of the others those have one whose index is a multiple of this.
     private static let sampleDistance: UInt64 = 1024
     /// With the spans far below what one frame takes.
@@ -67,6 +74,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         try fields.field(2, &committed)
         try fields.field(3, &spans)
         try fields.field(4, &samples)
+        try fields.field(5, &restoredRevision)
     }
 
     /// The first entry known; 0 for none.
@@ -95,11 +103,13 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// Lets go of most samples of old entries.
     private mutating func thinOut() {
-        samples.removeAll {
-            $0.index + Self.newestMax <= last && $0.index % Self.sampleDistance != 0
+        let kept = samples.prefix { $0.index <= Self.firstMax }
+        var rest = samples.dropFirst(kept.count).filter {
+            $0.index + Self.newestMax > last || $0.index % Self.sampleDistance == 0
         }
         // A log of millions of entries: the oldest say least.
-        if samples.count > Self.samplesMax / 2 { samples.removeFirst(Self.samplesMax / 4) }
+        if rest.count > Self.samplesMax / 2 { rest.removeFirst(Self.samplesMax / 4) }
+        samples = Array(kept) + rest
     }
 
     /// The term of an entry; nil if the log does not have it.
@@ -115,6 +125,9 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
 
     /// Compares what both have.
     package func relation(to other: EtcdLogOutline) -> Relation {
+        guard restoredRevision == other.restoredRevision else {
+            return .diverged(at: min(last, other.last))
+        }
         let start = max(first, other.first)
         let end = min(last, other.last)
         guard start > 0, start <= end else { return .apart }
@@ -138,7 +151,8 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     ///
     /// Terms can be guessed; the checksum of an entry is known to those alone who have the entry.
     package func isContinued(by other: EtcdLogOutline) -> Bool {
-        guard let term = term(of: committed), term == other.term(of: committed),
+        guard restoredRevision == other.restoredRevision,
+            let term = term(of: committed), term == other.term(of: committed),
             let (own, their) = newestSamples(with: other, through: committed)
         else { return false }
         return own == their

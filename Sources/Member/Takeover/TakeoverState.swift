@@ -102,9 +102,11 @@ package struct TakeoverState: Equatable, Sendable {
     /// Identifies the migration among several of the same etcd cluster; 0 until it is complete.
     var migration: UInt64 { UInt64(founded.suffix(16), radix: 16) ?? 0 }
 
-    /// Whether the asker has entries that etcd committed, and that the pages lack.
+    /// Whether the asker has entries that etcd committed, or a restored database, that the pages lack.
     package func lacksEntries(of question: TakeoverQuestion) -> Bool {
-        knownSource.lacksEntries(of: question.outline)
+        let restored = question.outline.restoredRevision
+        return knownSource.lacksEntries(of: question.outline)
+            || (restored != 0 && restored != outline.restoredRevision)
     }
 
     private static let firstLine = "martlet takeover 1"

@@ -53,7 +53,12 @@ package final class EtcdMember {
         guard !members.rows.isEmpty else {
             throw .damaged(file: directory.database, reason: "it names no members")
         }
-        (self.store, identity, self.members, outline) = (store, owner, members, log.outline)
+        var outline = log.outline
+        // Only a restore writes a snapshot before the first election, which begins term 2.
+        if outline.lastTerm == 1, log.snapshotIndex > 0 {
+            outline.restoredRevision = UInt64(max(1, try store.lastRevision()))
+        }
+        (self.store, identity, self.members, self.outline) = (store, owner, members, outline)
         replay = try directory.replay(log, on: store)
         byteCount = store.file.byteCount
         isAheadOfLog = store.consistentIndex > max(log.outline.last, log.snapshotIndex)

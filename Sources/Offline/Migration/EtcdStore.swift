@@ -89,6 +89,18 @@ final class EtcdStore {
         }
     }
 
+    /// The revision of the last change, found by reading every key; 1 if there is none.
+    func lastRevision() throws(OfflineError) -> Int64 {
+        try reading(file.path) { () throws(BoltError) in
+            var revision: Int64 = 1
+            let changes = try bolt.bucket("key")
+            while let changes, try changes.next() {
+                revision = try EtcdChange(changes).place.main
+            }
+            return revision
+        }
+    }
+
     /// Looks at every page and record, and says what there is.
     func verify(isQuiet: Bool) throws(OfflineError) -> MartletImage.Summary {
         let progress = Progress("checking the database", total: bolt.pageCount, isQuiet: isQuiet)
