@@ -33,6 +33,8 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     case refusedBefore(file: String)
     /// A peer has shown that this directory's store is not the cluster's; the marker file records the evidence.
     case superseded(String, marker: String)
+    /// The same of a migrated store, which may be the newer one.
+    case diverged(String, marker: String)
     /// A peer has etcd's data, in which this member has started, and waits for a majority to migrate it.
     case migrationWaits(peer: UInt64)
     /// etcd runs at the peer URL of another initial member.
@@ -83,7 +85,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
                 + "it founds no new cluster, whether or not the others run. Put its data back, or start with "
                 + "--initial-cluster-state=existing: the member then rejoins. Only if there is to be a new, "
                 + "empty cluster, empty this directory"
-        case .superseded, .migrationWaits, .etcdRuns: evidence
+        case .superseded, .diverged, .migrationWaits, .etcdRuns: evidence
         case .otherCluster(let running, let own):
             "cluster ID mismatch: the other members run cluster \(running.idText), the settings "
                 + "found \(own.idText). To join them, add this member there (etcdctl member add) and "
@@ -100,6 +102,12 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
                 + "and all members in --initial-cluster: it then rejoins, and keeps its present database in a file. "
                 + "Only if this member's data is the one to keep, stop the other members permanently and "
                 + "remove \(marker)"
+        case .diverged(let evidence, let marker):
+            "this member's data is not that of its cluster: \(evidence). Either side may have writes that the other "
+                + "lacks, so this member serves nothing. If you rolled back to etcd or restored a snapshot here, stop "
+                + "the other members permanently and remove \(marker). If their data is the one to keep, move this "
+                + "data directory away and start with --initial-cluster-state=existing and all members in "
+                + "--initial-cluster"
         case .migrationWaits(let peer):
             "this member has already been bootstrapped: member \(peer.idText) has etcd's data of this cluster and "
                 + "waits for a majority to migrate it, but this data directory is empty. Start this member on its "

@@ -267,8 +267,38 @@ def test_the_first_member_stops_on_an_etcd_directory_from_before_the_cluster_gre
         start_as(binary(), *cluster.members[1:])
         assert first.wait_exit() == 1 and SUPERSEDED in first.log()
         cluster.wait_agreed(cluster.members[1:])
+        first.wipe()
         rejoin(cluster, first)
         assert get(cluster, first, b"k") == b"real"
+
+
+def test_members_added_before_a_rollback_do_not_replace_what_was_written_since(tmp_path: Path) -> None:
+    with Cluster(1, start=False, flags=("--strict-reconfig-check=false",)) as cluster:
+        first = cluster.members[0]
+        start_as(tool("etcd-3.5"), first)
+        put(cluster, first, b"k", b"old")
+        first.stop()
+        image = copy_data(first, tmp_path / "etcd")
+        start_as(binary(), first)
+        first.wait_ready()
+        grow(cluster, 3)
+        added = cluster.members[1:]
+        for member in cluster.members:
+            member.kill()
+        restore(first, image)
+        # With these flags a superseded member rejoins, and a supervisor restarts it without asking anyone.
+        first.state, first.initial_cluster = "existing", cluster.initial_cluster()
+        first.start()
+        put(cluster, first, b"k", b"since the rollback")
+        start_as(binary(), *added)
+        assert first.wait_exit() == 1 and "Either side may have writes" in first.log()
+        cluster.wait_agreed(added)
+        refused(first, "Either side may have writes")
+        for member in added:
+            member.kill()
+        next(first.data_dir.rglob("SUPERSEDED")).unlink()
+        first.start()
+        assert get(cluster, first, b"k") == b"since the rollback"
 
 
 def test_empty_members_bootstrap_nothing_beside_a_member_with_etcds_data(stopped_etcd: Cluster) -> None:

@@ -10,7 +10,7 @@ extension DataDirectory {
 
     /// Classifies the files; this may repair the log as a start does.
     package func state() throws(StorageError) -> StoreFinding {
-        if try has(supersededPath) { return .superseded }
+        if try has(supersededPath) { return try wasMigrated() ? .diverged : .superseded }
         let isNew = try has(newMark)
         if try identity() != nil {
             if try wasRemoved() { return .member }
@@ -22,8 +22,11 @@ extension DataDirectory {
         if try wasRefused() { return .refused }
         // Until the first checkpoint the database is empty, and all data is in the log.
         if !isNew, try has("\(path)/db.meta"), try !hasSegment() { return .identityMissing }
-        return try has("\(path)/takeover") ? .migrating : .none
+        return try wasMigrated() ? .migrating : .none
     }
+
+    /// Whether a migration has begun to build this store.
+    package func wasMigrated() throws(StorageError) -> Bool { try has("\(path)/takeover") }
 
     /// Marks a directory that is about to get an identity.
     package func markNew() throws(StorageError) {

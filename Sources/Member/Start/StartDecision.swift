@@ -37,7 +37,7 @@ package enum StartDecision: Equatable, Sendable {
             let facts = StartBug.distorting(facts)
         #endif
         switch facts.store {
-        case .unmounted, .duplicate, .unfinished, .identityMissing, .logMissing:
+        case .unmounted, .duplicate, .diverged, .unfinished, .identityMissing, .logMissing:
             self = .refuse(.store(facts.store))
         case .member, .superseded: self = Self.withStore(facts)
         case .migrating where facts.source == .k8sDqlite: self = .migrate

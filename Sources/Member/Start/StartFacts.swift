@@ -9,6 +9,8 @@ package enum StoreFinding: CaseIterable, Sendable {
     case member
     /// A store, and the record that a peer has shown it not to be the cluster's.
     case superseded
+    /// The same record in a migrated store. After a rollback or a restore, the peer's data is the outdated one.
+    case diverged
     /// No store, but a record that peers refused this member as an initial member.
     case refused
     /// No store, but the guard or the old files that a store leaves beside it.

@@ -70,6 +70,8 @@ extension DataLayout {
         case .store(.refused): "\(BootstrapError.refusedBefore(file: "\(folder)/REFUSED"))"
         case .store(.superseded):
             "\(BootstrapError.superseded(supersession(), marker: "\(folder)/SUPERSEDED"))"
+        case .store(.diverged):
+            "\(BootstrapError.diverged(supersession(), marker: "\(folder)/SUPERSEDED"))"
         case .store, .etcd, .peers: preconditionFailure("\(refusal) is no refusal of a disk")
         }
     }

@@ -48,14 +48,16 @@ final class PeerEvidence: Sendable {
 
     /// Records the evidence, so that no later start serves this store either, and stops the member.
     func stop(for supersession: Supersession) {
+        let (evidence, marker) = ("\(supersession)", directory.supersededPath)
+        var refusal = BootstrapError.superseded(evidence, marker: marker)
         do throws(StorageError) {
             try directory.note(supersession)
+            if try directory.wasMigrated() { refusal = .diverged(evidence, marker: marker) }
         } catch {
             logger.error(
                 "the evidence can't be recorded: do not start this member again while its peers are down",
                 metadata: ["error": "\(error)"])
         }
-        let refusal = BootstrapError.superseded("\(supersession)", marker: directory.supersededPath)
         logger.critical("\(refusal)")
         superseded.give()
         ended(.failed)
