@@ -59,6 +59,13 @@ def test_any_subset_of_the_files_serves_everything_or_is_refused(server, kill):
     assert outcomes == {"served", "refused"}
 
 
+def test_the_wal_from_before_a_migration_does_not_replace_a_deleted_store(server):
+    write(server, b"old", etcd=True)
+    write(server, b"new")
+    subprocess.run("rm -r member/martlet member/snap*", shell=True, check=True, cwd=server.data_dir)
+    assert "belonged to a Martlet member" in refusal(server)
+
+
 @pytest.mark.parametrize("size", [0, 1024, 32 << 20])
 def test_a_truncated_segment_is_refused(server, size):
     write(server, b"v", kill=True)

@@ -69,8 +69,9 @@ extension DataLayout {
             guard !names.contains("NEW") else { return .none }
             guard !InputFile.isDirectory(etcd.snap) else { return .none }
             if try etcd.keptFolder() != nil || InputFile.isFile(etcd.snap) { return .deleted }
-            // With the marker, `member` was deleted as a whole: that is how etcd is reset.
-            guard !marker.isCurrent else { return .none }
+            // With the marker, `member` was deleted as a whole: that is how etcd is reset. If etcd's WAL is left, it
+            // is the one from before the migration.
+            guard !marker.isCurrent else { return etcdState == .complete ? .deleted : .none }
             if try hasMigrationNote() || InputFile.isDirectory(etcd.oldKeptFolder) {
                 return .deleted
             }

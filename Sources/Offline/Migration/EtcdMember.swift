@@ -26,7 +26,11 @@ package final class EtcdMember {
         let store = try directory.openStore()
         let log = try directory.log(after: store, isCompared: true, disk: disk)
         guard let owner = log.owner else {
-            throw .damaged(file: directory.logFolder, reason: "it does not say whose it is")
+            throw .damaged(
+                file: directory.logFolder,
+                reason:
+                    "the WAL is empty or names no member. Put it back, or move the data directory away and start "
+                    + "with --initial-cluster-state=existing")
         }
         var members = try reading(directory.database) { () throws(BoltError) in
             try EtcdMembers(store.bolt)
