@@ -1,4 +1,4 @@
-// ProbePorts.swift: the ports for metrics and probes, open from a node's beginning to its end.
+// ProbePorts.swift: the ports for metrics and probes, open from before a node exists until it stops.
 // Belongs here: listening, and who answers. Never here: the answers (HTTP/Endpoints.swift), certificates and bounds,
 // which are those of the ports for clients (ClientPorts.swift).
 // Why so early: to install a snapshot, or to be taken in by a cluster, takes minutes. A kubelet that got no answer to

@@ -108,8 +108,10 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
         end(0, audit, sink)
     }
     do throws(NodeError) {
+        var loops = NodeLoops()
         let (directory, settings) = try signals.stoppable(by: stopped) { () throws(NodeError) in
-            try StartPreparation(configuration, isCalledEtcd: isCalledEtcd, logger: logger).run()
+            try StartPreparation(configuration, isCalledEtcd: isCalledEtcd, logger: logger).run(
+                loops: loops)
         }
         while true {
             let (forced, node) = try signals.stoppable(by: stopped) { () throws(NodeError) in
@@ -117,7 +119,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
                     try ForcedStart(settings, directory, logger),
                     try ServerNode(
                         configuration: settings, directory: directory, logger: logger, sink: sink,
-                        audit: audit, ended: signals.end)
+                        audit: audit, loops: loops, ended: signals.end)
                 )
             }
             try node.start()
@@ -130,6 +132,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
             ServiceManager.tell(reason.isAnotherStart || joinsAnew ? .startingAnew : .stopping)
             node.stop(startsAnew: reason.isAnotherStart)
             signals.forgetEnd()
+            loops = NodeLoops()
             switch reason {
             case .node(.removed) where joinsAnew:
                 try ServerNode.storing(in: directory) { () throws(StorageError) in
@@ -141,8 +144,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
             // A leader may have come since.
             case .node(.leaderless) where node.status.hadNoLeader:
                 try signals.stoppable(by: stopped) { () throws(NodeError) in
-                    let probes = WaitingProbes(settings)
-                    defer { probes?.close() }
+                    loops.openProbePortsEarly(settings, logger: logger)
                     try ForcedStart.force(in: directory, logger)
                 }
             case .node(.leaderless), .node(.reinstall): logger.info("starting anew")

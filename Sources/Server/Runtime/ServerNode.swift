@@ -78,7 +78,8 @@ final class ServerNode {
     /// - Parameter ended: called from another thread if the node has to end, perhaps more than once.
     init(
         configuration: Configuration, directory: DataDirectory, logger: Logger, sink: LogSink,
-        audit: AuditLog?, ended: @escaping @Sendable (NodeEnd) -> Void
+        audit: AuditLog?, loops made: NodeLoops = NodeLoops(),
+        ended: @escaping @Sendable (NodeEnd) -> Void
     ) throws(NodeError) {
         self.configuration = configuration
         self.logger = logger
@@ -86,11 +87,9 @@ final class ServerNode {
         self.ended = ended
         inbox = ReplicaInbox(status: status)
         authSettings = try ServerNode.auth(configuration, logger)
-        // One processor is the replica's. A thread more would not serve more, but wake more often for less.
-        group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, Processors.count - 1))
+        (group, loops) = (made.group, made.set)
         let tls = try ServerNode.loadTLS(configuration, logger)
-        loops = LoopSet(group: group)
-        probes = try ProbePorts(configuration, loops: loops, logger: logger)
+        probes = try made.probePorts(configuration, logger: logger)
         let client = BootstrapClient(
             name: configuration.name, group: peerGroup, tls: tls, logger: logger)
         let gate = try ServerNode.gate(configuration)

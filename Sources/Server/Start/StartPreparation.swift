@@ -25,10 +25,11 @@ struct StartPreparation {
     }
 
     /// Locks the data directory, migrates what is in it, and finds out what the settings leave open.
-    func run() throws(NodeError) -> (DataDirectory, Configuration) {
+    ///
+    /// - Parameter loops: answer liveness probes meanwhile.
+    func run(loops: NodeLoops) throws(NodeError) -> (DataDirectory, Configuration) {
         var configuration = given
-        var probes = WaitingProbes(configuration)
-        defer { probes?.close() }
+        loops.openProbePortsEarly(configuration, logger: logger)
         let opened = try open()
         let directory = opened.directory
         configuration.dataDirectory = directory.root
@@ -41,7 +42,7 @@ struct StartPreparation {
         let migrates = opened.decision == .migrate && !configuration.k8sDqlite.isOn
         if migrates {
             try configuration.makeCertificates(in: directory, logger: logger)
-            probes = probes ?? WaitingProbes(configuration)
+            loops.openProbePortsEarly(configuration, logger: logger)
         }
         let takeover = EtcdTakeover(configuration, directory, opened.etcd, logger)
         if migrates { try takeover.migrate() }
