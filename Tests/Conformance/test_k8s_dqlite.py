@@ -22,7 +22,7 @@ import grpc
 import pytest
 
 from client import Client, compare, op_put
-from cluster import wait_until
+from cluster import NO_FAST_FAILOVER, wait_until
 from migration import leases
 from server import HOST, Server, free_port
 from test_kine import NOW, dqlite, keys
@@ -95,7 +95,7 @@ def nodes(tmp_path: Path, pair: Path, count: int = 1, *flags: str) -> Iterator[l
             storage.mkdir(exist_ok=True)
             for name in ("cluster.crt", "cluster.key"):
                 shutil.copy(pair / name, storage)
-            made.append(Node(storage, *flags))
+            made.append(Node(storage, *([NO_FAST_FAILOVER] if count > 1 else []), *flags))
         yield made
     except BaseException:
         for node in made:
