@@ -1,1 +1,1 @@
-../../Tests/ServerTests/AccessModel.swift
+../../Tests/ServerTests/Support/AccessModel.swift

@@ -1,1 +1,1 @@
-../../Tests/ServerTests/BoltBytes.swift
+../../Tests/ServerTests/Bolt/BoltBytes.swift

@@ -1,1 +1,1 @@
-../../Tests/ServerTests/BoltFuzz.swift
+../../Tests/ServerTests/Bolt/BoltFuzz.swift

@@ -1,1 +1,1 @@
-../../Tests/ServerTests/DecodeAny.swift
+../../Tests/ServerTests/Etcd/DecodeAny.swift

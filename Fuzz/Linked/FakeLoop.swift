@@ -1,1 +1,1 @@
-../../Tests/ServerTests/FakeLoop.swift
+../../Tests/ServerTests/Support/FakeLoop.swift

@@ -1,1 +1,1 @@
-../../Tests/ServerTests/GuardedRig.swift
+../../Tests/ServerTests/Support/GuardedRig.swift

@@ -1,1 +1,1 @@
-../../Tests/ServerTests/RequestModel.swift
+../../Tests/ServerTests/Support/RequestModel.swift

@@ -1,1 +1,1 @@
-../../Tests/ServerTests/ServerSupport.swift
+../../Tests/ServerTests/Support/ServerSupport.swift

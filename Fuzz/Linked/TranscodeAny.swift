@@ -1,1 +1,1 @@
-../../Tests/ServerTests/TranscodeAny.swift
+../../Tests/ServerTests/Etcd/TranscodeAny.swift
