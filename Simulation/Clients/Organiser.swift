@@ -1,8 +1,8 @@
 // Organiser.swift: whoever founds a cluster whose members organise themselves, and says how many there are to be.
 // Belongs here: `martlet found`, a StatefulSet that is scaled and the `martlet leave` of its pods, lost disks, what the
-// members have to be in the end. Never here: the decisions (Member/Founding, ClusterShape.swift), members without data
+// members have to be in the end. Never here: the decisions (Member/Bootstrap, ClusterShape.swift), members without data
 // (Seeker.swift).
-// Source: Server/Runtime/MembersCommand.swift.
+// Source: Server/Commands/MembersCommand.swift.
 
 import Raft
 import Storage

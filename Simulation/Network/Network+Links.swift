@@ -1,6 +1,6 @@
 // Network+Links.swift: connections are dialled, admitted, and break.
 // Belongs here: the life of a link. Never here: what travels on it (Network.swift).
-// Source: Transport/Peer/PeerLink.swift and PeerLimits.swift; Server/Runtime/PeerNetwork.swift.
+// Source: Transport/Peer/PeerLink.swift and PeerLimits.swift; Server/Peers/PeerNetwork.swift.
 
 import Calls
 import Storage

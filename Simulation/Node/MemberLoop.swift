@@ -1,6 +1,6 @@
 // MemberLoop.swift: one event loop of a member with its services, on virtual time.
 // Belongs here: timers, the mailbox, handing calls in. Never here: what the services do (Services/API).
-// Source: Server/Runtime/LoopSet.swift and LoopRuntime.swift.
+// Source: Server/Loops/LoopSet.swift and LoopRuntime.swift.
 
 import Storage
 

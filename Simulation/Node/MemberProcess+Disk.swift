@@ -1,6 +1,6 @@
 // MemberProcess+Disk.swift: the log's writer, its housekeeper and the checkpointer, as events.
 // Belongs here: when each works, and how long that takes. Never here: the work (Storage, CheckpointWork).
-// Source: Machine/LogWriter.swift and Server/Runtime/Checkpointer.swift.
+// Source: Machine/LogWriter.swift and Server/Node/Checkpointer.swift.
 
 import Raft
 

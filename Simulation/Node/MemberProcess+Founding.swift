@@ -1,6 +1,6 @@
 // MemberProcess+Founding.swift: a founder without data asks the others whether they found the cluster too.
 // Belongs here: whom it asks, and when again. Never here: what an answer means (FounderAnswer), what is held back
-// meanwhile (Replica). Source: Server/Runtime/FounderCheck.swift.
+// meanwhile (Replica). Source: Server/Bootstrap/FounderCheck.swift.
 
 import Storage
 

@@ -1,7 +1,7 @@
 // MemberProcess+Snapshot.swift: fetching pages or a snapshot from another member, piece by piece.
 // Belongs here: the way between the two ends. Never here: what they say (Member/Transfer), pages and files
 // (Storage/Snapshot).
-// Source: Server/Runtime/SnapshotExchange.swift, SnapshotSender.swift and SnapshotReceiver.swift.
+// Source: Server/Peers/SnapshotExchange.swift, SnapshotSender.swift and SnapshotReceiver.swift.
 
 import Storage
 

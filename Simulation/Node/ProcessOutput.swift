@@ -1,6 +1,6 @@
 // ProcessOutput.swift: what a replica says during a turn, handed to the network and the event loops after it.
 // Belongs here: collecting, the codec of peers. Never here: delays and losses (Network/), deciding.
-// Source: Server/Runtime/LoopDispatcher.swift and PeerNetwork.swift.
+// Source: Server/Loops/LoopDispatcher.swift and PeerNetwork.swift.
 
 import Raft
 import Storage

@@ -1,7 +1,7 @@
 // Seeker.swift: the process of a machine without data, started with --martlet-members, until it belongs to a cluster.
 // Belongs here: when it asks, whom names lead to, its death. Never here: what answers mean and what is written down
-// (Member/Founding/ClusterSearch.swift), which machines are to run (Organiser.swift).
-// Source: Server/Runtime/MembersStart.swift.
+// (Member/Bootstrap/ClusterSearch.swift), which machines are to run (Organiser.swift).
+// Source: Server/Bootstrap/MembersStart.swift.
 
 import Storage
 

@@ -1,7 +1,7 @@
 // World+Rejoin.swift: a machine whose disk is lost asks the members for a new identity, and starts with it.
 // Belongs here: asking, as a starting process does. Never here: what the members answer (Server), when disks are
 // lost (Faults/).
-// Source: Server/Runtime/Bootstrapper.swift; Rules.md K10.
+// Source: Server/Bootstrap/Bootstrapper.swift; Rules.md K10.
 
 import Storage
 

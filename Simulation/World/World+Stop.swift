@@ -1,6 +1,6 @@
 // World+Stop.swift: a process is stopped in good order, as before an upgrade.
 // Belongs here: what a step may take. Never here: the order (MemberSteps.swift), how the store is closed (Node/).
-// Source: Server/Runtime/ServerNode.swift, `leave`; ClientPorts.swift; Transport/Listener/HandlerRegistry.swift.
+// Source: Server/Node/ServerNode.swift, `leave`; ClientPorts.swift; Transport/Listener/HandlerRegistry.swift.
 
 @testable import Member
 

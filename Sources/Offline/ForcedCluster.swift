@@ -1,5 +1,5 @@
 // ForcedCluster.swift: `--force-new-cluster`: a member becomes the only one of a new cluster, without a question.
-// Belongs here: the steps, and that they are taken once. Never here: when (Server/Runtime/ForcedStart.swift), how
+// Belongs here: the steps, and that they are taken once. Never here: when (Server/Start/ForcedStart.swift), how
 // members are dropped (Recovery.swift).
 
 package import Member

@@ -1,5 +1,5 @@
 // ClientGate.swift: when a member that has begun lets clients in.
-// Belongs here: the rule. Never here: ports (Server/Runtime/ClientPorts.swift), what is served (Services/API).
+// Belongs here: the rule. Never here: ports (Server/Loops/ClientPorts.swift), what is served (Services/API).
 // Source: etcd serves once its member is ready, or after `--experimental-wait-cluster-ready-timeout`.
 
 package import Storage

@@ -1,5 +1,5 @@
 // MemberHost.swift: what a member needs of the machine that it runs on, beside the disk.
-// Belongs here: the seam. Never here: a machine (Server/Runtime has the real one, Simulation/Node a simulated one).
+// Belongs here: the seam. Never here: a machine (Server/Node has the real one, Simulation/Node a simulated one).
 
 /// Time, sending, waking and background work.
 package protocol MemberHost {

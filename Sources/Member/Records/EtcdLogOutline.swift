@@ -1,5 +1,5 @@
 // EtcdLogOutline.swift: which entries an etcd member's log has, by index and term, without what is in them.
-// Belongs here: comparing two logs. Never here: reading one (EtcdLog.swift), who may lead (Takeover/).
+// Belongs here: comparing two logs. Never here: reading one (EtcdLog.swift), who may lead (Migration/).
 // Source: Raft §5.3: logs that have an entry of the same index and term are alike up to it.
 
 internal import Etcd

@@ -2,7 +2,7 @@
 // Belongs here: the loop's state and its inputs. Elsewhere: +Batch (requests into an entry), +Effects (what Raft
 // asks for), +Apply (committed entries), +Forward (requests for the leader), +Reads, +Membership, +Lease, +Handover,
 // +Room, +Damage, +Regression, +Wake, +Invariants; each value that it keeps has a file of its own.
-// Never here: threads, clocks, sockets (Server/Runtime), which hand in ticks, requests and messages.
+// Never here: threads, clocks, sockets (Server/Loops), which hand in ticks, requests and messages.
 // Source: Architecture.md, "A write" and what follows it.
 //
 //   request --> backlog --(window)--> batch: SQLite transaction on the tip --> entry --> Raft --> log

@@ -1,5 +1,5 @@
 // FounderList.swift: who founds a cluster, by what members have registered at a discovery service.
-// Belongs here: the decision, from size and registrations. Never here: asking for them (Server/Runtime).
+// Belongs here: the decision, from size and registrations. Never here: asking for them (Server/Bootstrap).
 // Source: etcd's server/etcdserver/api/v2discovery and v3discovery, with its texts.
 //
 // Registrations are never changed, and their order is that in which the service took them. So whatever moment of it

@@ -1,5 +1,5 @@
 // Compactor.swift: removing history up to the compacted revision, in small steps.
-// Belongs here: which rows go. Never here: when a step runs (Member/Replica).
+// Belongs here: which rows go. Never here: when a step runs (Member/Background).
 // Source: Rules.md C1-C5. Measured: 1.9 us a revision.
 
 /// Removes compacted history inside the writer's open transaction; confined to the replica loop.

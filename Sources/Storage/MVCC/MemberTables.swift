@@ -1,5 +1,5 @@
 // MemberTables.swift: who is a member, and who was one.
-// Belongs here: rows and one statement each. Never here: which changes are allowed (Member/Replica).
+// Belongs here: rows and one statement each. Never here: which changes are allowed (Member/StateMachine).
 // Source: Rules.md K1, K5. Invariant: no id is in both tables.
 
 /// A stored member.

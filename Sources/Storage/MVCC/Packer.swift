@@ -1,5 +1,5 @@
 // Packer.swift: putting together rows whose pages have become half empty, in small steps.
-// Belongs here: which rows move. Never here: when a pass begins, and its pace (Member/Replica).
+// Belongs here: which rows move. Never here: when a pass begins, and its pace (Member/Background).
 // Source: sqlite.org/fileformat2.html, 1.6 (what of a row is on its table's own page). Measured with rows deleted at
 // random: of 256 bytes and two fifths gone, 97 % of the pages were still in use, and 62 % after a pass; ideal are 59 %.
 

@@ -1,5 +1,5 @@
 // SmallTables.swift: leases and alarms, as rows.
-// Belongs here: one statement each. Never here: expiry (Member/Lease), what an alarm forbids (Member/Replica),
+// Belongs here: one statement each. Never here: expiry (Member/Lease), what an alarm forbids (Member/StateMachine),
 // members (MemberTables.swift).
 // Source: Rules.md L1, L11, M2.
 

@@ -1,5 +1,5 @@
 // FoundingTests.swift: which order to found a member takes, what "martlet found" does next, and who is let in.
-// Belongs here: the decisions of Sources/Member/Founding. Never here: processes (Tests/Conformance/test_members.py).
+// Belongs here: the decisions of Sources/Member/Bootstrap. Never here: processes (Tests/Conformance/test_members.py).
 
 import Testing
 
