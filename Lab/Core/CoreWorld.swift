@@ -12,7 +12,7 @@ package struct CoreWorld {
     /// Microseconds since the beginning.
     var now = 0
     var members: [CoreMember]
-    var agenda = Agenda<CoreEvent>()
+    var agenda = EventSchedule<CoreEvent>()
     /// Whom each member reaches.
     var reaches: [[Bool]]
     /// When the last message on a way arrives: none overtakes another.

@@ -11,7 +11,7 @@
 final class BackupClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let workload: Workload
-    private var dice: Dice
+    private var dice: RandomStream
     private var isStopped = false
     private(set) var isBusy = false
 

@@ -1,5 +1,5 @@
 // ClientGroup.swift: all clients of a world, their calls, and what operators ask for.
-// Belongs here: starting and stopping clients, connections. Elsewhere: ClientWays.swift (clients that stall, ways
+// Belongs here: starting and stopping clients, connections. Elsewhere: ClientLinks.swift (clients that stall, ways
 // that are cut). Never here: what each kind does (KVClient and others).
 
 @testable import Calls
@@ -25,7 +25,7 @@ public final class ClientGroup {
     private static let refusalMicroseconds: UInt64 = .milliseconds(10)
 
     unowned(unsafe) let world: World
-    let ways: ClientWays
+    let ways: ClientLinks
     private(set) var clients: [any SimulatedClient] = []
     private var calls: [SimulatedCall] = []
     private var sweepAt = 256
@@ -49,7 +49,7 @@ public final class ClientGroup {
 
     init(world: World) {
         self.world = world
-        ways = ClientWays(world: world)
+        ways = ClientLinks(world: world)
     }
 
     /// Makes the clients of the setup's workloads.
@@ -71,7 +71,7 @@ public final class ClientGroup {
                 }
             case .auth: addUsers(workload)
             case .v2:
-                add(TreeScribe(world: world))
+                add(TreeRecorder(world: world))
                 for _ in 0..<workload["clients"] {
                     add(TreeClient(world: world, number: clients.count, workload: workload))
                 }
@@ -101,8 +101,8 @@ public final class ClientGroup {
     func stop() { clients.forEach { $0.stop() } }
 
     /// Chance that is a client's own: what it draws changes nothing for others.
-    func dice(of client: Int) -> Dice {
-        Dice(seed: world.setup.seed, .clients, number: UInt64(client + 1) << 32)
+    func dice(of client: Int) -> RandomStream {
+        RandomStream(seed: world.setup.seed, .clients, number: UInt64(client + 1) << 32)
     }
 
     /// Watches must have heard of everything up to a revision.

@@ -9,7 +9,7 @@ final class CompactClient: SimulatedClient {
     private let number: Int
     private let workload: Workload
     /// Decides which answers wait until the rows are gone.
-    private var dice: Dice
+    private var dice: RandomStream
     private var isStopped = false
     private(set) var isBusy = false
 

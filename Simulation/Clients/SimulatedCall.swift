@@ -39,7 +39,7 @@ final class SimulatedCall: ServiceCall {
     /// The client's end, which holds the client; nil from the moment it hears of nothing more.
     private var client: (onMessage: ([UInt8]) -> Void, onEnd: (RPCStatus) -> Void)?
     private var loop: MemberLoop?
-    /// Whose it is, as `ClientWays` counts clients; nil if nothing befalls its client.
+    /// Whose it is, as `ClientLinks` counts clients; nil if nothing befalls its client.
     let owner: Int?
     /// The way was cut when something was sent: it arrives all the same, whether or not the client still waits.
     private var wasHeldBack = false
@@ -137,7 +137,7 @@ final class SimulatedCall: ServiceCall {
     }
 
     /// Lets the services work on the call.
-    private func attend(_ body: (Front) -> Void) {
+    private func attend(_ body: (RequestRouter) -> Void) {
         guard isOpen, process != nil, let loop else { return }
         body(loop.front)
     }

@@ -121,7 +121,7 @@ final class TreeClient: SimulatedClient {
     }
 
     private static func send(
-        _ request: TreeHistory.Request, _ path: String, to front: Front,
+        _ request: TreeHistory.Request, _ path: String, to front: RequestRouter,
         _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
     ) {
         let place = V2Path(.keys, path.utf8)
@@ -158,7 +158,7 @@ final class TreeClient: SimulatedClient {
         let path = isRecursive ? directory : key
         let from = max(1, index + 1 - Int64(world.clientDice.below(20)))
         var isOver = false
-        var begun: (watch: V2Watch, front: Front)?
+        var begun: (watch: V2Watch, front: RequestRouter)?
         let end: ([UInt8]?) -> Void = { [self] body in
             guard !isOver else { return }
             isOver = true
@@ -197,7 +197,9 @@ final class TreeClient: SimulatedClient {
     private func latency() -> UInt64 { 50 + world.clientDice.heavyTail(mean: 100) }
 
     /// Comes to a member a little later, as a connection would.
-    private func reach(_ body: @escaping (Front) -> Void, orElse refused: @escaping () -> Void) {
+    private func reach(
+        _ body: @escaping (RequestRouter) -> Void, orElse refused: @escaping () -> Void
+    ) {
         let node = world.nodes[place]
         world.schedule(after: latency()) { [self] in
             guard !world.isPaused(node) else {
@@ -208,7 +210,7 @@ final class TreeClient: SimulatedClient {
     }
 
     private func arrive(
-        at node: SimulatedNode, _ body: (Front) -> Void, _ refused: () -> Void
+        at node: SimulatedNode, _ body: (RequestRouter) -> Void, _ refused: () -> Void
     ) {
         guard let process = node.process, process.servesClients,
             let loop = world.clientDice.pick(process.loops)

@@ -16,7 +16,7 @@ final class UserClient: SimulatedClient {
     /// When it asked for that.
     private var loginAsked: UInt64 = 0
     /// Decides when it tries what it must not have.
-    private var dice: Dice
+    private var dice: RandomStream
     private var count = 0
     private var isStopped = false
     private(set) var isBusy = false

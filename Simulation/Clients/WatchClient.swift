@@ -26,7 +26,7 @@ final class WatchClient: SimulatedClient {
     private let number: Int
     private let workload: Workload
     /// Decides which streams need a leader.
-    private var dice: Dice
+    private var dice: RandomStream
     /// The id of each on a stream is one more than its place here.
     private var wishes: [Wish] = []
     private var call: SimulatedCall?

@@ -43,7 +43,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     private(set) var reads = 0
     /// Faults that happened, by kind.
     var counter: FaultCounter
-    private var dice: Dice
+    private var dice: RandomStream
     private var names: [String: Node] = [:]
     private var durableNames: [String: Node] = [:]
     private var unsynced: [NameChange] = []
@@ -51,7 +51,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     /// Which process the open files belong to.
     fileprivate private(set) var generation = 0
 
-    init(dice: Dice, counter: FaultCounter) {
+    init(dice: RandomStream, counter: FaultCounter) {
         self.dice = dice
         self.counter = counter
     }

@@ -1,5 +1,5 @@
 // FaultPlan+Clients.swift: faults that befall clients, and their ways to the machines.
-// Belongs here: choosing victims, and for how long. Never here: what a fault does to a client (ClientWays.swift).
+// Belongs here: choosing victims, and for how long. Never here: what a fault does to a client (ClientLinks.swift).
 // None outlasts the phase in which things break: what is healed then has to serve at once.
 
 extension FaultPlan {

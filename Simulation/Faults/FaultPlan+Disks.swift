@@ -9,7 +9,7 @@ import Storage
 
 extension FaultPlan {
     /// A disk that is slow, full or returns errors for a while.
-    func disk(_ word: FaultWord, _ duration: UInt64) {
+    func disk(_ word: FaultKeyword, _ duration: UInt64) {
         guard let node = victim() else { return }
         let fault: (kind: FaultKind, settings: [WritableKeyPath<DiskFaults, UInt64>], value: UInt64)
         switch word {

@@ -11,7 +11,7 @@ enum LastingFault: CaseIterable {
 
 extension FaultPlan {
     /// Breaks a machine until `mend`.
-    func breakForGood(_ node: SimulatedNode, by dice: inout Dice) {
+    func breakForGood(_ node: SimulatedNode, by dice: inout RandomStream) {
         let kind = dice.pick(LastingFault.allCases) ?? .down
         let resets = dice.chance(percent: 50)
         let others = world.nodes.indices.filter { $0 != node.place }

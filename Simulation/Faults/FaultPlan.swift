@@ -12,7 +12,7 @@ struct FaultBand {
 
 /// A fault that came by a rule.
 struct FaultOccurrence: Equatable {
-    let word: FaultWord
+    let word: FaultKeyword
     /// How often the word had come then, this time included.
     let number: Int
 }
@@ -86,7 +86,7 @@ final class FaultPlan {
     private func schedule(_ rule: FaultRule, at place: Int, round: UInt64) {
         // Small numbers are the world's own.
         let number = UInt64(place + 1) << 32 | round
-        var dice = Dice(seed: world.setup.seed, .faults, number: number)
+        var dice = RandomStream(seed: world.setup.seed, .faults, number: number)
         let pause = dice.within(rule.every)
         let duration = dice.within(rule.last)
         world.schedule(after: pause) { [self, dice] in
@@ -104,7 +104,7 @@ final class FaultPlan {
         }
     }
 
-    private func happen(_ word: FaultWord, _ duration: UInt64) {
+    private func happen(_ word: FaultKeyword, _ duration: UInt64) {
         switch word {
         case .partition: partition(duration)
         case .isolate: isolate(duration)

@@ -2,7 +2,7 @@
 // Belongs here: the words of scenarios for faults. Never here: their effect (FaultPlan.swift).
 
 /// What a scenario can make happen to machines.
-enum FaultWord: String, CaseIterable {
+enum FaultKeyword: String, CaseIterable {
     /// Two halves that can't hear each other.
     case partition
     /// One machine is cut off.
@@ -85,7 +85,7 @@ enum FaultWord: String, CaseIterable {
 
 /// A fault with how often it comes and how long it lasts, in microseconds.
 struct FaultRule: Equatable {
-    let word: FaultWord
+    let word: FaultKeyword
     var every: ClosedRange<UInt64>
     /// Nothing but 0 for words that take no time.
     var last: ClosedRange<UInt64>

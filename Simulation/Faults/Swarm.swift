@@ -7,7 +7,7 @@
 /// Draws settings.
 enum Swarm {
     static func setup(_ scenario: Scenario, seed: UInt64) -> WorldSetup {
-        var dice = Dice(seed: seed, .swarm)
+        var dice = RandomStream(seed: seed, .swarm)
         var setup = WorldSetup(seed: seed)
         setup.members = Int(dice.within(scenario.members))
         setup.safetyMicroseconds = dice.within(scenario.duration)
@@ -41,7 +41,7 @@ enum Swarm {
         setup.scrubbedPages = Int(dice.within(1...16))
         setup.appendBytesMax = dice.chance(percent: 50) ? 1 << 20 : Int(dice.within(1...2000))
         // Drawn apart: what other scenarios draw stays as it was.
-        var apart = Dice(seed: seed, .swarm, number: 1)
+        var apart = RandomStream(seed: seed, .swarm, number: 1)
         setup.network.reorders = apart.within(scenario.reorder)
         setup.chanceOdds = apart.within(scenario.chance)
         if setup.chanceOdds > 0 {
@@ -66,7 +66,7 @@ enum Swarm {
             dice.chance(percent: 60) || scenario.keepsAllRules
         }
         if setup.rules.contains(where: { $0.word == .rot }) {
-            var end = Dice(seed: seed, .swarm, number: 2)
+            var end = RandomStream(seed: seed, .swarm, number: 2)
             setup.endsInRuins = end.chance(percent: 10)
         }
         drawSpace(scenario, &setup)
@@ -79,10 +79,10 @@ enum Swarm {
     /// What event loops hold back, and how soon that is too much.
     private static func drawLoops(_ setup: inout WorldSetup) {
         setup.watchLimits = watchLimits(setup.seed)
-        var lag = Dice(seed: setup.seed, .swarm, number: 4)
+        var lag = RandomStream(seed: setup.seed, .swarm, number: 4)
         if lag.chance(percent: 50) { setup.eventWeight = Int(lag.within(1000...1_000_000)) }
         // Lists of a world all fit into a real member's room.
-        var room = Dice(seed: setup.seed, .swarm, number: 8)
+        var room = RandomStream(seed: setup.seed, .swarm, number: 8)
         if room.chance(percent: 50) {
             setup.partsGatheredBytesMax = Int(room.within(0...2_000_000))
         }
@@ -90,7 +90,7 @@ enum Swarm {
 
     /// Whether the members found and join by themselves.
     private static func drawOrganisation(_ scenario: Scenario, _ setup: inout WorldSetup) {
-        var dice = Dice(seed: setup.seed, .swarm, number: 7)
+        var dice = RandomStream(seed: setup.seed, .swarm, number: 7)
         let share = dice.within(scenario.organised)
         setup.organisesItself = dice.chance(perMillion: share)
         // Members leave one after the other, each once the next leader has had its connections for a while.
@@ -98,7 +98,7 @@ enum Swarm {
     }
 
     private static func comesFromEtcd(_ scenario: Scenario, _ seed: UInt64) -> Bool {
-        var dice = Dice(seed: seed, .swarm, number: 6)
+        var dice = RandomStream(seed: seed, .swarm, number: 6)
         let share = dice.within(scenario.etcd)
         return dice.chance(perMillion: share)
     }
@@ -109,7 +109,7 @@ enum Swarm {
 
     /// How much the store may hold, and of how much history.
     private static func drawSpace(_ scenario: Scenario, _ setup: inout WorldSetup) {
-        var dice = Dice(seed: setup.seed, .swarm, number: 5)
+        var dice = RandomStream(seed: setup.seed, .swarm, number: 5)
         if scenario.quota.upperBound > 0 {
             let quota = Int64(dice.within(scenario.quota))
             setup.quotaBytes = quota
@@ -125,7 +125,7 @@ enum Swarm {
 
     /// Worlds are small: half of them have bounds that they reach.
     private static func watchLimits(_ seed: UInt64) -> WatchLoopLimits {
-        var dice = Dice(seed: seed, .swarm, number: 3)
+        var dice = RandomStream(seed: seed, .swarm, number: 3)
         var limits = WatchLoopLimits()
         guard dice.chance(percent: 50) else { return limits }
         limits.turnBytesMax = Int(dice.within(1000...200_000))

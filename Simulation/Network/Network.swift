@@ -29,7 +29,7 @@ struct NetworkSettings: Equatable {
 final class Network {
     unowned(unsafe) let world: World
     var settings: NetworkSettings
-    var dice: Dice
+    var dice: RandomStream
     private(set) var links: [Link] = []
     /// By dialer, acceptor and channel.
     private var index = [Link?](repeating: nil, count: 64 * 64 * 2)
@@ -40,7 +40,7 @@ final class Network {
     /// Kinds of messages that don't get through, by way.
     var filters = [[MessageFilter]](repeating: [], count: 64 * 64)
 
-    init(world: World, settings: NetworkSettings, dice: Dice) {
+    init(world: World, settings: NetworkSettings, dice: RandomStream) {
         self.world = world
         self.settings = settings
         self.dice = dice

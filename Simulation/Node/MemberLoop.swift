@@ -25,12 +25,12 @@ final class MemberLoop: LoopEnvironment {
     private unowned(unsafe) let world: World
     private unowned(unsafe) let node: SimulatedNode
     private let index: Int
-    private var dice: Dice
+    private var dice: RandomStream
     private var outgoing: [ReplicaRequest] = []
     private(set) var turn: UInt64 = 0
     private var isFlushScheduled = false
     private(set) var eventBytesWaiting = 0
-    private var services: Front?
+    private var services: RequestRouter?
     private let parts: LoopParts
 
     init(_ parts: LoopParts, index: Int) {
@@ -39,17 +39,17 @@ final class MemberLoop: LoopEnvironment {
         world = parts.world
         node = parts.node
         processNumber = parts.node.starts
-        dice = Dice(seed: parts.seed, .node, number: UInt64(index))
+        dice = RandomStream(seed: parts.seed, .node, number: UInt64(index))
     }
 
     /// The process; nil once it has ended.
     private var process: MemberProcess? { node.running(processNumber) }
 
     /// The services, made when they are first wanted.
-    var front: Front {
+    var front: RequestRouter {
         if let services { return services }
         let store = LoopStore(pages: parts.pages) { _ in }
-        var limits = FrontLimits()
+        var limits = RouterLimits()
         limits.version = Product.etcdVersion
         limits.auth = parts.auth
         limits.quotaBytes = world.quotaBytes
@@ -65,7 +65,7 @@ final class MemberLoop: LoopEnvironment {
             loop: Int32(index), fragmentBytesMax: world.setup.fragmentBytesMax,
             progressMilliseconds: world.setup.progressMilliseconds)
         hub.limits = world.setup.watchLimits
-        let made = Front(context: context, watches: hub)
+        let made = RequestRouter(context: context, watches: hub)
         services = made
         return made
     }

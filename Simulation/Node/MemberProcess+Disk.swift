@@ -77,7 +77,7 @@ extension MemberProcess {
         case .full: waitsForSpace = true
         case .failed: break
         }
-        member.take(ReplicaNews(report), on: self)
+        member.take(ReplicaNotification(report), on: self)
     }
 
     private func scheduleHousekeeping() {

@@ -22,7 +22,7 @@ final class SnapshotTransfer {
     private var reply: SnapshotReply?
     private var isSending = false
 
-    init(from source: MemberProcess, to target: MemberProcess, damage: Damage?) {
+    init(from source: MemberProcess, to target: MemberProcess, damage: Corruption?) {
         self.source = source
         self.target = target
         fetch = SnapshotFetch(
@@ -56,10 +56,10 @@ final class SnapshotTransfer {
     }
 
     /// Puts a question to the source, as it comes out of its frame.
-    private func ask(_ question: SnapshotQuestion) {
+    private func ask(_ question: SnapshotFetchRequest) {
         let (kind, bytes) = question.frame
         let opened = sending { () throws(StorageError) in
-            try SnapshotQuestion(kind, bytes).map { (question) throws(StorageError) in
+            try SnapshotFetchRequest(kind, bytes).map { (question) throws(StorageError) in
                 try SnapshotReply(to: question, from: source.store.pages)
             }
         }
@@ -163,7 +163,7 @@ extension MemberProcess {
     ///
     /// - Parameter damage: what of the own database must not be relied on.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, damage: Damage?) -> Bool {
+    func fetchSnapshot(from member: UInt64, damage: Corruption?) -> Bool {
         guard fetchPlan.begin(now: tick) else { return false }
         // One that is down is dialled in vain.
         guard let source = world.place(of: member).flatMap({ world.nodes[$0].process }) else {
@@ -176,7 +176,7 @@ extension MemberProcess {
         return true
     }
 
-    private func receiveSnapshot(from source: MemberProcess, damage: Damage?) {
+    private func receiveSnapshot(from source: MemberProcess, damage: Corruption?) {
         guard damage == nil || store.pages.holdCheckpoints() else {
             return after(microseconds: .milliseconds(10)) {
                 $0.receiveSnapshot(from: source, damage: damage)

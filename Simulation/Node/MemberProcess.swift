@@ -1,6 +1,6 @@
 // MemberProcess.swift: a running member, hosted by events instead of threads.
 // Belongs here: opening, when the replica takes turns, its inbox. Elsewhere: ProcessOutput (what the replica says),
-// +Disk (the log's writer and the checkpointer), +Snapshot. Never here: any decision of the server (Replica, Front).
+// +Disk (the log's writer and the checkpointer), +Snapshot. Never here: any decision of the server (Replica, RequestRouter).
 // Source: Server/Node/ServerNode.swift and ReplicaLoop.swift, which host a member on threads.
 
 import Raft
@@ -46,7 +46,7 @@ final class MemberProcess: MemberHost {
     let output: ProcessOutput
     let loops: [MemberLoop]
     /// What this member agreed on when its cluster came from etcd.
-    let takeover: TakeoverState?
+    let takeover: MigrationState?
     let owned: DataDirectory
 
     private let inbox: ReplicaInbox
@@ -103,12 +103,12 @@ final class MemberProcess: MemberHost {
         world.plan.starts(node)
         let setup = world.setup
         owned = try DataDirectory(path: Self.directoryPath, disk: node.disk)
-        takeover = try TakeoverFiles(owned).state()
+        takeover = try MigrationFiles(owned).state()
         if try owned.identity() == nil {
             try owned.found(
                 StoredIdentity(node.identity, founders: node.founders, peers: node.peers))
         }
-        var dice = Dice(seed: setup.seed, .node, number: UInt64(node.place * 1000 + number))
+        var dice = RandomStream(seed: setup.seed, .node, number: UInt64(node.place * 1000 + number))
         let seed = dice.next()
         store = try OpenedStore(
             directory: owned, disk: node.disk, seed: seed, segmentBytes: setup.segmentBytes,
@@ -245,7 +245,7 @@ final class MemberProcess: MemberHost {
         inbox.add(message, stamp: stamp, byteCount: byteCount)
     }
 
-    func add(_ item: ReplicaNews) { inbox.add(item) }
+    func add(_ item: ReplicaNotification) { inbox.add(item) }
 
     /// Passes on what somebody asks for who is no member.
     func ask(_ change: ReplicaRequest.Body, _ answer: @escaping (RequestOutcome) -> Void) {

@@ -59,7 +59,7 @@ final class ProcessOutput: ReplicaOutput {
         process?.fetchSnapshot(from: member, damage: nil)
     }
 
-    func repair(_ damage: Damage, from member: UInt64) -> Bool {
+    func repair(_ damage: Corruption, from member: UInt64) -> Bool {
         #if SIMULATION
             // That mistake shows in snapshots, which are rare where damaged pages are mended one by one.
             if StorageBug.planted == .snapshotNotProved {

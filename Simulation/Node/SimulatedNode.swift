@@ -20,9 +20,9 @@ final class SimulatedNode {
     /// The process; nil while it is down.
     var process: MemberProcess?
     /// What runs here in its place as long as the data is still etcd's.
-    var takeover: TakeoverAgent?
+    var takeover: MigrationAgent?
     /// The same as long as it looks for a cluster, and how many such processes there were.
-    var seeker: Seeker?
+    var seeker: ClusterSearchAgent?
     var seeks = 0
     /// The process does nothing before this.
     var pausedUntil = Moment.beginning
@@ -96,7 +96,7 @@ final class SimulatedNode {
 
     /// As traces show it.
     var name: String { "n\(place)" }
-    /// What the others call its member: as a pod's where members organise themselves (Organiser.swift).
+    /// What the others call its member: as a pod's where members organise themselves (MembershipOperator.swift).
     lazy var memberName = name
 
     /// Where a machine of a place listens.

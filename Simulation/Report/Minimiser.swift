@@ -28,7 +28,7 @@ public enum Minimiser {
         search.learn(from: first)
         let length = min(first.setup.safetyMicroseconds, first.now.microseconds)
         search.shorten(from: (length + 999) / 1000)
-        let words = FaultWord.allCases.filter { word in
+        let words = FaultKeyword.allCases.filter { word in
             search.faults.contains { $0.word == word }
         }
         search.reduce(words) { $0.faults = $1.map { FaultChoice(word: $0) } }

@@ -111,8 +111,8 @@ extension RunChange {
         var choices: [FaultChoice] = []
         for item in items(text) {
             let sides = item.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let word = FaultWord(rawValue: String(sides[0])) else {
-                let names = FaultWord.allCases.map(\.rawValue).joined(separator: ", ")
+            guard let word = FaultKeyword(rawValue: String(sides[0])) else {
+                let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
                 throw RunChangeError(description: "unknown fault `\(sides[0])`: use \(names)")
             }
             var choice = FaultChoice(word: word)

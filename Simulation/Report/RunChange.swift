@@ -4,7 +4,7 @@
 
 /// Faults of one word that still happen.
 struct FaultChoice: Equatable {
-    let word: FaultWord
+    let word: FaultKeyword
     /// Which of them, by `FaultOccurrence.number`; nil for each.
     var numbers: ClosedRange<Int>?
 }
@@ -44,7 +44,7 @@ public struct RunChange: Equatable, CustomStringConvertible {
     /// Leaves out all other faults.
     mutating func keepOnly(_ kept: [FaultOccurrence]) {
         var choices: [FaultChoice] = []
-        for word in FaultWord.allCases {
+        for word in FaultKeyword.allCases {
             let numbers = kept.filter { $0.word == word }.map(\.number)
             choices += Self.ranges(numbers).map { FaultChoice(word: word, numbers: $0) }
         }

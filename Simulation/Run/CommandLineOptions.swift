@@ -1,5 +1,5 @@
 // CommandLineOptions.swift: the flags of `martlet-sim`.
-// Belongs here: reading them, and writing them as a command again. Never here: acting on them (Batch.swift).
+// Belongs here: reading them, and writing them as a command again. Never here: acting on them (SeedSweep.swift).
 
 import Lab
 import Simulation

@@ -1,5 +1,5 @@
 // Findings.swift: what earlier runs here have found, so that each finding can be called new, known or gone.
-// Belongs here: the file, and comparing. Never here: running seeds (Batch.swift).
+// Belongs here: the file, and comparing. Never here: running seeds (SeedSweep.swift).
 // A line each: rule, scenario file, seed, and `short` or `whole`, with tabs between. One rule in one scenario is one
 // finding, whatever the seed. The file may be deleted at any time: then all is new again.
 

@@ -1,5 +1,5 @@
 // Progress.swift: what is under way, for whoever waits at a terminal or reads a log.
-// Belongs here: when to say something, and where. Never here: results (Batch.swift).
+// Belongs here: when to say something, and where. Never here: results (SeedSweep.swift).
 
 import Lab
 

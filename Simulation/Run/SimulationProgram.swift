@@ -39,7 +39,7 @@ public enum SimulationProgram {
         if options.wantsFigures { return try FiguresReport.run() ? 0 : 1 }
         if let path = options.ledger { return try Ledger(options).run(to: path) ? 0 : 1 }
         PlantedBug.plant(options.plant)
-        var batch = try Batch(options, prepare: prepare)
+        var batch = try SeedSweep(options, prepare: prepare)
         return batch.run() ? 0 : 1
     }
 

@@ -167,8 +167,8 @@ public struct ScenarioParser {
     }
 
     private mutating func fault(_ words: [Substring]) throws(ScenarioError) {
-        guard let name = words.first, let word = FaultWord(rawValue: String(name)) else {
-            let names = FaultWord.allCases.map(\.rawValue).joined(separator: ", ")
+        guard let name = words.first, let word = FaultKeyword(rawValue: String(name)) else {
+            let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
             throw error("unknown fault `\(words.first ?? "")`: use \(names)")
         }
         var rule = FaultRule(word: word, every: 0...0, last: 0...0)

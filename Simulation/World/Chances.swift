@@ -38,15 +38,17 @@ public final class Chances {
     public private(set) var strikes = [Int](repeating: 0, count: ChancePoint.allCases.count)
     private let points: [ChancePoint]
     private let odds: UInt64
-    private var dice: Dice
+    private var dice: RandomStream
     /// The world is healed: nothing unusual happens any more.
     var isOver = false
 
     /// No point is switched on.
-    public convenience init() { self.init(points: [], odds: 0, dice: Dice(seed: 0, .process)) }
+    public convenience init() {
+        self.init(points: [], odds: 0, dice: RandomStream(seed: 0, .process))
+    }
 
     /// - Parameter odds: how often something happens at a visit, of a million.
-    init(points: [ChancePoint], odds: UInt64, dice: Dice) {
+    init(points: [ChancePoint], odds: UInt64, dice: RandomStream) {
         self.points = points
         self.odds = odds
         self.dice = dice

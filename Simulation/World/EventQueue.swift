@@ -4,7 +4,7 @@
 // The heaps move plain numbers only: what an event does stays in its slot.
 
 /// What an event does.
-enum Happening {
+enum EventAction {
     case anything(() -> Void)
     /// What the process with this number does on its machine, if it still runs.
     case process(SimulatedNode, number: Int, (MemberProcess) -> Void)
@@ -25,7 +25,7 @@ final class EventQueue {
     private var near = EventHeap()
     private var far = EventHeap()
     /// What events do, by their slots; nothing in those that are free.
-    private var slots: UnsafeMutablePointer<Happening>
+    private var slots: UnsafeMutablePointer<EventAction>
     /// The free slots, newest last.
     private var free: UnsafeMutablePointer<Int>
     private var capacity = 1024
@@ -59,7 +59,7 @@ final class EventQueue {
         return far.isEmpty || near.first < far.first
     }
 
-    func add(at moment: Moment, _ happening: consuming Happening) {
+    func add(at moment: Moment, _ happening: consuming EventAction) {
         if count == capacity { grow() }
         added += 1
         let slot = free[capacity - count - 1]
@@ -70,14 +70,14 @@ final class EventQueue {
     }
 
     /// Takes the next event; there has to be one.
-    func removeFirst() -> Happening {
+    func removeFirst() -> EventAction {
         precondition(count > 0, "no event is left")
         let event = isNearFirst ? near.removeFirst() : far.removeFirst()
         time = event.time
         return take(event.slot)
     }
 
-    private func take(_ slot: Int) -> Happening {
+    private func take(_ slot: Int) -> EventAction {
         count -= 1
         free[capacity - count - 1] = slot
         return (slots + slot).move()
@@ -90,7 +90,7 @@ final class EventQueue {
     }
 
     private func grow() {
-        let larger = UnsafeMutablePointer<Happening>.allocate(capacity: 2 * capacity)
+        let larger = UnsafeMutablePointer<EventAction>.allocate(capacity: 2 * capacity)
         larger.moveInitialize(from: slots, count: capacity)
         slots.deallocate()
         slots = larger

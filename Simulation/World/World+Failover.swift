@@ -89,6 +89,6 @@ extension World {
         .milliseconds(10 * timeout) + slowestPacket + .seconds(6)
     }
 
-    /// More microseconds than any way takes: `Dice.heavyTail` ends at 80 times its mean.
+    /// More microseconds than any way takes: `RandomStream.heavyTail` ends at 80 times its mean.
     private var slowestPacket: UInt64 { 80 * setup.network.delayMicroseconds + 100 }
 }

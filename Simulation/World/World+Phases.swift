@@ -51,9 +51,9 @@ extension World {
         clients.operators.raiseQuota()
         plan.keepDisksSlow()
         // Which machines are healed does not depend on how many faults there were.
-        faultDice = Dice(seed: setup.seed, .faults, number: 2)
+        faultDice = RandomStream(seed: setup.seed, .faults, number: 2)
         let core = chooseCore()
-        var dice = Dice(seed: setup.seed, .faults, number: 1)
+        var dice = RandomStream(seed: setup.seed, .faults, number: 1)
         for node in nodes where !core.contains(node.place) && !node.isRetired {
             plan.breakForGood(node, by: &dice)
         }

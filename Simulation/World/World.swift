@@ -45,11 +45,11 @@ public final class World {
     public let faults = FaultCounter()
     /// The points that the seed has switched on.
     public let chances: Chances
-    var processDice: Dice
-    var diskDice: Dice
+    var processDice: RandomStream
+    var diskDice: RandomStream
     /// Chance for clients: they draw from nothing else, or a seed would not give the same run again.
-    public var clientDice: Dice
-    var faultDice: Dice
+    public var clientDice: RandomStream
+    var faultDice: RandomStream
     private(set) var nodes: [SimulatedNode] = []
     // Made by `init`. Like all parts of the world they refer to it by `unowned(unsafe)`: it outlives them, for
     // nothing happens but by its `run`, and to count them at each step would cost a tenth of all time.
@@ -79,7 +79,7 @@ public final class World {
     /// The quota with which processes start from now on; nil for none.
     var quotaBytes: Int64?
     /// Who founds and scales the cluster, if its members organise themselves.
-    var organiser: Organiser?
+    var organiser: MembershipOperator?
     /// Some pages are bad on every machine: a member may refuse to start on them.
     var isRuined = false
 
@@ -93,13 +93,13 @@ public final class World {
         trace = Trace(keepsLines: keepsLines, onLine: onLine)
         chances = Chances(
             points: setup.chancePoints, odds: setup.chanceOdds,
-            dice: Dice(seed: setup.seed, .process, number: 1))
-        processDice = Dice(seed: setup.seed, .process)
-        diskDice = Dice(seed: setup.seed, .disk)
-        clientDice = Dice(seed: setup.seed, .clients)
-        faultDice = Dice(seed: setup.seed, .faults)
+            dice: RandomStream(seed: setup.seed, .process, number: 1))
+        processDice = RandomStream(seed: setup.seed, .process)
+        diskDice = RandomStream(seed: setup.seed, .disk)
+        clientDice = RandomStream(seed: setup.seed, .clients)
+        faultDice = RandomStream(seed: setup.seed, .faults)
         network = Network(
-            world: self, settings: setup.network, dice: Dice(seed: setup.seed, .network))
+            world: self, settings: setup.network, dice: RandomStream(seed: setup.seed, .network))
         invariants = Invariants(world: self)
         plan = FaultPlan(world: self)
         clients = ClientGroup(world: self)
@@ -123,7 +123,7 @@ public final class World {
         queue.add(at: moment, .anything { [self] in clients.ways.run(client, body) })
     }
 
-    func schedule(at moment: Moment, _ happening: consuming Happening) {
+    func schedule(at moment: Moment, _ happening: consuming EventAction) {
         queue.add(at: max(moment, now), happening)
     }
 
@@ -251,9 +251,9 @@ public final class World {
     ) -> SimulatedNode {
         let place = nodes.count
         let disk = SimulatedDisk(
-            dice: Dice(seed: setup.seed, .disk, number: UInt64(place + 1)), counter: faults)
+            dice: RandomStream(seed: setup.seed, .disk, number: UInt64(place + 1)), counter: faults)
         disk.faults = setup.disk
-        var dice = Dice(seed: setup.seed, .node, number: UInt64(place) << 32)
+        var dice = RandomStream(seed: setup.seed, .node, number: UInt64(place) << 32)
         let width = setup.clockDriftPerMillion
         let clock = NodeClock(
             startMicroseconds: dice.within(0...UInt64.seconds(1000)),

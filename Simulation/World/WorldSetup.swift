@@ -22,7 +22,7 @@ struct WorldSetup {
     var bufferWeight = 1
     var watchLimits = WatchLoopLimits()
     /// What a loop holds of the answers in parts that it has read, until they are sent; the rest is read twice.
-    var partsGatheredBytesMax = FrontLimits().partsGatheredBytesMax
+    var partsGatheredBytesMax = RouterLimits().partsGatheredBytesMax
     /// How often each byte of events that an event loop has not taken counts: with much of it the loop is passed
     /// over.
     var eventWeight = 1

@@ -8,7 +8,7 @@ public final class BoltCursor {
     /// A page on the way from the root to the present entry.
     private struct Level {
         var page: BoltPage
-        var room: BoltRoom
+        var room: BoltBuffer
         var position: Int
         /// The least key that may follow on this page, nil for any.
         var least: [UInt8]?
@@ -18,7 +18,7 @@ public final class BoltCursor {
     private var levels: [Level] = []
     private var start: UInt64?
     private var visited: [UInt64]
-    private var spare: [BoltRoom] = []
+    private var spare: [BoltBuffer] = []
     private var lastKey: [UInt8] = []
     private var hasKey = false
     private var entry: BoltEntry?
@@ -37,7 +37,7 @@ public final class BoltCursor {
     {
         self.database = database
         visited = []
-        let room = BoltRoom(byteCount: value.count)
+        let room = BoltBuffer(byteCount: value.count)
         room.bytes.copyMemory(from: value)
         let bytes = UnsafeRawBufferPointer(room.prefix(value.count))
         guard bytes.count >= BoltFormat.headerBytes else {
@@ -119,7 +119,7 @@ public final class BoltCursor {
         guard levels.count < BoltFormat.depthMax else {
             throw .damaged(page: number, reason: "the tree is deeper than \(levels.count) pages")
         }
-        let room = spare.popLast() ?? BoltRoom(byteCount: database.pageSize)
+        let room = spare.popLast() ?? BoltBuffer(byteCount: database.pageSize)
         let page = try database.readPage(number, into: room)
         let count = page.bytes.count / database.pageSize
         for visit in number..<(number + UInt64(count)) {

@@ -98,7 +98,7 @@ public final class BoltDatabase {
     ) throws(BoltError) -> Result<BoltMeta, BoltError>? {
         let size = BoltFormat.headerBytes + BoltFormat.metaBytes
         guard source.byteCount >= offset + UInt64(size) else { return nil }
-        let room = BoltRoom(byteCount: size)
+        let room = BoltBuffer(byteCount: size)
         try source.read(into: room.bytes, at: offset)
         let header = BoltPageHeader(UnsafeRawBufferPointer(room.bytes))
         let content = UnsafeRawBufferPointer(rebasing: room.bytes[BoltFormat.headerBytes...])
@@ -116,7 +116,7 @@ public final class BoltDatabase {
     }
 
     /// Reads a page of a tree with its overflow into `room`, and checks its head.
-    func readPage(_ number: UInt64, into room: BoltRoom) throws(BoltError) -> BoltPage {
+    func readPage(_ number: UInt64, into room: BoltBuffer) throws(BoltError) -> BoltPage {
         guard number >= 2, number < pageCount else {
             throw .damaged(page: number, reason: "it lies outside of the file's \(pageCount) pages")
         }
@@ -150,7 +150,7 @@ public final class BoltDatabase {
 }
 
 /// Memory that grows and is used again; confined to its owner.
-package final class BoltRoom {
+package final class BoltBuffer {
     package private(set) var bytes: UnsafeMutableRawBufferPointer
 
     package init(byteCount: Int = 0) {

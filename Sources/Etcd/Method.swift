@@ -1,5 +1,5 @@
 // Method.swift: the methods this server answers, in the order of their numbers.
-// Belongs here: names and kinds. Never here: handlers (Front.swift).
+// Belongs here: names and kinds. Never here: handlers (RequestRouter.swift).
 // Source: the services in etcd's rpc.proto, v3lock.proto and v3election.proto, and gRPC's health.proto.
 
 package import Calls

@@ -1,6 +1,6 @@
 // EtcdSurvivor.swift: what is left of an etcd cluster that has lost a majority: one member's directory.
 // Belongs here: taking it over without asking anybody. Never here: what becomes of the cluster (Recovery.swift), how
-// several members agree (TakeoverVote.swift).
+// several members agree (MigrationVote.swift).
 
 internal import Etcd
 internal import Member
@@ -47,10 +47,10 @@ struct EtcdSurvivor {
     /// - Returns: what is worth a word.
     func takeOver() throws(OfflineError) -> [String] {
         let directory = try layout.open(logFolder: nil, on: layout.disk())
-        let files = TakeoverFiles(directory)
+        let files = MigrationFiles(directory)
         var state =
             try storing(in: path) { () throws(StorageError) in try files.state() }
-            ?? TakeoverState(member.outline)
+            ?? MigrationState(member.outline)
         // Pages of another member have more than this one's log, and a cluster may have begun with them.
         let image = if let held = state.image { held } else { try files.makeImage(of: member) }
         (state.image, state.founded) = (image, image.digest)

@@ -134,7 +134,7 @@ package final class InputFile: BoltSource {
 
     /// The bytes at an offset, in `room` until that is used again.
     func part(
-        at offset: UInt64, _ count: Int, in room: BoltRoom
+        at offset: UInt64, _ count: Int, in room: BoltBuffer
     ) throws(OfflineError) -> UnsafeRawBufferPointer {
         room.reserve(count)
         let part = room.prefix(count)
@@ -144,7 +144,7 @@ package final class InputFile: BoltSource {
 
     /// A copy of the bytes at an offset.
     func bytes(at offset: UInt64, _ count: Int) throws(OfflineError) -> [UInt8] {
-        let room = BoltRoom(byteCount: count)
+        let room = BoltBuffer(byteCount: count)
         defer { withExtendedLifetime(room) {} }
         return Array(try part(at: offset, count, in: room))
     }
@@ -154,7 +154,7 @@ package final class InputFile: BoltSource {
         from start: UInt64 = 0, upTo end: UInt64,
         _ body: (UnsafeRawBufferPointer, UInt64) throws(OfflineError) -> Void
     ) throws(OfflineError) {
-        let room = BoltRoom(byteCount: 1 << 20)
+        let room = BoltBuffer(byteCount: 1 << 20)
         var offset = start
         while offset < end {
             let part = room.prefix(Int(min(UInt64(room.bytes.count), end - offset)))

@@ -26,7 +26,7 @@ package final class MartletImage {
     /// Opens it and compares its head with its length.
     package init(_ file: InputFile) throws(OfflineError) {
         self.file = file
-        let room = BoltRoom(byteCount: 100)
+        let room = BoltBuffer(byteCount: 100)
         let head = UnsafeRawBufferPointer(room.prefix(100))
         try reading(file.path) { () throws(BoltError) in
             try file.read(into: room.prefix(100), at: 0)

@@ -30,7 +30,7 @@ extension InputFile {
         }
         var isOpen = true
         defer { if isOpen { gzclose_r(source) } }
-        let room = BoltRoom(byteCount: partBytes)
+        let room = BoltBuffer(byteCount: partBytes)
         var size: UInt64 = 0
         while true {
             let count = gzread(source, room.bytes.baseAddress, UInt32(partBytes))

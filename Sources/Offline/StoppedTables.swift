@@ -1,5 +1,5 @@
 // StoppedTables.swift: the tables of a stopped member while they are changed, all at once or not at all.
-// Belongs here: from pages in memory to the disk. Never here: what is changed (Recovery.swift, EtcdV2Rest.swift),
+// Belongs here: from pages in memory to the disk. Never here: what is changed (Recovery.swift, EtcdV2Backfill.swift),
 // whether other members have to agree.
 
 internal import Member

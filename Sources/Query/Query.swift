@@ -12,7 +12,7 @@ protocol QueryExecution: AnyObject {
 }
 
 /// What the queries of one member share.
-package final class QueryPlaces: Sendable {
+package final class QuerySlots: Sendable {
     fileprivate let taken = Atomic<Int>(0)
     fileprivate let makeWorker: (@Sendable () -> any QueryWorker)?
     fileprivate let figures: @Sendable () -> MemberFigures
@@ -47,7 +47,7 @@ package final class Query: @unchecked Sendable {
     private let sql: String
     private let memoryBytesMax: Int
     private let pages: PinnedPages
-    private let places: QueryPlaces
+    private let places: QuerySlots
     private let worker: (any QueryWorker)?
     private let isStopped = Atomic<Bool>(false)
     private var execution: (any QueryExecution)?
@@ -58,7 +58,7 @@ package final class Query: @unchecked Sendable {
 
     /// Takes a slot and pins the committed state, which is the state that the query will read.
     package init(
-        _ sql: String, on store: PageStore, in places: QueryPlaces,
+        _ sql: String, on store: PageStore, in places: QuerySlots,
         memoryBytesMax: Int = memoryBytesMax
     ) throws(QueryFailure) {
         pages = try Self.admit(to: places, store)
@@ -67,7 +67,7 @@ package final class Query: @unchecked Sendable {
     }
 
     private static func admit(
-        to places: QueryPlaces, _ store: PageStore
+        to places: QuerySlots, _ store: PageStore
     ) throws(QueryFailure) -> PinnedPages {
         let open = places.taken.wrappingAdd(1, ordering: .relaxed).oldValue
         do throws(QueryFailure) {

@@ -52,7 +52,7 @@ public struct RaftNode: Sendable {
     var generator: SeededGenerator
 
     /// How long others were silent lately that live.
-    var silences = SilenceMemory()
+    var silences = HeartbeatGapHistory()
 
     /// What the others have answered since this member suspects its leader; nil once it has made way for another.
     var inquiry: Ballot?

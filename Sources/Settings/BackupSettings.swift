@@ -18,7 +18,7 @@ package struct BackupSettings: Sendable, Equatable {
     package var keep = 0
     package var source = Source.leader
     /// Where each is copied to; nil for nowhere.
-    package var bucket: BucketPlace?
+    package var bucket: BucketLocation?
     /// How fast one is written, and copied; nil for as fast as the disk takes it.
     package var bytesPerSecond: Int64?
 }

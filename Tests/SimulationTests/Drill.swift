@@ -19,14 +19,14 @@ final class Drill {
     struct Unprepared: Error { let step: String }
 
     let world: World
-    var dice: Dice
+    var dice: RandomStream
 
     init(members: Int, seed: UInt64) throws {
         let scenario = try ScenarioParser.parse(
             "members \(members)\nworkload kv", file: "drill.txt")
         world = World(setup: Swarm.setup(scenario, seed: seed), keepsLines: false)
         world.judges = .ownChecks
-        dice = Dice(seed: seed, .faults, number: 9)
+        dice = RandomStream(seed: seed, .faults, number: 9)
     }
 
     // MARK: steps

@@ -11,7 +11,7 @@ struct EventQueueTests {
     @Test("queue: events come by time, and in the order of adding at the same time")
     func order() {
         let queue = EventQueue()
-        var dice = Dice(seed: 3, .swarm)
+        var dice = RandomStream(seed: 3, .swarm)
         var expected: [(UInt64, Int)] = []
         var seen: [Int] = []
         // More than a queue has room for when it is new.
@@ -44,10 +44,10 @@ struct EventQueueTests {
 
     @Test("dice: one stream is not disturbed by another")
     func streams() {
-        var first = Dice(seed: 9, .network)
-        var other = Dice(seed: 9, .disk)
+        var first = RandomStream(seed: 9, .network)
+        var other = RandomStream(seed: 9, .disk)
         let alone = (0..<5).map { _ in first.next() }
-        var again = Dice(seed: 9, .network)
+        var again = RandomStream(seed: 9, .network)
         let mixed = (0..<5).map { _ in
             _ = other.next()
             return again.next()

@@ -203,7 +203,7 @@ struct HarnessExampleTests {
             }
         }
         let smaller = Minimiser.minimise(scenario, seed: 1, runsMax: 60, prepare: prepare)
-        #expect((smaller.faults ?? []).map(\.word) == [FaultWord.isolate], "\(smaller)")
+        #expect((smaller.faults ?? []).map(\.word) == [FaultKeyword.isolate], "\(smaller)")
         #expect(smaller.workloads == [] && smaller.operations == [], "\(smaller)")
         let world = SimulationRun.world(
             scenario, seed: 1, change: smaller, keepsLines: true, prepare: prepare)

@@ -81,7 +81,7 @@ struct InvariantTests {
     func soundDisk() throws {
         let damage = StorageError.corruptPage(page: 2, reason: "nobody knows")
         for isAtFault in [false, true] {
-            for news in [ReplicaNews.logFailed(.busy(what: "nothing")), .damaged(damage)] {
+            for news in [ReplicaNotification.logFailed(.busy(what: "nothing")), .damaged(damage)] {
                 let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
                 defer { world.release() }
                 world.found()
@@ -102,7 +102,7 @@ struct InvariantTests {
     func opening() {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        let disk = SimulatedDisk(dice: Dice(seed: 1, .disk), counter: FaultCounter())
+        let disk = SimulatedDisk(dice: RandomStream(seed: 1, .disk), counter: FaultCounter())
         let errors: [StorageError] = [
             .disk(.full(path: "log")), .disk(.failed(path: "db", operation: "read", code: 5)),
             .disk(.failed(path: "db", operation: "fdatasync", code: 5)),

@@ -129,7 +129,7 @@ extension Drill {
             _ = world.addNode(
                 identity: Identity(clusterID: 0xc1, memberID: row.id), founders: [], peers: rows)
         }
-        let heritage = TakeoverHeritage(
+        let heritage = EtcdClusterData(
             world: world, committed: 20, voters: rows.map(\.id), removals: [])
         func migrate(_ nodes: [SimulatedNode], through last: UInt64, earlierStarts: Int) {
             var outline = EtcdLogOutline()
@@ -138,9 +138,9 @@ extension Drill {
             }
             outline.committed = last
             for node in nodes {
-                node.takeover = TakeoverAgent(
+                node.takeover = MigrationAgent(
                     world: world, node: node, heritage: heritage,
-                    legacy: TakeoverLegacy(past: .common, outline: outline, rows: rows),
+                    legacy: EtcdMemberData(past: .common, outline: outline, rows: rows),
                     earlierStarts: earlierStarts)
                 world.start(node)
             }

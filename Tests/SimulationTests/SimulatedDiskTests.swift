@@ -9,7 +9,7 @@ import Testing
 @Suite("simulated disk")
 struct SimulatedDiskTests {
     private func disk(_ seed: UInt64 = 1) -> SimulatedDisk {
-        SimulatedDisk(dice: Dice(seed: seed, .disk), counter: FaultCounter())
+        SimulatedDisk(dice: RandomStream(seed: seed, .disk), counter: FaultCounter())
     }
 
     private func contents(_ disk: SimulatedDisk, _ path: String) throws -> [UInt8] {

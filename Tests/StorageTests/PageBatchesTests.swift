@@ -12,7 +12,7 @@ import Testing
         for (place, pages) in pages.enumerated() {
             var state = StoreState.empty
             state.index = UInt64(place + 1)
-            batches.append(Batch(state: state, pages: pages))
+            batches.append(PageBatch(state: state, pages: pages))
         }
         while batches.publishNext(through: count) != nil {}
         return batches
@@ -48,7 +48,7 @@ import Testing
         for number in 1...500 as ClosedRange<UInt32> {
             var state = StoreState.empty
             state.index = UInt64(number)
-            batches.append(Batch(state: state, pages: [number]))
+            batches.append(PageBatch(state: state, pages: [number]))
             _ = batches.publishNext(through: UInt64(number))
             guard number % 3 == 0 else { continue }
             while let pages = batches.takeOldest(through: UInt64(number) - 1) { taken += pages }

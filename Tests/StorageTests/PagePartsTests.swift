@@ -21,7 +21,7 @@ import Testing
         var cut: [UInt32] = []
         while let page = pending.takeCut() { cut.append(page) }
         #expect(cut == [4, 3] && pending.pages == [1])
-        pending.encode(Batch(state: .empty, pages: [1]))
+        pending.encode(PageBatch(state: .empty, pages: [1]))
         #expect(pending.encoded?.pages == [1])
         #expect(pending.sealed(index: 3, term: 2).state.index == 3)
         pending.clear(pageCount: 7)

@@ -174,7 +174,7 @@ import Testing
         let newer = try SnapshotStaging.open(
             disk: try member.disk.memberCopy(), directory: "data",
             base: leader.store.committedState)
-        #expect(newer.have == SnapshotHave(leader.store.committedState))
+        #expect(newer.have == SnapshotBaseline(leader.store.committedState))
     }
 
     @Test("what was staged is kept over a restart, until the log has caught up without it")
@@ -249,18 +249,19 @@ import Testing
         let have = staging.have
         #expect(have.segments.count == 2)
         let bytes = have.encoded()
-        #expect(SnapshotHave(decoding: bytes) == have)
+        #expect(SnapshotBaseline(decoding: bytes) == have)
         for length in 0..<bytes.count {
-            #expect(SnapshotHave(decoding: Array(bytes.prefix(length))) == nil)
+            #expect(SnapshotBaseline(decoding: Array(bytes.prefix(length))) == nil)
         }
-        #expect(SnapshotHave(decoding: bytes + [0]) == nil)
-        #expect(SnapshotHave(decoding: [1, 65, 0, 0]) == nil)
-        #expect(SnapshotHave(decoding: [1, 0, 1, 0x10]) == nil)
+        #expect(SnapshotBaseline(decoding: bytes + [0]) == nil)
+        #expect(SnapshotBaseline(decoding: [1, 65, 0, 0]) == nil)
+        #expect(SnapshotBaseline(decoding: [1, 0, 1, 0x10]) == nil)
         // Two segments that end at the same page
         let twice =
             [UInt8](arrayLiteral: 1, 2, 0, 0) + [5, 0, 0, 0] + [UInt8](repeating: 0, count: 8)
         #expect(
-            SnapshotHave(decoding: twice + [5, 0, 0, 0] + [UInt8](repeating: 0, count: 8)) == nil)
+            SnapshotBaseline(decoding: twice + [5, 0, 0, 0] + [UInt8](repeating: 0, count: 8))
+                == nil)
         let state = leader.store.committedState
         #expect(StoreState(decoding: state.encoded()) == state)
         #expect(StoreState(decoding: state.encoded() + [0]) == nil)

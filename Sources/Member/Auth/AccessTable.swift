@@ -23,7 +23,7 @@ package enum AccessNeed: Equatable, Sendable {
 }
 
 /// Who checks what a method needs.
-package enum AccessPlace: Equatable, Sendable {
+package enum AccessStage: Equatable, Sendable {
     /// The member that was asked, as soon as the request comes; only for methods that read nothing of the store.
     case onArrival
     /// The member that was asked, after it has pinned the state that it reads.
@@ -37,7 +37,7 @@ package enum AccessPlace: Equatable, Sendable {
 /// One line of the table.
 package struct AccessRule: Equatable, Sendable {
     package let need: AccessNeed
-    package let place: AccessPlace
+    package let place: AccessStage
 }
 
 extension Method {

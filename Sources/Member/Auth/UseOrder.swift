@@ -1,5 +1,5 @@
 // UseOrder.swift: what is known by digest, in the order in which it was used.
-// Belongs here: the order. Never here: what is kept, for how long (LoginClock.swift, PasswordMemory.swift).
+// Belongs here: the order. Never here: what is kept, for how long (LoginClock.swift, PasswordCache.swift).
 // A doubly linked list: using something again takes a moment and no memory, however often it is done.
 
 /// Values by digest; the one that was set longest ago is the first.

@@ -13,9 +13,9 @@ struct DueWork {
     /// Leases whose remaining time is to be written down.
     var checkpoints: [Int64] = []
     /// Answers that wait for the checkpoints.
-    var renewed: [Batch.Answer] = []
+    var renewed: [ProposedBatch.Answer] = []
     /// Answers to keep-alives that came too late; each waits until its lease is revoked.
-    var late: [(lease: Int64, answer: Batch.Answer)] = []
+    var late: [(lease: Int64, answer: ProposedBatch.Answer)] = []
     var compactTo: Int64?
     var compacts = false
     var packs = false
@@ -45,12 +45,12 @@ struct BackgroundWork {
     private var nextLeaseCheckpoint = Tick(milliseconds: 0)
     private var urgentCheckpoints: [Int64] = []
     /// Answers that leave with the checkpoints above.
-    private var renewalWaiters: [Batch.Answer] = []
+    private var renewalWaiters: [ProposedBatch.Answer] = []
     /// Answers that leave with the revocation of their lease.
-    private var lateWaiters: [(lease: Int64, answer: Batch.Answer)] = []
+    private var lateWaiters: [(lease: Int64, answer: ProposedBatch.Answer)] = []
     private var nextCompactionStep: Tick?
     /// Waits for compaction, which makes the holes.
-    private var packing = Packing()
+    private var packing = Defragmentation()
     private var nextGiveBack: Tick?
     /// The beginning of the turn with the last step, until that turn has ended.
     private var stepBegan: Tick?
@@ -106,12 +106,12 @@ struct BackgroundWork {
     }
 
     /// Another member leads from now on, or nobody; returns the answers that will not come.
-    mutating func followed() -> [Batch.Answer] {
+    mutating func followed() -> [ProposedBatch.Answer] {
         defer { (renewalWaiters, lateWaiters) = ([], []) }
         isLeading = false
         urgentCheckpoints = []
         nextCompactionStep = nil
-        packing = Packing()
+        packing = Defragmentation()
         nextGiveBack = nil
         return renewalWaiters + lateWaiters.map(\.answer)
     }
@@ -124,13 +124,13 @@ struct BackgroundWork {
     }
 
     /// Writes a renewed lease down as full again (L11), and then answers.
-    mutating func checkpointSoon(_ id: Int64, answering answer: Batch.Answer) {
+    mutating func checkpointSoon(_ id: Int64, answering answer: ProposedBatch.Answer) {
         urgentCheckpoints.append(id)
         renewalWaiters.append(answer)
     }
 
     /// Revokes what has expired without waiting for the next look at leases; answers once this one is gone (L3).
-    mutating func expireNow(_ id: Int64, answering answer: Batch.Answer) {
+    mutating func expireNow(_ id: Int64, answering answer: ProposedBatch.Answer) {
         nextLeaseCheck = pausedUntil
         lateWaiters.append((id, answer))
     }
@@ -244,7 +244,7 @@ struct BackgroundWork {
         packing.nextStep = packing.nextStep.map { max($0, later) }
     }
 
-    /// Packing met a page that can't be read: tried again it would take all other work of its batch with it.
+    /// Defragmentation met a page that can't be read: tried again it would take all other work of its batch with it.
     mutating func giveUpPacking() {
         packing.giveUp()
     }
@@ -283,7 +283,7 @@ struct BackgroundWork {
 
     /// Does what was due, inside the batch's transaction.
     mutating func run(
-        _ due: DueWork, on executor: Executor, answers: inout [Batch.Answer],
+        _ due: DueWork, on executor: Executor, answers: inout [ProposedBatch.Answer],
         output: any ReplicaOutput
     ) throws(RequestFailure) {
         try expire(due.expired, on: executor, output: output)
@@ -331,7 +331,7 @@ struct BackgroundWork {
 
     /// Answers late keep-alives whose lease is gone; the others wait for the batch that revokes it, if one may.
     private mutating func answerLate(
-        _ due: DueWork, on executor: Executor, answers: inout [Batch.Answer]
+        _ due: DueWork, on executor: Executor, answers: inout [ProposedBatch.Answer]
     ) {
         for waiter in due.late {
             // One that was granted since under the same id is another lease.
@@ -342,7 +342,8 @@ struct BackgroundWork {
             guard !executor.isCorrupt else {
                 // etcd's leader would not answer before the alarm is over, nor any other message of the stream.
                 answers.append(
-                    Batch.Answer(to: waiter.answer.origin, .failure(EtcdError.corrupt.status)))
+                    ProposedBatch.Answer(
+                        to: waiter.answer.origin, .failure(EtcdError.corrupt.status)))
                 continue
             }
             lateWaiters.append(waiter)

@@ -1,6 +1,6 @@
 // ClusterSearch.swift: a member without data, started with --martlet-members, until it belongs to a cluster.
 // Belongs here: what it answers, whom it asks for a place, the order that it writes down. Never here: when it asks and
-// over which connection (MembersStart.swift), which order it takes (FoundingSeat.swift), how members are added
+// over which connection (AutomaticJoin.swift), which order it takes (BootstrapParticipant.swift), how members are added
 // (Executor+Joining.swift).
 // Why it waits: an empty directory is that of a first start, or of a member whose disk was lost. So it never founds by
 // itself, however long it sees nobody.
@@ -10,7 +10,7 @@ package import Storage
 
 /// A member that looks for its cluster.
 package struct ClusterSearch: Sendable {
-    private var seat: FoundingSeat
+    private var seat: BootstrapParticipant
     private let directory: DataDirectory
     /// The directory is that of a member of a cluster that runs.
     private var hasJoined = false
@@ -28,19 +28,19 @@ package struct ClusterSearch: Sendable {
         let hasData = try isOwned ? true : directory.hasData()
         guard wasRemoved || !hasData else { return nil }
         let isLost = try wasRemoved ? true : directory.wasRefused()
-        seat = FoundingSeat(name: name, peerURLs: peerURLs, number: number, isLost: isLost)
+        seat = BootstrapParticipant(name: name, peerURLs: peerURLs, number: number, isLost: isLost)
         self.directory = directory
     }
 
     // MARK: being asked
 
     /// What it tells whoever asks who is there; nil for what only a member of a cluster can answer.
-    package func answer(challenge: Bytes) -> SeatAnswer? {
+    package func answer(challenge: Bytes) -> ParticipantResponse? {
         hasJoined ? nil : seat.answer(challenge: challenge)
     }
 
     /// Takes an order to found and writes it down, before anybody can hear of it; returns why not, or nil.
-    package mutating func take(_ order: FoundOrder) -> String? {
+    package mutating func take(_ order: BootstrapProposal) -> String? {
         guard !hasJoined else { return "\(seat.name) belongs to a cluster" }
         guard failure == nil else { return "the disk of \(seat.name) has failed" }
         let isRepeated = seat.order == order
@@ -78,9 +78,9 @@ package struct ClusterSearch: Sendable {
     }
 
     /// Takes what was found at the places that the settings lead to; nil where nobody answers.
-    package mutating func look(at found: [(place: String, seat: SeatAnswer?)]) -> Sight {
+    package mutating func look(at found: [(place: String, seat: ParticipantResponse?)]) -> Sight {
         var sight = Sight()
-        var others: [SeatAnswer] = []
+        var others: [ParticipantResponse] = []
         for (index, (place, answer)) in found.enumerated() {
             guard let answer else {
                 sight.reasons.append("\(place) does not answer")
@@ -126,7 +126,7 @@ package struct ClusterSearch: Sendable {
         case refused(String)
 
         /// - Parameter member: who answers.
-        package init(_ outcome: RequestOutcome, of member: SeatAnswer) {
+        package init(_ outcome: RequestOutcome, of member: ParticipantResponse) {
             guard case .message(let bytes) = outcome else {
                 let reason = outcome.refusal ?? ""
                 let isFull = reason == EtcdError.notCapable.rawValue

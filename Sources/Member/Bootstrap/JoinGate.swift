@@ -41,7 +41,8 @@ package struct JoinGate: Sendable {
     }
 
     /// Why a question is not answered; nil if it is.
-    package func refusal(_ question: ProvenQuestion, _ kind: PeerFrame, now: Tick) -> String? {
+    package func refusal(_ question: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String?
+    {
         switch key {
         case .closed:
             return
@@ -63,8 +64,8 @@ package struct JoinGate: Sendable {
     /// A question as another member takes it, which gave this challenge.
     package func question(
         _ content: [UInt8], _ kind: PeerFrame, to challenge: Bytes
-    ) -> ProvenQuestion {
-        var question = ProvenQuestion.with {
+    ) -> AuthenticatedRequest {
+        var question = AuthenticatedRequest.with {
             ($0.content, $0.challenge) = (Bytes(content), challenge)
         }
         if case .secret(let secret) = key {
@@ -74,7 +75,7 @@ package struct JoinGate: Sendable {
     }
 
     private static func proof(
-        of question: ProvenQuestion, _ kind: PeerFrame, _ secret: [UInt8]
+        of question: AuthenticatedRequest, _ kind: PeerFrame, _ secret: [UInt8]
     ) -> [UInt8] {
         SecretDigest.of(
             [kind.rawValue] + question.challenge.array + question.content.array, key: secret)

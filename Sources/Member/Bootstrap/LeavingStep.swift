@@ -1,5 +1,5 @@
 // LeavingStep.swift: what `martlet leave --if-beyond` does next.
-// Belongs here: the decision. Never here: asking (MembersCommand.swift), who is beyond the number (ClusterShape.swift).
+// Belongs here: the decision. Never here: asking (MembersCommand.swift), who is beyond the number (DesiredMembership.swift).
 
 package import Etcd
 internal import Storage
@@ -29,7 +29,7 @@ package enum LeavingStep: Equatable, Sendable {
             self = .done
             return
         }
-        let shape = ClusterShape(
+        let shape = DesiredMembership(
             members: answer.members.map(MemberRow.init), declared: .anyNumber)
         // The cluster has heard a later version: of a Kubernetes that was restored since.
         self =

@@ -38,7 +38,7 @@ package final class PeerDirectory {
     /// Whether it migrated as the only member, from a server that had run; a restore that never ran is deliberate.
     private var migratedAlone = false
     /// What this member agreed on when its cluster came from etcd.
-    package private(set) var takeover: TakeoverState?
+    package private(set) var takeover: MigrationState?
 
     private let ownID: UInt64
     private let isFounding: Bool
@@ -74,7 +74,7 @@ package final class PeerDirectory {
     ///   - takeover: what it agreed on when its cluster came from etcd.
     package convenience init(
         _ stored: StoredIdentity, beginningWith store: OpenedStore, status: SharedStatus,
-        advertising urls: [String] = [], takeover: TakeoverState? = nil
+        advertising urls: [String] = [], takeover: MigrationState? = nil
     ) {
         let isFounder = !stored.founders.isEmpty
         self.init(
@@ -147,7 +147,7 @@ package final class PeerDirectory {
 
     /// The same for the request of a member that waits to migrate etcd's data.
     package func notice(
-        _ question: TakeoverQuestion, showing certificate: (any HostCertificate)? = nil,
+        _ question: MigrationRequest, showing certificate: (any HostCertificate)? = nil,
         by identity: Identity
     ) -> Supersession? {
         guard supersession == nil, certificate?.isForMember(at: question.peerURLs) ?? true else {
@@ -213,7 +213,9 @@ package final class PeerDirectory {
 
     /// What this member tells one that looks for a cluster; nil as long as it knows no more than what it was told
     /// itself.
-    package func seat(of identity: Identity, named name: String, challenge: Bytes) -> SeatAnswer? {
+    package func seat(of identity: Identity, named name: String, challenge: Bytes)
+        -> ParticipantResponse?
+    {
         guard let known = answer(to: .empty, by: identity) else { return nil }
         return .with {
             $0.state = known.isFounding ? .founding : .running

@@ -50,12 +50,12 @@ package enum PeerFrame: UInt8 {
     /// is answered by a `bootstrapAnswer`.
     case takeoverQuestion = 17
     case takeoverPiece = 18
-    /// Channel bootstrap: who is there; answered, as the next three are, by a `bootstrapAnswer` (SeatAnswer).
+    /// Channel bootstrap: who is there; answered, as the next three are, by a `bootstrapAnswer` (ParticipantResponse).
     case seatQuestion = 19
-    /// Channel bootstrap: a member that waits is to found a cluster with others (`ProvenQuestion` of `FoundOrder`).
+    /// Channel bootstrap: a member that waits is to found a cluster with others (`AuthenticatedRequest` of `BootstrapProposal`).
     case foundOrder = 20
-    /// Channel bootstrap: a member without data wants to join (`ProvenQuestion` of `MemberReplaceRequest`).
+    /// Channel bootstrap: a member without data wants to join (`AuthenticatedRequest` of `MemberReplaceRequest`).
     case joinQuestion = 21
-    /// Channel bootstrap: how many members there are to be (`ProvenQuestion` of `DeclareMembersRequest`).
+    /// Channel bootstrap: how many members there are to be (`AuthenticatedRequest` of `DeclareMembersRequest`).
     case declareQuestion = 22
 }

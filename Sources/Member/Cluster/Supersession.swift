@@ -82,7 +82,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
     }
 
     /// Judges the request of a member that waits to migrate etcd's data; nil if it is no evidence.
-    init?(_ question: TakeoverQuestion, to own: Own) {
+    init?(_ question: MigrationRequest, to own: Own) {
         guard question.clusterID == own.identity.clusterID, own.hasAlwaysBeenAlone,
             !own.knows(question.from)
         else { return nil }

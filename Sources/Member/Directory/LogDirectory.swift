@@ -73,7 +73,7 @@ package struct LogDirectory {
         let isHome = try onDisk { () throws(DiskError) in try disk.exists(home) }
         guard try holdsLog(target, disk) else {
             guard hasBegun else { return .unmarked(target) }
-            guard isHome else { throw LogRift.noLog(target, directory).error }
+            guard isHome else { throw LogMismatch.noLog(target, directory).error }
             return known.map { .apart($0) } ?? .within
         }
         let owner = try LogMark.read("\(target)/\(ownerName)", disk)
@@ -81,10 +81,10 @@ package struct LogDirectory {
         if let known, let owner, owner.isShared(with: known) {
             return .apart(LogMark(marks: known.marks, place: target))
         }
-        guard hasBegun else { throw LogRift.noData(target, directory).error }
-        guard !isHome else { throw LogRift.twoLogs(old, target, directory).error }
+        guard hasBegun else { throw LogMismatch.noData(target, directory).error }
+        guard !isHome else { throw LogMismatch.twoLogs(old, target, directory).error }
         guard owner == nil else {
-            throw LogRift.strangers(target, directory, used: owner?.place ?? "").error
+            throw LogMismatch.strangers(target, directory, used: owner?.place ?? "").error
         }
         return .unmarked(target)
     }
@@ -104,13 +104,13 @@ package struct LogDirectory {
         let ownerPath = "\(mark.place)/\(ownerName)"
         // Looked for first: nothing is made where the disk is not mounted.
         guard try LogMark.read(ownerPath, disk) != nil else {
-            throw LogRift.noLog(mark.place, directory).error
+            throw LogMismatch.noLog(mark.place, directory).error
         }
         let lock = try lock(mark.place, disk)
         // Whoever had the lock until now may have renewed it.
         guard let owner = try LogMark.read(ownerPath, disk), owner.isShared(with: mark) else {
             let used = try LogMark.read(ownerPath, disk)?.place ?? ""
-            throw LogRift.strangers(mark.place, directory, used: used).error
+            throw LogMismatch.strangers(mark.place, directory, used: used).error
         }
         return lock
     }
@@ -199,7 +199,7 @@ package struct LogDirectory {
 }
 
 /// Why a data directory and a log are not taken for one member's.
-private enum LogRift {
+private enum LogMismatch {
     /// There is no log where that of the directory should be.
     case noLog(String, String)
     /// There is a log, and a directory without anything.

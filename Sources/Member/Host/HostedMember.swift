@@ -18,7 +18,7 @@ package final class HostedMember: @unchecked Sendable {
     private let inbox: ReplicaInbox
     /// What a turn took; two buffers take turns with the inbox'.
     private var requests: [ReplicaRequest] = []
-    private var news: [ReplicaNews] = []
+    private var news: [ReplicaNotification] = []
     private var isStopped = false
 
     /// Puts a member together on a store that was opened; nothing runs yet.
@@ -79,7 +79,7 @@ package final class HostedMember: @unchecked Sendable {
     package func stop() { isStopped = true }
 
     /// Takes news of the log, on its writer's thread.
-    package func take(_ news: ReplicaNews, on host: some MemberHost) {
+    package func take(_ news: ReplicaNotification, on host: some MemberHost) {
         inbox.add(news)
         if case .logFailed = news { checkpoints.logFailed() }
         if checkpoints.isAwaited { host.resumeCheckpoints() }

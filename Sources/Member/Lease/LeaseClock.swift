@@ -60,7 +60,7 @@ struct LeaseClock: Sendable {
     // A binary heap, soonest first; ties by id, so that expiry is the same on every run.
     private var heap: [(deadline: Tick, id: Int64)] = []
     // Where loops renew leases; copies of this share it.
-    private var board = LeaseBoard()
+    private var board = SharedLeases()
     // When the last long turn began, and until when leases are judged as of then.
     private var stall = (began: Tick(milliseconds: 0), until: Tick(milliseconds: 0))
     /// The last log entry that is committed: no lease ends before the entry that wrote it down is.
@@ -156,7 +156,7 @@ struct LeaseClock: Sendable {
     }
 
     /// Begins to share leases by an empty board.
-    mutating func use(_ board: LeaseBoard) {
+    mutating func use(_ board: SharedLeases) {
         board.clear()
         self.board = board
     }

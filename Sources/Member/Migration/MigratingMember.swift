@@ -1,5 +1,5 @@
 // MigratingMember.swift: what a member with etcd's data tells members that have none, while it waits for a majority.
-// Belongs here: the two responses. Never here: what the asker concludes (FounderAnswer.swift, FoundingSeat.swift).
+// Belongs here: the two responses. Never here: what the asker concludes (BootstrapVerdict.swift, BootstrapParticipant.swift).
 // They are those of a member without a leader, so that earlier releases bootstrap no cluster beside it either.
 
 package import Etcd
@@ -25,7 +25,7 @@ package struct MigratingMember {
     }
 
     /// For a member that starts with --martlet-members, and for `martlet found`.
-    package var seat: SeatAnswer {
+    package var seat: ParticipantResponse {
         let own = members.first { $0.id == identity.memberID }
         return .with {
             ($0.state, $0.hasNoLeader, $0.clusterID) = (.running, true, identity.clusterID)

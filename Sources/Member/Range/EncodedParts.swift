@@ -4,7 +4,7 @@
 internal import DequeModule
 
 /// What encoded parts of all answers may hold together until they are sent; confined to its thread.
-package final class PartsRoom {
+package final class PartsBudget {
     private let bytesMax: Int
     fileprivate(set) var bytes = 0
 
@@ -22,13 +22,13 @@ final class EncodedParts {
     private static let bytesMax = 16 << 20
 
     /// Nil where the rest of each answer is read twice.
-    private let room: PartsRoom?
+    private let room: PartsBudget?
     private var parts = Deque<[UInt8]>()
     private var heldBytes = 0
     /// The bytes of all parts that ever were here.
     private(set) var byteCount = 0
 
-    init(in room: PartsRoom?) {
+    init(in room: PartsBudget?) {
         self.room = room
     }
 

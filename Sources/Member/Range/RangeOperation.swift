@@ -93,7 +93,7 @@ package final class RangeOperation {
     package init(
         request: RangeRequest, reader: KeyReader, revision: Int64?, header: ResponseHeader,
         splits: Bool, streams: Bool = false,
-        wholeBytesMax: Int = RangeLimits.wholeAnswerBytesMax, room: PartsRoom? = nil,
+        wholeBytesMax: Int = RangeLimits.wholeAnswerBytesMax, room: PartsBudget? = nil,
         knownCount: KnownCount?,
         writer: ProtoWriter = ProtoWriter()
     ) throws(StorageError) {

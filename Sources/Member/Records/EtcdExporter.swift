@@ -105,7 +105,7 @@ package final class EtcdExporter {
                     + WireSize.bytes(5, sizes.valueBytes)
             }
             tree.count(
-                keyBytes: EtcdPlace.bytesCount + (change.isLive ? 0 : 1), valueBytes: size)
+                keyBytes: EtcdRevision.bytesCount + (change.isLive ? 0 : 1), valueBytes: size)
             passed(change.revision)
             if reader.isPast(bound) { break }
         }
@@ -134,7 +134,7 @@ package final class EtcdExporter {
                 record.tombstoneRecord(key: changes.key)
             }
             add(
-                EtcdPlace(
+                EtcdRevision(
                     main: change.revision.main, sub: change.revision.sub,
                     isTombstone: !change.isLive), record.bytes, to: tree)
             passed(change.revision)
@@ -150,12 +150,12 @@ package final class EtcdExporter {
     private func endHistory(_ tree: BoltTreeWriter) throws(StorageError) {
         let current = try reader.currentRevision()
         // As etcdutl raises a revision: a record without content at the new one.
-        if current > lastRevision { add(EtcdPlace(main: current), [], to: tree) }
+        if current > lastRevision { add(EtcdRevision(main: current), [], to: tree) }
         tree.finish()
         self.tree = nil
     }
 
-    private func add(_ place: EtcdPlace, _ value: [UInt8], to tree: BoltTreeWriter) {
+    private func add(_ place: EtcdRevision, _ value: [UInt8], to tree: BoltTreeWriter) {
         self.place.removeAll(keepingCapacity: true)
         place.append(to: &self.place)
         add(self.place, value, to: tree)
@@ -211,7 +211,7 @@ package final class EtcdExporter {
         var entries = [(Array("consistent_index".utf8), EtcdNumber.bytes(1))]
         entries.append((Array("term".utf8), EtcdNumber.bytes(1)))
         guard let compacted = try compactor.compacted() else { return entries }
-        let place = EtcdPlace(main: compacted).bytes
+        let place = EtcdRevision(main: compacted).bytes
         entries.append((Array("scheduledCompactRev".utf8), place))
         // Without this etcd removes, when it starts, what a running compaction had left.
         if try !compactor.isPending() { entries.append((Array("finishedCompactRev".utf8), place)) }

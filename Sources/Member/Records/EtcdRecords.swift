@@ -36,7 +36,7 @@ struct EtcdAlarm: FieldMessage {
 
 /// The place of a change as etcd's bucket `key` has it: 8 bytes main, "_", 8 bytes sub, big endian, and "t" of
 /// a tombstone.
-package struct EtcdPlace: Equatable {
+package struct EtcdRevision: Equatable {
     static let bytesCount = 17
     static let tombstoneMark = UInt8(ascii: "t")
 

@@ -10,7 +10,7 @@ internal import Raft
 internal import Storage
 
 /// A batch that waits for its commit.
-struct Batch {
+struct ProposedBatch {
     /// An answer that leaves with the commit.
     struct Answer {
         let origin: RequestOrigin
@@ -53,9 +53,9 @@ struct Batch {
 /// The batches whose fate is open.
 struct BatchesInFlight {
     /// Of this leadership, oldest first.
-    private var batches: [Batch] = []
+    private var batches: [ProposedBatch] = []
     /// Of a leadership that ended, whose fate the log will show; oldest first.
-    private var orphans: [Batch] = []
+    private var orphans: [ProposedBatch] = []
     /// When the last batch was begun.
     private(set) var lastBegun = Tick(milliseconds: 0)
 
@@ -95,7 +95,7 @@ struct BatchesInFlight {
     // MARK: answers
 
     /// Adds a batch whose entry was proposed.
-    mutating func add(_ batch: Batch) {
+    mutating func add(_ batch: ProposedBatch) {
         precondition(
             batches.last.map { $0.index < batch.index } ?? true,
             "batch \(batch.index) comes after \(batches.last?.index ?? 0)")
@@ -103,7 +103,7 @@ struct BatchesInFlight {
     }
 
     /// Has answers leave with the first batch that reaches an entry; false if none here does.
-    mutating func hold(_ answers: [Batch.Answer], until index: UInt64) -> Bool {
+    mutating func hold(_ answers: [ProposedBatch.Answer], until index: UInt64) -> Bool {
         guard let place = batches.firstIndex(where: { $0.index >= index }) else { return false }
         batches[place].answers += answers
         return true
@@ -112,7 +112,7 @@ struct BatchesInFlight {
     /// Takes the oldest batch if its entry is committed.
     ///
     /// - Parameter index: what is committed.
-    mutating func takeCommitted(through index: UInt64) -> Batch? {
+    mutating func takeCommitted(through index: UInt64) -> ProposedBatch? {
         guard let first = batches.first, first.index <= index else { return nil }
         return batches.removeFirst()
     }
@@ -127,8 +127,8 @@ struct BatchesInFlight {
 
     /// Takes the orphans up to an entry, oldest first, each with whether it is what the log has there.
     mutating func takeOrphans(
-        through index: UInt64, isAgreed: (Batch) -> Bool
-    ) -> [(batch: Batch, isAgreed: Bool)] {
+        through index: UInt64, isAgreed: (ProposedBatch) -> Bool
+    ) -> [(batch: ProposedBatch, isAgreed: Bool)] {
         guard let first = orphans.first, first.index <= index else { return [] }
         let count = orphans.firstIndex { $0.index > index } ?? orphans.count
         defer { orphans.removeFirst(count) }
@@ -136,21 +136,21 @@ struct BatchesInFlight {
     }
 
     /// Takes the orphans that were cut off the log.
-    mutating func takeOrphans(after index: UInt64) -> [Batch] {
+    mutating func takeOrphans(after index: UInt64) -> [ProposedBatch] {
         guard let last = orphans.last, last.index > index else { return [] }
         defer { orphans.removeAll { $0.index > index } }
         return orphans.filter { $0.index > index }
     }
 
     /// Takes the answers of all, which will not come.
-    mutating func takeAnswers() -> [Batch.Answer] {
+    mutating func takeAnswers() -> [ProposedBatch.Answer] {
         defer { (orphans, batches) = ([], []) }
         return (orphans + batches).flatMap(\.answers)
     }
 
     #if SIMULATION
         /// Takes the answers of the newest batch before its commit, for `ServerBug.answeredBeforeCommit`.
-        mutating func takeNewestAnswers() -> [Batch.Answer] {
+        mutating func takeNewestAnswers() -> [ProposedBatch.Answer] {
             let place = batches.count - 1
             defer { batches[place].answers = [] }
             return batches[place].answers

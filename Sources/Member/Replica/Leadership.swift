@@ -35,7 +35,7 @@ struct Leadership {
     /// When a reader began to keep so much memory that no batch is begun; nil if none does.
     private(set) var heldUpSince: Tick?
     /// Entries that other members lack and that could not be read yet.
-    var lateLoads = LateLoads()
+    var lateLoads = DeferredEntryReads()
 
     init(termStart: LogIndex, since: Tick) {
         (self.termStart, self.since) = (termStart, since)

@@ -1,16 +1,16 @@
 // Repair.swift: what of this member's database is damaged, and how far its repair is.
-// Belongs here: keeping that, and whom to ask next. Never here: what a member does about it (Replica+Damage.swift).
+// Belongs here: keeping that, and whom to ask next. Never here: what a member does about it (Replica+Corruption.swift).
 
 package import Storage
 
 /// What of the database is known to be wrong.
-package enum Damage: Equatable, Sendable {
+package enum Corruption: Equatable, Sendable {
     /// These pages do not match their checksums.
     case pages([UInt32])
     /// The database differs from the leader's in an unknown place.
     case everything
 
-    func merged(with other: Damage) -> Damage {
+    func merged(with other: Corruption) -> Corruption {
         guard case .pages(let known) = self, case .pages(let more) = other else {
             return .everything
         }
@@ -31,7 +31,7 @@ package enum Damage: Equatable, Sendable {
 
 /// The way from damage to a whole database.
 struct Repair {
-    private(set) var damage: Damage?
+    private(set) var damage: Corruption?
     /// Nothing is applied any more, until a new start: what would be built on is damaged.
     private(set) var isStalled = false
     /// How often another member was asked for good copies since this process began.
@@ -39,7 +39,7 @@ struct Repair {
     private var nextAttempt = Tick(milliseconds: 0)
 
     /// Notes damage, which is due at once; false if it is known already.
-    mutating func found(_ more: Damage, now: Tick) -> Bool {
+    mutating func found(_ more: Corruption, now: Tick) -> Bool {
         let all = damage?.merged(with: more) ?? more
         guard all != damage else { return false }
         damage = all
@@ -51,7 +51,7 @@ struct Repair {
     mutating func stall() { isStalled = true }
 
     /// What something has to be done about now; the next time is after a pause, in milliseconds.
-    mutating func takeDue(now: Tick, pause: UInt64) -> Damage? {
+    mutating func takeDue(now: Tick, pause: UInt64) -> Corruption? {
         guard let damage, now >= nextAttempt else { return nil }
         nextAttempt = now.advanced(milliseconds: pause)
         return damage

@@ -88,7 +88,7 @@ extension Replica {
         for loop in status.takeWishes(publication.loops) { output.post(.published, to: loop) }
     }
 
-    private func deliver(_ batch: Batch) {
+    private func deliver(_ batch: ProposedBatch) {
         if let events = batch.events {
             deliver(events, revision: batch.header.revision)
         } else {
@@ -99,7 +99,7 @@ extension Replica {
     }
 
     /// Tells what a batch did, for it is committed.
-    private func conclude(_ batch: Batch) {
+    private func conclude(_ batch: ProposedBatch) {
         status.counts.add(batch.operations)
         if let leaseExpired { batch.expiries.forEach(leaseExpired) }
         for lease in batch.grants { tip?.executor.leases.begin(lease, now: now) }
@@ -137,7 +137,7 @@ extension Replica {
             deliver(events, revision: revision)
         } catch {
             // Who watches finds them in the history once it is mended.
-            guard let damage = Damage(error) else { throw error }
+            guard let damage = Corruption(error) else { throw error }
             found(damage, because: error)
             skip(through: revision)
         }
@@ -194,7 +194,7 @@ extension Replica {
         inFlight.takeOrphans(after: index).forEach(failOrphan)
     }
 
-    private func failOrphan(_ batch: Batch) {
+    private func failOrphan(_ batch: ProposedBatch) {
         for answer in batch.answers { fail(answer.origin, .timeoutLeaderFailure) }
     }
 }

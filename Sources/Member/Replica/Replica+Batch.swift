@@ -106,7 +106,7 @@ extension Replica {
             now: now, term: node.term.rawValue, bytesInUse: status.bytesInUse,
             isDiskFull: diskRoom.isFull, recordsEvents: publication.isWatched,
             logIndex: node.last.index.next.rawValue)
-        var answers: [Batch.Answer] = []
+        var answers: [ProposedBatch.Answer] = []
         answers.reserveCapacity(chunk.count)
         var rest = chunk
         let payload: [UInt8]?
@@ -152,7 +152,7 @@ extension Replica {
 
     /// Carries out one request.
     private func run(
-        _ request: ReplicaRequest, on executor: Executor, answers: inout [Batch.Answer]
+        _ request: ReplicaRequest, on executor: Executor, answers: inout [ProposedBatch.Answer]
     ) throws(RequestFailure) {
         let operation = request.body.kind.operation
         if operation != nil { output.note(.executing) }
@@ -163,9 +163,9 @@ extension Replica {
                 request.body, by: request.authority, answering: member(answering: request.origin))
             succeeded = true
             executor.noteAnswer(byteCount: bytes.count)
-            answers.append(Batch.Answer(to: request.origin, .message(bytes)))
+            answers.append(ProposedBatch.Answer(to: request.origin, .message(bytes)))
         } catch .refused(let error) {
-            answers.append(Batch.Answer(to: request.origin, .failure(error.status)))
+            answers.append(ProposedBatch.Answer(to: request.origin, .failure(error.status)))
             // Whatever was written can't be taken back alone: then nothing of this batch counts.
             guard !executor.hasChangedKeys else {
                 throw .store(.busy(what: "a request was refused after it had begun to write"))
@@ -186,7 +186,7 @@ extension Replica {
     ///
     /// - Returns: false if Raft did not take it: leadership is being handed over, or too much is under way.
     private func propose(
-        _ payload: [UInt8], _ answers: [Batch.Answer], from executor: Executor
+        _ payload: [UInt8], _ answers: [ProposedBatch.Answer], from executor: Executor
     ) throws(StorageError) -> Bool {
         let effects =
             executor.roll.hasChanged
@@ -198,7 +198,7 @@ extension Replica {
         }
         pages.seal(index: first.index.rawValue, term: first.term.rawValue)
         inFlight.add(
-            Batch(
+            ProposedBatch(
                 index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
                 answers: answers, events: executor.takeEvents(), header: executor.stateHeader,
                 changesMembers: executor.roll.hasChanged, operations: executor.takeOperations(),
@@ -217,7 +217,8 @@ extension Replica {
 
     /// Fails, once each, the requests of a void batch and whoever else was to be answered with it.
     private func failBatch(
-        _ requests: ArraySlice<ReplicaRequest>, _ answers: [Batch.Answer], _ reason: RPCStatus
+        _ requests: ArraySlice<ReplicaRequest>, _ answers: [ProposedBatch.Answer],
+        _ reason: RPCStatus
     ) {
         var told = Set<RequestOrigin>()
         for origin in requests.map(\.origin) + answers.map(\.origin)
@@ -245,7 +246,7 @@ extension Replica {
     /// - Parameter begun: how many of the requests were carried out, or were about to be.
     private func abandonBatch(
         _ requests: ArraySlice<ReplicaRequest>, begun: Int, _ due: DueWork,
-        _ answers: [Batch.Answer], after failure: RequestFailure
+        _ answers: [ProposedBatch.Answer], after failure: RequestFailure
     ) throws(StorageError) {
         guard case .store(let error) = failure else {
             preconditionFailure("a refused request got out of its batch: \(failure)")
@@ -396,7 +397,7 @@ extension Replica {
         }
         pages.seal(index: first.index.rawValue, term: first.term.rawValue)
         inFlight.add(
-            Batch(
+            ProposedBatch(
                 index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
                 answers: [], events: [], header: header, changesMembers: true))
         try perform(effects)

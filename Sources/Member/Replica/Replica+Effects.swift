@@ -182,7 +182,7 @@ extension Replica {
             if ServerBug.staleCache.isPlanted { keptWriter = tip?.connection ?? keptWriter }
         #endif
         let postponed = part.leadership?.postponed ?? []
-        part = .follows(Following())
+        part = .follows(FollowerState())
         pages.discard(after: pages.committedState.index)
         inFlight.orphan()
         for answer in background.followed() + reads.takeAnswers() {

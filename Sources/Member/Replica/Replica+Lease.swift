@@ -49,13 +49,13 @@ extension Replica {
             // leads.
             if inFlight.isEmpty, hasCommittedInTerm {
                 return post(
-                    Batch.Answer(to: request.origin, .message(writer.take())),
+                    ProposedBatch.Answer(to: request.origin, .message(writer.take())),
                     restingOn: pages.tipState.index)
             }
         default: preconditionFailure("\(request.body) is no question about leases")
         }
         answer(
-            [Batch.Answer(to: request.origin, .message(writer.take()))],
+            [ProposedBatch.Answer(to: request.origin, .message(writer.take()))],
             isConfirmed: isConfirmed(by: request))
     }
 
@@ -65,12 +65,12 @@ extension Replica {
             if ServerBug.leaseAnsweredLate.isPlanted {
                 let early = keepAliveResponse(id, ttl: lease.timeToLive, to: request.origin)
                 return answer(
-                    [Batch.Answer(to: request.origin, .message(early))],
+                    [ProposedBatch.Answer(to: request.origin, .message(early))],
                     isConfirmed: isConfirmed(by: request))
             }
         #endif
         answer(
-            [Batch.Answer(to: request.origin, renewing: id)], restingOn: lease.entry,
+            [ProposedBatch.Answer(to: request.origin, renewing: id)], restingOn: lease.entry,
             isConfirmed: isConfirmed(by: request))
     }
 
@@ -94,7 +94,7 @@ extension Replica {
         // The next leader would go by what was written down: the client may rely on more only once that is (L11).
         guard lease.checkpointed >= lease.timeToLive else {
             background.checkpointSoon(
-                id, answering: Batch.Answer(to: origin, renewing: id))
+                id, answering: ProposedBatch.Answer(to: origin, renewing: id))
             return nil
         }
         return lease
@@ -102,7 +102,8 @@ extension Replica {
 
     /// Tells that a lease is over, once its keys are gone, too (L3).
     private func answerEnded(_ id: Int64, to origin: RequestOrigin) {
-        let ended = Batch.Answer(to: origin, .message(keepAliveResponse(id, ttl: 0, to: origin)))
+        let ended = ProposedBatch.Answer(
+            to: origin, .message(keepAliveResponse(id, ttl: 0, to: origin)))
         if tip?.executor.leases[id] != nil { return background.expireNow(id, answering: ended) }
         answer([ended])
     }
@@ -129,7 +130,7 @@ extension Replica {
         } catch {
             switch error {
             case .refused(let reason):
-                answer([Batch.Answer(to: request.origin, .failure(reason.status))])
+                answer([ProposedBatch.Answer(to: request.origin, .failure(reason.status))])
             case .store(let error): fail(request.origin, after: error)
             }
             return false
@@ -153,7 +154,7 @@ extension Replica {
     ///   - entry: the last one that the answers rest on; nil for all there are.
     ///   - isConfirmed: the request itself has proven that.
     func answer(
-        _ answers: [Batch.Answer], restingOn entry: UInt64? = nil, isConfirmed: Bool = false
+        _ answers: [ProposedBatch.Answer], restingOn entry: UInt64? = nil, isConfirmed: Bool = false
     ) {
         let entry = entry ?? inFlight.indexes?.upperBound ?? 0
         guard status.readsLocally || isConfirmed else {

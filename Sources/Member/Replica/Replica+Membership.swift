@@ -69,7 +69,7 @@ extension Replica {
                 )
             }
         } catch {
-            guard let damage = Damage(error) else { throw error }
+            guard let damage = Corruption(error) else { throw error }
             memberBook.lose()
             return found(damage, because: error)
         }

@@ -69,7 +69,7 @@ extension Replica {
     ///
     /// They then gather: larger batches cost less. What they wait for, or at the latest the next tick, wakes
     /// the replica.
-    package var gathering: Gathering {
+    package var gathering: CoalescedRequests {
         if tip == nil ? !forwards.maySend(now: now) : !hasWindow {
             // A sole voter has no ticks: who keeps a lease alive would wait for a slow disk, and lose it.
             return status.readsLocally ? .writes : .everything

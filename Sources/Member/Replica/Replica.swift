@@ -34,7 +34,7 @@ package protocol ReplicaOutput: AnyObject {
     /// Answers a member that is about to join.
     func answer(_ outcome: RequestOutcome, toNewcomer number: UInt64)
     /// Begins to fetch what is damaged from a member; false if that is under way, or was tried a moment ago.
-    func repair(_ damage: Damage, from member: UInt64) -> Bool
+    func repair(_ damage: Corruption, from member: UInt64) -> Bool
     /// Begins to fetch a snapshot from a member, unless one is being fetched.
     func fetchSnapshot(from member: UInt64)
     /// Says something an operator should read.
@@ -49,7 +49,7 @@ extension ReplicaOutput {
 }
 
 /// Requests that need not wake the replica.
-package enum Gathering {
+package enum CoalescedRequests {
     case nothing
     /// Questions for a read index, until so many reads have begun since the start: one question is under way, or they
     /// are about to share the next.
@@ -86,7 +86,7 @@ package final class Replica {
     var node: RaftNode
 
     /// Whether this member leads or follows, and what it needs for that alone.
-    var part = Part.follows(Following())
+    var part = ReplicaRole.follows(FollowerState())
     /// The writer and what runs on it; only while this member leads.
     var tip: Tip? {
         guard case .leads(let leadership) = part else { return nil }
@@ -105,17 +105,17 @@ package final class Replica {
         didSet { status.oldestSave = saves.oldestAsked }
     }
     /// Since when this member has not got on, if anything keeps it.
-    var standstill = Standstill()
+    var standstill = StallDetector()
     var reads: ReadRequests
     var forwards: ForwardTable
-    var memberBook: MemberBook
+    var memberBook: PublishedMembers
     /// Logs that went backwards.
     var regression = LogRegression()
     /// Takes no part in elections, nor in anything that others send.
     private var isHeldBack: Bool
     /// What of the database is damaged, and how far its repair is.
     var repair = Repair()
-    var handovers = Handovers()
+    var handovers = LeadershipTransfers()
     /// The committed state, for what this member reads itself.
     let store: LoopStore
     /// What the event loops know of the store.
@@ -126,7 +126,7 @@ package final class Replica {
     package var now = Tick(milliseconds: 0)
     /// Those of the core.
     private(set) var ticks: CoreTicks
-    var diskRoom: DiskRoom
+    var diskRoom: ClusterDiskSpace
     /// What versions of pages take of the memory.
     let pageMemory: PageMemory
     /// Tells when the quota comes near.
@@ -136,7 +136,7 @@ package final class Replica {
         settings: ReplicaSettings, node: RaftNode, log: LogStore, pages: PageStore,
         space: SpaceGuard, status: SharedStatus, output: any ReplicaOutput
     ) {
-        diskRoom = DiskRoom(of: node.id, space)
+        diskRoom = ClusterDiskSpace(of: node.id, space)
         self.settings = settings
         isHeldBack = settings.isUnconfirmedFounder
         self.node = node
@@ -145,7 +145,7 @@ package final class Replica {
         pageMemory = PageMemory(of: pages, bytesMax: settings.overlayBytesMax)
         self.status = status
         self.output = output
-        memberBook = MemberBook(of: settings.identity.memberID, publishing: settings.member)
+        memberBook = PublishedMembers(of: settings.identity.memberID, publishing: settings.member)
         publication = Publication(loopCount: settings.loopCount)
         ticks = CoreTicks(
             milliseconds: settings.tickMilliseconds, lateMilliseconds: settings.lateMilliseconds)
@@ -342,7 +342,7 @@ package final class Replica {
     /// Hands an answer out.
     ///
     /// - Parameter index: the last entry that it rests on, which is published.
-    func post(_ answer: Batch.Answer, restingOn index: UInt64) {
+    func post(_ answer: ProposedBatch.Answer, restingOn index: UInt64) {
         switch answer.content {
         case .outcome(let outcome): deliver(outcome, to: answer.origin, restingOn: index)
         case .renewed(let lease):

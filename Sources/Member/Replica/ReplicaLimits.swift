@@ -136,7 +136,7 @@ package enum ReplicaLimits {
     static let readRetryMilliseconds: UInt64 = 500
     static let readRetryMillisecondsMax: UInt64 = 4_000
 
-    /// Groups of fewer requests never wait for more (`Gather`).
+    /// Groups of fewer requests never wait for more (`Coalescer`).
     static let gatheringMin = 8
     /// The longest that a group waits for more, in milliseconds; on average half of it.
     static let gatheringMilliseconds: UInt64 = 3

@@ -232,7 +232,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// Linearizable reads, and answers of a leader from memory, that have begun to wait for a read index since the
-    /// start: how many share one (`Gather`).
+    /// start: how many share one (`Coalescer`).
     package var readsBegun: Int { atomicReadsBegun.load(ordering: .relaxed) }
 
     package func countRead() { atomicReadsBegun.wrappingAdd(1, ordering: .relaxed) }
@@ -267,7 +267,7 @@ package final class SharedStatus: Sendable {
     package let counts = LoopCounts()
 
     /// What event loops may renew without the replica.
-    package let leaseBoard = LeaseBoard()
+    package let leaseBoard = SharedLeases()
 
     package init() {}
 

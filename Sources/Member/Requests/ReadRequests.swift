@@ -10,7 +10,7 @@ enum ReadWaiter {
     /// Whoever wants to read the published state.
     case reader(RequestOrigin)
     /// An answer that rests on this member leading, and on the entries up to an index; void once it leads no more.
-    case answer(Batch.Answer, after: UInt64)
+    case answer(ProposedBatch.Answer, after: UInt64)
 
     /// Who is told if nothing comes of it.
     var origin: RequestOrigin {
@@ -43,7 +43,7 @@ struct ReadRequests {
     private var pausedUntil = Tick(milliseconds: 0)
     /// How long an answer may take, in milliseconds.
     private var patience = ReplicaLimits.readRetryMilliseconds
-    private(set) var gather = Gather()
+    private(set) var gather = Coalescer()
     /// When the other members were last heard asking.
     private var lastQuestion = Tick(milliseconds: 0)
     /// When a leader's own reads wait no longer for other members' questions.
@@ -163,9 +163,9 @@ struct ReadRequests {
     }
 
     /// Takes out the answers of a leader that is none any more; the reads stay.
-    mutating func takeAnswers() -> [Batch.Answer] {
+    mutating func takeAnswers() -> [ProposedBatch.Answer] {
         let all = removeAll()
-        var answers: [Batch.Answer] = []
+        var answers: [ProposedBatch.Answer] = []
         for waiter in all {
             switch waiter {
             case .reader: waiting.append(waiter)

@@ -12,12 +12,12 @@ package final class ReplicaInbox: @unchecked Sendable {
     private var wake: @Sendable () -> Void = {}
     private var requests: [ReplicaRequest] = []
     private var requestBytes = 0
-    private var news: [ReplicaNews] = []
+    private var news: [ReplicaNotification] = []
     private var messageBytes = 0
     /// A turn is under way or will come: nobody need ask for one.
     private var isTurning = false
     /// Which requests do not wake the replica.
-    private var gathering = Gathering.nothing
+    private var gathering = CoalescedRequests.nothing
     /// How many of `news` only tell of a finished save.
     private var savedCount = 0
     /// Whether those wake the replica.
@@ -77,7 +77,7 @@ package final class ReplicaInbox: @unchecked Sendable {
         unlockAndWake()
     }
 
-    package func add(_ item: ReplicaNews) {
+    package func add(_ item: ReplicaNotification) {
         monitor.lock()
         news.append(item)
         guard case .saved = item else { return unlockAndWake() }
@@ -96,7 +96,7 @@ package final class ReplicaInbox: @unchecked Sendable {
     /// Begins a turn: takes everything that came.
     ///
     /// The arrays given are handed over empty and come back full: two buffers take turns.
-    package func take(_ requests: inout [ReplicaRequest], _ news: inout [ReplicaNews]) {
+    package func take(_ requests: inout [ReplicaRequest], _ news: inout [ReplicaNotification]) {
         monitor.lock()
         isTurning = true
         swap(&self.requests, &requests)
@@ -114,7 +114,7 @@ package final class ReplicaInbox: @unchecked Sendable {
     /// - Parameters:
     ///   - gathering: requests that wait for news, which the caller knows will come.
     ///   - awaitsSaves: whether a finished save is worth a turn; if not, it is taken with what comes next.
-    package func endTurn(gathering: Gathering, awaitsSaves: Bool) -> Bool {
+    package func endTurn(gathering: CoalescedRequests, awaitsSaves: Bool) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
         self.gathering = gathering

@@ -23,7 +23,7 @@ package enum StartDecision: Equatable, Sendable {
     case migrate
     /// The disk has nothing to serve: asks the peers, and decides again.
     case askPeers
-    /// Becomes an initial member, which votes only once `FounderAnswer` allows it.
+    /// Becomes an initial member, which votes only once `BootstrapVerdict` allows it.
     case bootstrap
     /// Takes the place of a member that was added and has never started.
     case join

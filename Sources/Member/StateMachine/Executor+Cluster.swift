@@ -1,6 +1,6 @@
 // Executor+Cluster.swift: membership requests, as rows of the tables `member` and `removed_member`.
 // Belongs here: what each request checks and writes. Never here: the counts of quorums
-// (ReconfigurationRules), who votes in Raft (Replica), the syntax of URLs (Front).
+// (ReconfigurationRules), who votes in Raft (Replica), the syntax of URLs (RequestRouter).
 // Source: Rules.md K1-K7, K9, G4, G17. The members in the tables and those that vote come from
 // the same log entry, so they can't differ.
 

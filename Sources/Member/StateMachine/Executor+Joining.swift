@@ -1,6 +1,6 @@
 // Executor+Joining.swift: members that add themselves, and how many there are to be.
 // Belongs here: what each request checks and writes. Never here: who may ask (JoinGate.swift), what the leader does by
-// itself (Replica+Shape.swift).
+// itself (Replica+ScaleDown.swift).
 
 internal import Etcd
 internal import Storage
@@ -50,8 +50,8 @@ extension Executor {
     }
 
     /// The members as the tip has them, and how many there are to be.
-    private func shape() throws(RequestFailure) -> ClusterShape {
+    private func shape() throws(RequestFailure) -> DesiredMembership {
         let declared = try storing { () throws(StorageError) in try DeclaredMembers(meta) }
-        return ClusterShape(members: members, declared: declared)
+        return DesiredMembership(members: members, declared: declared)
     }
 }

@@ -1,5 +1,5 @@
 // Executor+Space.swift: what may grow the store, and the alarms that stop it.
-// Belongs here: the quota, a full disk. Never here: who may end an alarm (AlarmBook.swift), when a leader looks
+// Belongs here: the quota, a full disk. Never here: who may end an alarm (AlarmRegistry.swift), when a leader looks
 // (BackgroundWork), what the disk has (SpaceGuard).
 // Source: Rules.md M2-M4, T14, S4.
 

@@ -67,14 +67,14 @@ package final class Executor {
             [unowned self] in noteChanges(1)
         }
     /// Users, roles and permissions as stored.
-    var authBook: AuthBook
-    var logins: LoginBook
+    var authBook: AuthRegistry
+    var logins: LoginRegistry
     var leases: LeaseClock
     private var leaseIDs: LeaseIDGenerator
     /// The alarms that are raised.
-    var alarmBook: AlarmBook
+    var alarmBook: AlarmRegistry
     /// The members as stored.
-    var roll: MemberRoll
+    var roll: MemberRegistry
     /// What is known of the other members now; asked for by membership changes only.
     ///
     /// Until somebody sets it nobody can be heard, so that changes are refused rather than dared.
@@ -113,17 +113,17 @@ package final class Executor {
         compactor = Compactor(connection: connection, hasher: ChangeHasher().add)
         leaseTable = LeaseTable(connection: connection)
         meta = MetaTable(connection: connection)
-        authBook = try AuthBook(connection: connection)
+        authBook = try AuthRegistry(connection: connection)
         var rowCount = 0
         func passRow() {
             rowCount += 1
             if rowCount % ReplicaLimits.changesPerBatchMax == 0 { showLife() }
         }
-        logins = try LoginBook(
+        logins = try LoginRegistry(
             connection: connection, lifetimeMilliseconds: settings.loginLifetimeMilliseconds,
             now: now, passRow: passRow)
-        alarmBook = try AlarmBook(connection: connection, own: identity.memberID)
-        roll = try MemberRoll(connection: connection)
+        alarmBook = try AlarmRegistry(connection: connection, own: identity.memberID)
+        roll = try MemberRegistry(connection: connection)
         compaction = CompactionMark(try compactor.compacted())
         var leases = LeaseClock()
         try leaseTable.forEach { row in

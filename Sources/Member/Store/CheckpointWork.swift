@@ -71,7 +71,7 @@ package final class CheckpointWork: @unchecked Sendable {
     package private(set) var isWritingFile = false
     /// A checkpoint was given up, after which the store takes none.
     private var hasGivenUp = false
-    private let tell: (ReplicaNews) -> Void
+    private let tell: (ReplicaNotification) -> Void
     private let report: (CheckpointReport) -> Void
 
     /// Looks in which all pages are scrubbed once: six hours.
@@ -84,7 +84,8 @@ package final class CheckpointWork: @unchecked Sendable {
     ///   - tell: told where the log begins, and of an error after which the store can't go on.
     package init(
         pages: PageStore, log: LogStore, pace: CheckpointPace = CheckpointPace(),
-        retainedBytes: Int, scrubbedPagesMin: Int = 4, tell: @escaping (ReplicaNews) -> Void,
+        retainedBytes: Int, scrubbedPagesMin: Int = 4,
+        tell: @escaping (ReplicaNotification) -> Void,
         report: @escaping (CheckpointReport) -> Void
     ) {
         (self.pages, self.log, self.pace) = (pages, log, pace)

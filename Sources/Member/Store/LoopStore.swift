@@ -167,7 +167,7 @@ package final class LoopStore {
                 return UInt64(bitPattern: value ?? 0)
             }
         } catch {
-            guard Damage(error) != nil else { throw error }
+            guard Corruption(error) != nil else { throw error }
             return 0
         }
     }

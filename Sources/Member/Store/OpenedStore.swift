@@ -134,7 +134,7 @@ package struct OpenedStore {
                     try pages.apply(Entry(entry))
                 } catch {
                     // What an interrupted checkpoint has torn must not be seen.
-                    guard Damage(error) != nil, !pages.isRecovering else { throw error }
+                    guard Corruption(error) != nil, !pages.isRecovering else { throw error }
                     return next - 1
                 }
                 pages.publish(through: entry.index, term: entry.term)
@@ -218,7 +218,7 @@ package struct OpenedStore {
             }
         } catch {
             // As below: a member with damaged tables listens until it is repaired.
-            guard Damage(error) != nil else { throw error }
+            guard Corruption(error) != nil else { throw error }
             return
         }
         guard let stored, UInt64(bitPattern: stored) != identity.clusterID else { return }
@@ -235,7 +235,7 @@ package struct OpenedStore {
                 Membership(try MemberTable(connection: reader.connection).all())
             }
         } catch {
-            guard Damage(error) != nil else { throw error }
+            guard Corruption(error) != nil else { throw error }
             return Membership(voters: [])
         }
     }

@@ -1,6 +1,6 @@
 // FetchPlan.swift: when a member may fetch pages from another one, and what it relies on then.
 // Belongs here: that decision. Never here: a transfer (SnapshotFetch.swift), who needs one (Raft,
-// Replica+Damage.swift).
+// Replica+Corruption.swift).
 
 package import Storage
 
@@ -26,7 +26,7 @@ package struct FetchPlan {
     }
 
     /// What a transfer must not rely on, for all that is known of the own database.
-    package func doubting(_ damage: Damage?) -> Damage? { trust.doubting(damage) }
+    package func doubting(_ damage: Corruption?) -> Corruption? { trust.doubting(damage) }
 
     /// A transfer ended without a snapshot to install.
     ///

@@ -14,7 +14,7 @@ extension PageRepair {
     /// - Returns: those that are still bad.
     /// - Throws: as `finish`. A write or a sync that failed ends the node, as in a checkpoint.
     func mend(
-        _ bad: [UInt32], with log: LogStore, tell: (ReplicaNews) -> Void
+        _ bad: [UInt32], with log: LogStore, tell: (ReplicaNotification) -> Void
     ) throws(StorageError) -> [UInt32] {
         replay(log)
         let whole: Set<UInt32>

@@ -12,7 +12,7 @@ package final class SnapshotFetch {
         /// The next piece.
         case more
         /// Another question; the answer to the one before is over.
-        case ask(SnapshotQuestion)
+        case ask(SnapshotFetchRequest)
         /// All that was damaged is whole again.
         case mended
         /// A snapshot lies ready to be installed.
@@ -31,9 +31,9 @@ package final class SnapshotFetch {
     private let log: LogStore
     private let disk: any Disk
     private let directory: String
-    private let tell: (ReplicaNews) -> Void
+    private let tell: (ReplicaNotification) -> Void
     /// What of the own database must not be relied on.
-    private var damage: Damage?
+    private var damage: Corruption?
     /// Pages that the other member's copies have made whole.
     package private(set) var mendedCount = 0
     private var phase = Phase.idle
@@ -42,8 +42,9 @@ package final class SnapshotFetch {
     ///   - directory: the store's.
     ///   - tell: called with what the replica has to know of the database file.
     package init(
-        _ damage: Damage?, of pages: PageStore, _ log: LogStore, disk: any Disk, directory: String,
-        tell: @escaping (ReplicaNews) -> Void
+        _ damage: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
+        directory: String,
+        tell: @escaping (ReplicaNotification) -> Void
     ) {
         (self.damage, self.pages, self.log) = (damage, pages, log)
         (self.disk, self.directory, self.tell) = (disk, directory, tell)
@@ -63,7 +64,7 @@ package final class SnapshotFetch {
     /// The first question.
     ///
     /// - Parameter sendsSinglePages: whether the other member knows how to; an older one does not.
-    package func begin(sendsSinglePages: Bool = true) throws(StorageError) -> SnapshotQuestion {
+    package func begin(sendsSinglePages: Bool = true) throws(StorageError) -> SnapshotFetchRequest {
         guard sendsSinglePages, case .pages(let bad)? = damage else { return try askForState() }
         let request = pages.request(for: bad)
         guard !request.isEmpty else { return try askForState() }
@@ -71,7 +72,7 @@ package final class SnapshotFetch {
         return .pages(request)
     }
 
-    private func askForState() throws(StorageError) -> SnapshotQuestion {
+    private func askForState() throws(StorageError) -> SnapshotFetchRequest {
         let staging = try SnapshotStaging.open(
             disk: disk, directory: directory, pages: pages, damage: damage)
         phase = .staging(staging)
@@ -109,7 +110,7 @@ package final class SnapshotFetch {
 extension SnapshotStaging {
     /// Opens the staging of a running member, which relies on its own database as far as it is whole.
     fileprivate static func open(
-        disk: any Disk, directory: String, pages: PageStore, damage: Damage?
+        disk: any Disk, directory: String, pages: PageStore, damage: Corruption?
     ) throws(StorageError) -> SnapshotStaging {
         var base = pages.checkpointState
         var corrupt: [UInt32] = []

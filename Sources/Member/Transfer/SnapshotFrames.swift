@@ -3,7 +3,7 @@
 
 internal import Storage
 
-extension SnapshotQuestion {
+extension SnapshotFetchRequest {
     /// Nil if a frame is no such question.
     package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {
@@ -11,7 +11,7 @@ extension SnapshotQuestion {
             guard let request = PageRequest(decoding: bytes) else { return nil }
             self = .pages(request)
         case .snapshotHave:
-            guard let have = SnapshotHave(decoding: bytes) else { return nil }
+            guard let have = SnapshotBaseline(decoding: bytes) else { return nil }
             self = .state(have)
         default: return nil
         }

@@ -13,7 +13,7 @@ package final class SnapshotReply {
     private var isOver = false
 
     /// - Throws: if the state can't be read.
-    package init(to question: SnapshotQuestion, from pages: PageStore) throws(StorageError) {
+    package init(to question: SnapshotFetchRequest, from pages: PageStore) throws(StorageError) {
         switch question {
         case .pages(let request):
             copies = PageCopies(request, from: pages)

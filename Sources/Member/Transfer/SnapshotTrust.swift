@@ -25,5 +25,5 @@ struct SnapshotTrust {
     }
 
     /// What the next attempt must not rely on.
-    func doubting(_ damage: Damage?) -> Damage? { isGone ? .everything : damage }
+    func doubting(_ damage: Corruption?) -> Corruption? { isGone ? .everything : damage }
 }

@@ -6,11 +6,11 @@
 package import Storage
 
 /// What a member asks another one for.
-package enum SnapshotQuestion {
+package enum SnapshotFetchRequest {
     /// Single pages that its file has lost.
     case pages(PageRequest)
     /// A whole state, of which it has this much.
-    case state(SnapshotHave)
+    case state(SnapshotBaseline)
 }
 
 /// A piece of the answer.

@@ -188,7 +188,7 @@ final class DqliteDirectory {
             }
         }
         // What can't be read behind the revision that was asked for is not missed.
-        if isComplete { end.damage = KineDamage() }
+        if isComplete { end.damage = KineCorruption() }
         if !isComplete, let remark = log.missingEnd(after: snapshots.first?.index ?? 0) {
             end.damage.remarks.append("\(path): \(remark)")
         }

@@ -20,7 +20,7 @@ struct DqliteLog {
     struct End: Equatable {
         var index: UInt64
         var term: UInt64
-        var damage = KineDamage()
+        var damage = KineCorruption()
     }
 
     private let closed: [Closed]

@@ -21,7 +21,7 @@ final class DqliteReplay {
     private let database: ScratchFile
     /// Of a transaction that goes on: the format of 2019 and 2020 has several entries for one.
     private var pending: [Pages] = []
-    private let (head, numbers, contents) = (BoltRoom(), BoltRoom(), BoltRoom())
+    private let (head, numbers, contents) = (BoltBuffer(), BoltBuffer(), BoltBuffer())
 
     private static let format: UInt8 = 1
     private static let pagesType: UInt8 = 2

@@ -36,7 +36,7 @@ final class DqliteSegment {
     let file: InputFile
     /// Where the next batch begins.
     private(set) var offset: UInt64 = 0
-    private let room = BoltRoom()
+    private let room = BoltBuffer()
 
     private static let format: UInt64 = 1
     /// More than a leader ever sends at once; what claims more is no batch.
@@ -99,7 +99,7 @@ final class DqliteSegment {
     /// Whether a batch that begins behind what is broken was written whole; a crash leaves none.
     func hasBatchBehind() throws(OfflineError) -> Bool {
         var found = false
-        let own = BoltRoom()
+        let own = BoltBuffer()
         var place = max(offset, 8) + 8
         while !found, place + UInt64(Self.searchBytes) <= file.byteCount {
             let count = Int(min(1 << 20, file.byteCount - place)) & ~7

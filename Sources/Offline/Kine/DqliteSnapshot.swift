@@ -95,7 +95,7 @@ private final class DqliteContent {
     private let file: InputFile
     /// Nil if the snapshot is not packed.
     private let frame: LZ4Frame?
-    private let room = BoltRoom()
+    private let room = BoltBuffer()
     private var rest = UnsafeRawBufferPointer(start: nil, count: 0)
     /// Of the file.
     private(set) var bytesRead: UInt64 = 0

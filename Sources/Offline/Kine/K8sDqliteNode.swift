@@ -1,6 +1,6 @@
 // K8sDqliteNode.swift: a node of k8s-dqlite whose process has ended: who belongs to its cluster, and all that it has.
 // Belongs here: opening its directory for a server in its place. Never here: who goes on with the cluster
-// (TakeoverVote.swift), reading files (DqliteDirectory.swift).
+// (MigrationVote.swift), reading files (DqliteDirectory.swift).
 
 internal import Etcd
 package import Member

@@ -28,7 +28,7 @@ protocol KineContent: AnyObject {
     /// Bytes of the keys and values of now.
     var liveBytes: UInt64 { get }
     /// What can't be read, as far as it has come to light.
-    var damage: KineDamage { get }
+    var damage: KineCorruption { get }
     /// Passes the keys as they are now, in the order of their last changes.
     func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
     /// Passes every change that is left, in order.

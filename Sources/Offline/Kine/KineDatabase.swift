@@ -9,7 +9,7 @@ final class KineDatabase {
     let rows: KineRows
     /// The number by which the server knows the age of its tables: 0 is kine's, or of k8s-dqlite before 1.1.
     let schema: Int64
-    private(set) var damage: KineDamage
+    private(set) var damage: KineCorruption
     /// Its files, with their marks before anything was read.
     private let files: [(file: InputFile, mark: [Int])]
 
@@ -67,7 +67,7 @@ final class KineDatabase {
         files = [file, log?.file].compactMap { $0.map { ($0, $0.changeMark) } }
         let layers = try LayeredDatabase(file, log: log)
         let connection = try layers.connection()
-        damage = log?.damage ?? KineDamage()
+        damage = log?.damage ?? KineCorruption()
         do throws(StorageError) {
             guard try KineRows.areIn(connection) else { return nil }
             schema = try connection.integer("PRAGMA user_version") ?? 0

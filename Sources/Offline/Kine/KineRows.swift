@@ -19,7 +19,7 @@ final class KineRows: KineContent {
     private(set) var keyCount = 0
     /// Bytes of the keys and values of now.
     private(set) var liveBytes: UInt64 = 0
-    private(set) var damage = KineDamage()
+    private(set) var damage = KineCorruption()
 
     /// The source, for messages.
     private let path: String
@@ -187,7 +187,7 @@ final class KineRows: KineContent {
             """)
         rows.bind(1, 0)
         (revision, compacted, oddRows) = (0, 0, (0, 0))
-        (damage, gaps) = (KineDamage(), [])
+        (damage, gaps) = (KineCorruption(), [])
         while try next(rows) {
             let id = rows.integer(0)
             guard id > revision, id < Self.revisionMax else {

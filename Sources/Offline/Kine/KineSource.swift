@@ -133,7 +133,7 @@ final class KineSource {
         guard let database = try KineDatabase(state.file, log: nil, through: revision) else {
             throw .refused("\(newest.path) has no keys: it is not of Kubernetes' own store")
         }
-        var damage = KineDamage(remarks: nodes.remarks)
+        var damage = KineCorruption(remarks: nodes.remarks)
         damage.add(state.end.damage)
         damage.add(database.damage)
         var summary = KineSummary("k8s-dqlite", database.rows, damage, since: began)

@@ -18,7 +18,7 @@ struct KineSummary {
     let liveBytes: UInt64
     /// Whether damage within a value would have been found.
     var hasChecksums = true
-    let damage: KineDamage
+    let damage: KineCorruption
     /// How long an import will take.
     let seconds: UInt64
 
@@ -27,7 +27,9 @@ struct KineSummary {
     private static let bytesPerSecond: UInt64 = 50 << 20
 
     /// - Parameter began: when reading began: an import does that once more.
-    init(_ product: String, _ content: any KineContent, _ damage: KineDamage, since began: UInt64) {
+    init(
+        _ product: String, _ content: any KineContent, _ damage: KineCorruption, since began: UInt64
+    ) {
         self.product = product
         self.damage = damage
         (revision, compacted) = (content.revision, content.compacted)

@@ -13,8 +13,8 @@ final class LZ4Frame {
     private(set) var offset: UInt64 = 0
     private let file: InputFile
     private var context: OpaquePointer?
-    private let packed = BoltRoom()
-    private let unpacked = BoltRoom(byteCount: 1 << 20)
+    private let packed = BoltBuffer()
+    private let unpacked = BoltBuffer(byteCount: 1 << 20)
     private var isFinished = false
 
     private static let partBytes: UInt64 = 64 << 10

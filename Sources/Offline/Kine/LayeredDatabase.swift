@@ -15,7 +15,7 @@ final class LayeredDatabase {
     let log: SQLiteLog?
     private let pageBytes: Int
     fileprivate let byteCount: UInt64
-    private let room = BoltRoom()
+    private let room = BoltBuffer()
     private var opened: Connection?
     private let name: UnsafeMutablePointer<CChar>
     private let structure: UnsafeMutablePointer<sqlite3_vfs>

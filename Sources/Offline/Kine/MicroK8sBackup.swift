@@ -24,7 +24,7 @@ final class MicroK8sBackup: KineContent {
     private var pairs: [Pair] = []
     private(set) var keyCount = 0
     private(set) var liveBytes: UInt64 = 0
-    private(set) var damage = KineDamage()
+    private(set) var damage = KineCorruption()
     let revision: Int64 = 0
     let compacted: Int64 = 0
 
@@ -41,7 +41,7 @@ final class MicroK8sBackup: KineContent {
     /// Reads the heads of an unpacked archive.
     init(_ file: InputFile) throws(OfflineError) {
         self.file = file
-        let room = BoltRoom()
+        let room = BoltBuffer()
         var offset: UInt64 = 0
         var hasEnd = false
         while !hasEnd, offset + UInt64(Self.blockBytes) <= file.byteCount {
@@ -117,7 +117,7 @@ final class MicroK8sBackup: KineContent {
     }
 
     func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
-        let (keys, values) = (BoltRoom(), BoltRoom())
+        let (keys, values) = (BoltBuffer(), BoltBuffer())
         var revision: Int64 = 0
         for pair in pairs {
             guard let key = pair.key, let value = pair.value, key.count > 0 else { continue }

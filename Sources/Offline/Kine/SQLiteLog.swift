@@ -14,7 +14,7 @@ final class SQLiteLog {
     let pageBytes: Int
     /// Pages of the database after the last commit; 0 if nothing was committed.
     private(set) var pageCount: UInt32 = 0
-    private(set) var damage = KineDamage()
+    private(set) var damage = KineCorruption()
     /// For each page from the first one, the frame with its newest version, counted from 1; 0 if there is none.
     private var newest: [UInt32] = []
 
@@ -38,7 +38,7 @@ final class SQLiteLog {
     init?(_ file: InputFile, index: InputFile? = nil) throws(OfflineError) {
         guard file.byteCount > 0 else { return nil }
         self.file = file
-        let room = BoltRoom()
+        let room = BoltBuffer()
         guard file.byteCount >= UInt64(Self.headBytes) else {
             throw .damaged(file: file.path, reason: "it is cut off within its head")
         }
@@ -171,7 +171,7 @@ final class SQLiteLog {
         from first: UInt64,
         _ body: (UInt64, UnsafeRawBufferPointer) throws(OfflineError) -> Bool
     ) throws(OfflineError) {
-        let room = BoltRoom()
+        let room = BoltBuffer()
         let partFrames = UInt64(max(1, (1 << 20) / frameBytes))
         var number = first
         while number < frameCount {
@@ -200,7 +200,7 @@ final class SQLiteLog {
 
     /// Writes the newest version of each page over a database.
     func apply(to database: ScratchFile) throws(OfflineError) {
-        let room = BoltRoom()
+        let room = BoltBuffer()
         for page in 0..<UInt64(min(newest.count, Int(pageCount))) {
             guard let offset = offset(ofPage: page + 1) else { continue }
             try database.write(

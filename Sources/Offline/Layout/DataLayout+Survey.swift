@@ -38,7 +38,7 @@ extension DataLayout {
     }
 
     private func storeState(logFolder: String?) throws(OfflineError) -> (
-        StoreFinding, TakeoverState?
+        StoreFinding, MigrationState?
     ) {
         try storing(in: folder) { () throws(StorageError) in
             let directory: DataDirectory
@@ -48,7 +48,7 @@ extension DataLayout {
             } catch .unfinished {
                 return (.unfinished, nil)
             }
-            return (try directory.state(), try TakeoverFiles(directory).state())
+            return (try directory.state(), try MigrationFiles(directory).state())
         }
     }
 

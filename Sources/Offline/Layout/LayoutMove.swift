@@ -79,7 +79,7 @@ struct LayoutMove {
         // Without these, a file named db is somebody else's.
         let hasDatabase =
             hasIdentity || [root, folder].contains { InputFile.isFile("\($0)/db.meta") }
-        let images = try disk.list(root).filter(TakeoverFiles.isImage)
+        let images = try disk.list(root).filter(MigrationFiles.isImage)
         let database = hasDatabase ? ["db", "db.pages", "db.meta", "incoming"] : []
         for name in database + images + Self.smallNames { try moveForward(name) }
         let log = "\(root)/log"

@@ -23,7 +23,7 @@ enum EtcdChange {
     init(_ cursor: BoltCursor) throws(BoltError) {
         let page = cursor.pageNumber
         func damaged(_ reason: String) -> BoltError { .damaged(page: page, reason: reason) }
-        guard !cursor.isBucket, let place = EtcdPlace(cursor.key) else {
+        guard !cursor.isBucket, let place = EtcdRevision(cursor.key) else {
             throw damaged("a key of \(cursor.key.count) bytes is not a revision")
         }
         guard place.main < Self.mainMax, place.sub < Int64(PackedRevision.changesPerRequestMax)

@@ -1,6 +1,6 @@
 // EtcdMembers.swift: who belongs to an etcd cluster, as one of its members has written it down.
 // Belongs here: the buckets of members, and the changes in the log behind them. Never here: who votes for whom
-// (TakeoverVote.swift).
+// (MigrationVote.swift).
 // Source: etcd's buckets `members` (id in hexadecimal, the member as JSON) and `members_removed`; raftpb.ConfChange
 // and its context in entries of type 1; up to 3.5 also the tree of API v2: /0/members/ID/{raftAttributes,attributes},
 // /0/removed_members/ID.

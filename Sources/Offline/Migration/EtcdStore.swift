@@ -73,7 +73,7 @@ final class EtcdStore {
     }
 
     private static func revision(_ cursor: BoltCursor) throws(BoltError) -> Int64 {
-        guard let place = EtcdPlace(cursor.value), place.main < EtcdChange.mainMax else {
+        guard let place = EtcdRevision(cursor.value), place.main < EtcdChange.mainMax else {
             throw .damaged(page: cursor.pageNumber, reason: "a compacted revision is not one")
         }
         return place.main

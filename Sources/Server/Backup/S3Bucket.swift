@@ -43,7 +43,7 @@ struct S3Bucket {
     private let path: String
     private let signature: S3Signature
     private let sessionToken: String
-    let place: BucketPlace
+    let place: BucketLocation
     /// How fast files are sent; nil for as fast as they are taken.
     var bytesPerSecond: Int64?
 
@@ -52,7 +52,7 @@ struct S3Bucket {
     /// The protocol's own bound.
     private static let partsMax = 10_000
 
-    init(_ place: BucketPlace, _ access: BucketAccess) {
+    init(_ place: BucketLocation, _ access: BucketAccess) {
         self.place = place
         signature = S3Signature(
             keyID: access.keyID, secret: access.secret, region: access.region)

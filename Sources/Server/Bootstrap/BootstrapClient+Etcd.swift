@@ -1,5 +1,5 @@
 // BootstrapClient+Etcd.swift: whether etcd itself listens at a peer URL.
-// Belongs here: the request and its time limit. Never here: what follows from it (FounderCheck.swift).
+// Belongs here: the request and its time limit. Never here: what follows from it (InitialMemberCheck.swift).
 // Source: etcd 3.4 and 3.5 serve /version on the peer port, with a member "etcdserver".
 
 internal import Etcd

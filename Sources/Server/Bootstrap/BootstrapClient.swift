@@ -1,5 +1,5 @@
 // BootstrapClient.swift: one question to another member, on a connection of its own.
-// Belongs here: connecting, the time limit. Never here: what is asked and why (Bootstrapper, FounderCheck).
+// Belongs here: connecting, the time limit. Never here: what is asked and why (Bootstrapper, InitialMemberCheck).
 
 internal import Calls
 internal import Etcd
@@ -43,7 +43,7 @@ struct BootstrapClient {
         guard !stopping.wasGiven else { return nil }
         let loop = group.next()
         let promise = loop.makePromise(of: [UInt8].self)
-        let question = BootstrapQuestion(promise: promise)
+        let question = BootstrapExchange(promise: promise)
         loop.scheduleTask(in: .seconds(answerSeconds)) { question.giveUp() }
         // Who asks has no id yet, and may not know the cluster's.
         let nobody = PeerIdentity(clusterID: 0, memberID: 0, name: name)
@@ -78,7 +78,7 @@ struct BootstrapClient {
     /// that begins meanwhile would be found by the next question only.
     private static func dial(
         _ place: PeerURL, _ settings: PeerSettings, on loop: any EventLoop, patience: TimeAmount,
-        for question: BootstrapQuestion, send: @escaping @Sendable (PeerConnection) -> Void
+        for question: BootstrapExchange, send: @escaping @Sendable (PeerConnection) -> Void
     ) {
         guard question.isOpen else { return }
         question.attemptBegins()
@@ -102,7 +102,7 @@ struct BootstrapClient {
 }
 
 /// The handler of the connections that one question needs.
-private final class BootstrapQuestion: PeerHandler {
+private final class BootstrapExchange: PeerHandler {
     private struct NoAnswer: Error, CustomStringConvertible {
         let description: String
     }

@@ -1,6 +1,6 @@
 // Configuration+Discovery.swift: DNS, or a discovery service, is asked who the members are, if that is still open.
-// Belongs here: when it is asked. Never here: how (SystemNames.swift, FounderRegistry.swift), what the answers mean
-// (ClusterDiscovery.swift, FounderList.swift).
+// Belongs here: when it is asked. Never here: how (SystemNames.swift, DiscoveryRegistry.swift), what the answers mean
+// (ClusterDiscovery.swift, InitialMemberList.swift).
 // Source: etcd asks only while the data directory is empty; later the settings of the first start mean nothing (K10).
 
 internal import Etcd
@@ -47,11 +47,11 @@ extension Configuration {
         let settings = discovery.registry
         let founders: [InitialMember]
         do throws(RegistryError) {
-            let registry: any FounderRegistry =
+            let registry: any DiscoveryRegistry =
                 if let url = settings.url {
-                    V2FounderRegistry(url, through: settings.proxy)
+                    V2DiscoveryRegistry(url, through: settings.proxy)
                 } else {
-                    try V3FounderRegistry(settings)
+                    try V3DiscoveryRegistry(settings)
                 }
             founders = try RegistrySession(
                 configuration: self, registry: registry, logger: logger

@@ -1,5 +1,5 @@
 // StatefulSetWatch.swift: the leader's pod looks how many members its StatefulSet is to have.
-// Belongs here: when it looks. Never here: the question (StatefulSet.swift), what follows (Replica+Shape.swift).
+// Belongs here: when it looks. Never here: the question (StatefulSet.swift), what follows (Replica+ScaleDown.swift).
 // Why: the preStop hook of a pod that died with its machine never ran, and scaling up has to be known before others
 // join.
 

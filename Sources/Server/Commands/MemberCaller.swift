@@ -14,7 +14,7 @@ internal import Transport
 /// Asks members for a command; the process ends with it.
 struct MemberCaller {
     let configuration: Configuration
-    private let questions: MemberQuestions
+    private let questions: PeerRequests
     private let deadline: UInt64
 
     private static let pauseNanoseconds: UInt64 = 500_000_000
@@ -29,7 +29,7 @@ struct MemberCaller {
             let client = BootstrapClient(
                 name: configuration.name, group: MultiThreadedEventLoopGroup(numberOfThreads: 1),
                 tls: tls, logger: logger)
-            questions = MemberQuestions(client: client, gate: try configuration.ownProof())
+            questions = PeerRequests(client: client, gate: try configuration.ownProof())
         } catch {
             throw .refused("\(error)")
         }
@@ -38,7 +38,7 @@ struct MemberCaller {
     /// The member that a word leads to, and the first address at which it answers; nil if nobody does.
     func answer(
         of seeds: MemberSeeds, calledBy word: String
-    ) throws(OfflineError) -> (place: MemberSeeds.Place, seat: SeatAnswer)? {
+    ) throws(OfflineError) -> (place: MemberSeeds.Place, seat: ParticipantResponse)? {
         var faults: [String] = []
         let places = seeds.places(like: likeness, names: SystemNames(), faults: &faults)
         let found = places.compactMap { place in questions.seat(at: place).map { (place, $0) } }
@@ -58,9 +58,11 @@ struct MemberCaller {
     }
 
     /// Gives an order to found; returns why it was not taken, or nil.
-    func order(_ order: FoundOrder, at place: MemberSeeds.Place, _ seat: SeatAnswer) -> String? {
+    func order(_ order: BootstrapProposal, at place: MemberSeeds.Place, _ seat: ParticipantResponse)
+        -> String?
+    {
         guard let bytes = questions.ask(.foundOrder, order.encoded(), at: place, seat),
-            let answer = OrderAnswer(valid: bytes)
+            let answer = BootstrapProposalResponse(valid: bytes)
         else { return "\(seat.name) has not answered to the order" }
         return answer.refusal.isEmpty ? nil : answer.refusal
     }
@@ -84,7 +86,7 @@ struct MemberCaller {
     }
 
     /// Waits before the next attempt, unless time is over.
-    func pause(_ step: FoundingStep) throws(OfflineError) {
+    func pause(_ step: BootstrapStep) throws(OfflineError) {
         let now = MonotonicClock.nanoseconds
         guard now < deadline else {
             if case .wait(let reason) = step { throw .refused("not in time: \(reason)") }

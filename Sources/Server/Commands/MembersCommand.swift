@@ -1,5 +1,5 @@
 // MembersCommand.swift: commands about the members of a cluster that organises itself: found, scale, leave.
-// Belongs here: their flags, and asking until it is done. Never here: what members answer (FoundingSeat.swift,
+// Belongs here: their flags, and asking until it is done. Never here: what members answer (BootstrapParticipant.swift,
 // Executor+Joining.swift), how many a StatefulSet is to have (StatefulSet.swift).
 
 internal import Etcd
@@ -60,7 +60,7 @@ enum MembersCommand {
             let round = try zip(words, seeds).map { word, seed throws(OfflineError) in
                 (word, try caller.answer(of: seed, calledBy: word))
             }
-            let step = FoundingStep(
+            let step = BootstrapStep(
                 round.map { (place: $0, answer: $1?.seat) },
                 token: caller.configuration.initialClusterToken)
             let seats = round.compactMap { $1?.seat }

@@ -14,7 +14,7 @@ internal import Transport
 
 /// Serves tokens on one event loop.
 final class DiscoveryEndpoints {
-    private let front: Front
+    private let front: RequestRouter
     private let statistics: V2Statistics
     private let observer: CallObserver
     private let logins: V2Logins
@@ -34,7 +34,7 @@ final class DiscoveryEndpoints {
     /// A token that ends sooner takes nobody: what is written behind its end would live for ever.
     private static let restSecondsMin: Int64 = 60
 
-    init(front: Front, statistics: V2Statistics, observer: CallObserver, servesTime: Bool) {
+    init(front: RequestRouter, statistics: V2Statistics, observer: CallObserver, servesTime: Bool) {
         self.front = front
         self.statistics = statistics
         self.observer = observer

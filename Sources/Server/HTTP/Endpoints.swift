@@ -22,7 +22,7 @@ enum EndpointSet: Sendable {
 /// Answers HTTP requests on one event loop.
 final class Endpoints {
     private let set: EndpointSet
-    private let front: Front
+    private let front: RequestRouter
     /// JSON over HTTP; nil where it is not served.
     let gateway: Gateway?
     /// API v2; nil where it is not served.
@@ -36,7 +36,7 @@ final class Endpoints {
     private let hostWhitelist: [String]
 
     init(
-        set: EndpointSet, front: Front, gateway: Gateway?, v2: V2Endpoints? = nil,
+        set: EndpointSet, front: RequestRouter, gateway: Gateway?, v2: V2Endpoints? = nil,
         discovery: DiscoveryEndpoints? = nil, metrics: Metrics, corsOrigins: [String],
         hostWhitelist: [String]
     ) {
@@ -379,7 +379,7 @@ final class Endpoints {
     }
 }
 
-extension Front {
+extension RequestRouter {
     /// Reads one key that need not exist, as a sign of life; reports the error's text.
     func probeRead(linearizable: Bool, _ report: @escaping (String?) -> Void) {
         // This loop could read all the same, but whoever needs the other one waits in vain.

@@ -19,7 +19,7 @@ final class KeyCountState: Sendable {
 
 /// Keeps the count on one event loop.
 struct KeyCount {
-    let front: Front
+    let front: RequestRouter
     let metrics: MVCCMetrics
 
     private static let freeMilliseconds: UInt64 = 20
@@ -63,7 +63,7 @@ struct KeyCount {
     }
 }
 
-extension Front {
+extension RequestRouter {
     /// Counts the live keys in steps; nil if the store can't be read now.
     func countKeys(_ report: @escaping (Int64?) -> Void) {
         let request = RangeRequest.with {

@@ -10,7 +10,7 @@ internal import Transport
 
 /// Serves the paths of API v2 on one event loop.
 final class V2Endpoints {
-    let front: Front
+    let front: RequestRouter
     let statistics: V2Statistics
     let peers: PeerMetrics
     private let observer: CallObserver
@@ -19,7 +19,7 @@ final class V2Endpoints {
 
     /// - Parameter servesTime: whether this loop looks for keys whose time is over; one of a member does.
     init(
-        front: Front, statistics: V2Statistics, peers: PeerMetrics, observer: CallObserver,
+        front: RequestRouter, statistics: V2Statistics, peers: PeerMetrics, observer: CallObserver,
         servesTime: Bool
     ) {
         self.front = front

@@ -13,7 +13,7 @@ internal import Transport
 final class V2Exchange {
     let request: HTTPRequest
     private let stream: HTTPStream
-    private let front: Front
+    private let front: RequestRouter
     private let statistics: V2Statistics
     /// What every answer on this port carries.
     private let headers: [(String, String)]
@@ -40,7 +40,8 @@ final class V2Exchange {
     static let clientGone = 499
 
     init(
-        _ request: HTTPRequest, _ stream: HTTPStream, front: Front, statistics: V2Statistics,
+        _ request: HTTPRequest, _ stream: HTTPStream, front: RequestRouter,
+        statistics: V2Statistics,
         headers: [(String, String)], observer: CallObserver? = nil
     ) {
         self.request = request

@@ -75,7 +75,7 @@ final class V2Statistics: Sendable {
     }
 
     /// Takes how many keys have ended, as the tree knows it, for the next scrape.
-    func noteExpired(_ front: Front) {
+    func noteExpired(_ front: RequestRouter) {
         do throws(CallFailure) {
             let total = UInt64(clamping: try front.expiredV2())
             expiredShown.withLock { shown in

@@ -1,6 +1,6 @@
 // K8sDqliteStart.swift: what a start in the place of k8s-dqlite does before the member can begin.
 // Belongs here: telling apart a node that goes on, old data, and a new node. Never here: joining (ClusterJoin.swift),
-// the vote among old nodes (TakeoverAgreement.swift), the folder's small files (StorageFolder.swift,
+// the vote among old nodes (MigrationAgreement.swift), the folder's small files (StorageFolder.swift,
 // ClusterFiles.swift).
 //
 //   DIR/                dqlite's files, which nobody writes any more, and the small ones that all releases share
@@ -23,7 +23,7 @@ struct K8sDqliteStart {
     let logger: Logger
 
     private var settings: K8sDqliteSettings { configuration.k8sDqlite }
-    private var files: TakeoverFiles { TakeoverFiles(directory) }
+    private var files: MigrationFiles { MigrationFiles(directory) }
 
     private var startGuard: K8sDqliteGuard {
         K8sDqliteGuard(directory: settings.directory, disk: directory.disk)
@@ -97,7 +97,7 @@ struct K8sDqliteStart {
     }
 
     private func takeOver(_ node: K8sDqliteNode) throws(OfflineError) {
-        let agreement = TakeoverAgreement(
+        let agreement = MigrationAgreement(
             configuration, directory, from: .k8sDqlite(settings), logger)
         let identity = Identity(clusterID: try clusterID(), memberID: try ownID(in: node))
         let rows = node.peers.map { peer in
@@ -115,7 +115,7 @@ struct K8sDqliteStart {
         let stored = try agreement.earlierState(node.outline)
         try checkNotTaken(node, isGoingOn: stored != nil)
         let took = try agreement.run(
-            identity, members: rows, from: stored ?? TakeoverState(node.outline)
+            identity, members: rows, from: stored ?? MigrationState(node.outline)
         ) { () throws(OfflineError) in
             try files.makeImage(of: node)
         } founded: { () throws(OfflineError) in

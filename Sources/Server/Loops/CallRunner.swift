@@ -11,7 +11,7 @@ internal import Storage
 
 /// Runs the calls of one event loop.
 final class CallRunner {
-    private let front: Front
+    private let front: RequestRouter
     private let metrics: Metrics
     private let observer: CallObserver
     private let activity: Activity
@@ -21,7 +21,8 @@ final class CallRunner {
 
     /// - Parameter loop: the number of its event loop.
     init(
-        front: Front, metrics: Metrics, observer: CallObserver, activity: Activity = Activity(),
+        front: RequestRouter, metrics: Metrics, observer: CallObserver,
+        activity: Activity = Activity(),
         loop: Int = 0
     ) {
         self.front = front

@@ -1,5 +1,5 @@
 // LoopDispatcher.swift: carries the replica's messages to the event loops, one wake-up for many messages.
-// Belongs here: mailboxes. Never here: what a message means (Front).
+// Belongs here: mailboxes. Never here: what a message means (RequestRouter).
 
 internal import Machine
 internal import Member
@@ -150,7 +150,7 @@ final class LoopDispatcher: ReplicaOutput {
         peers.fetchSnapshot(from: member, damage: nil)
     }
 
-    func repair(_ damage: Damage, from member: UInt64) -> Bool {
+    func repair(_ damage: Corruption, from member: UInt64) -> Bool {
         peers.fetchSnapshot(from: member, damage: damage)
     }
 

@@ -1,5 +1,5 @@
 // LoopRuntime.swift: binds the services of one event loop to NIO, Transport and the replica's inbox.
-// Belongs here: adapters. Never here: behaviour (Front, Endpoints, WatchHub).
+// Belongs here: adapters. Never here: behaviour (RequestRouter, Endpoints, WatchHub).
 
 internal import CProcess
 internal import CTimer

@@ -1,5 +1,5 @@
 // LoopSet.swift: the services of every event loop, made on their loops.
-// Belongs here: one Front, hub and store per loop, shared by all listeners. Never here: their behaviour.
+// Belongs here: one RequestRouter, hub and store per loop, shared by all listeners. Never here: their behaviour.
 
 internal import Etcd
 internal import Logging
@@ -15,13 +15,13 @@ internal import Transport
 /// What the services of a loop are made of.
 struct ServiceParts: Sendable {
     let identity: Identity
-    let limits: FrontLimits
+    let limits: RouterLimits
     let status: SharedStatus
     let pages: PageStore
     let inbox: ReplicaInbox
     let pool: ComputePool
     let queryPool: ComputePool
-    let queries: QueryPlaces
+    let queries: QuerySlots
     let activity: Activity
     let metrics: Metrics
     let logger: Logger
@@ -39,7 +39,7 @@ struct ServiceParts: Sendable {
 
 /// The services of one loop; confined to it.
 final class LoopServices {
-    let front: Front
+    let front: RequestRouter
     let environment: NIOLoopEnvironment
     let calls: CallRunner
     let gateway: Gateway
@@ -62,7 +62,7 @@ final class LoopServices {
             identity: parts.identity, status: parts.status, store: store, environment: environment,
             loop: Int32(index), fragmentBytesMax: parts.fragmentBytesMax,
             progressMilliseconds: parts.progressMilliseconds)
-        let front = Front(context: context, watches: hub)
+        let front = RequestRouter(context: context, watches: hub)
         self.front = front
         self.environment = environment
         let observer = CallObserver(parts.observer) { front.userName(of: $0) }

@@ -12,7 +12,7 @@ final class ReplicaMeter {
     private let metrics: Metrics
     private let slowNanoseconds: UInt64
     private let heartbeatMilliseconds: UInt64
-    private let lateHeartbeats: RareWarning
+    private let lateHeartbeats: RateLimitedWarning
     private var begun: UInt64 = 0
     private var compactionBegun: UInt64?
 
@@ -25,7 +25,7 @@ final class ReplicaMeter {
         self.metrics = metrics
         slowNanoseconds = slowApply > .zero ? UInt64(slowApply.nanosecondsClamped) : .max
         self.heartbeatMilliseconds = heartbeatMilliseconds
-        lateHeartbeats = RareWarning(logger)
+        lateHeartbeats = RateLimitedWarning(logger)
     }
 
     func note(_ activity: ReplicaActivity) {

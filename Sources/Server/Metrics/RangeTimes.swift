@@ -1,5 +1,5 @@
 // RangeTimes.swift: etcd_server_range_duration_seconds: how long the store takes for a Range.
-// Belongs here: the family. Never here: measuring (LoopCounts, Front).
+// Belongs here: the family. Never here: measuring (LoopCounts, RequestRouter).
 // Source: etcd 3.6.
 
 internal import Member

@@ -29,7 +29,7 @@ extension ServerNode {
     /// Opens the ports for members before this one, which begins, asks others: they do the same at that moment.
     static func earlyPorts(
         _ configuration: Configuration, _ directory: DataDirectory,
-        _ group: MultiThreadedEventLoopGroup, _ tls: PeerTLS?, _ beginning: MembersStart?,
+        _ group: MultiThreadedEventLoopGroup, _ tls: PeerTLS?, _ beginning: AutomaticJoin?,
         _ logger: Logger
     ) throws(NodeError) -> EarlyPeerPorts? {
         let identity = try storing(in: directory) { () throws(StorageError) in
@@ -45,7 +45,7 @@ extension ServerNode {
 
     /// Whose the directory is; one without data first finds its cluster.
     static func claim(
-        _ configuration: Configuration, _ directory: DataDirectory, _ beginning: MembersStart?,
+        _ configuration: Configuration, _ directory: DataDirectory, _ beginning: AutomaticJoin?,
         _ client: BootstrapClient, _ logger: Logger
     ) throws(NodeError) -> StoredIdentity {
         // A member that gives up its store and joins again gets a new log.
@@ -65,9 +65,9 @@ extension ServerNode {
     static func founderCheck(
         _ member: HostedMember, _ stored: StoredIdentity, _ client: BootstrapClient,
         _ configuration: Configuration, _ directory: DataDirectory, _ logger: Logger
-    ) -> FounderCheck? {
+    ) -> InitialMemberCheck? {
         guard member.settings.isUnconfirmedFounder else { return nil }
-        return FounderCheck(
+        return InitialMemberCheck(
             stored, client: client, needsAll: !configuration.seeds.isEmpty, directory: directory,
             logger: logger)
     }
@@ -97,9 +97,9 @@ extension ServerNode {
     /// What this member agreed on when its cluster came from etcd; nil if it did not.
     static func takeover(
         in directory: DataDirectory
-    ) throws(NodeError) -> TakeoverState? {
+    ) throws(NodeError) -> MigrationState? {
         try storing(in: directory) { () throws(StorageError) in
-            try TakeoverFiles(directory).state()
+            try MigrationFiles(directory).state()
         }
     }
 

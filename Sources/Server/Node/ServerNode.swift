@@ -65,7 +65,7 @@ final class ServerNode {
     private let queryPool = ComputePool(threads: Query.openMax)
     private lazy var queryWorkers = WorkerLauncher(logger: logger)
     private let activity = Activity()
-    private let founderCheck: FounderCheck?
+    private let founderCheck: InitialMemberCheck?
     /// Open until the ports for members are, on a member that begins.
     private var earlyPorts: EarlyPeerPorts?
     private let backups: BackupScheduler?
@@ -93,7 +93,7 @@ final class ServerNode {
         let client = BootstrapClient(
             name: configuration.name, group: peerGroup, tls: tls, logger: logger)
         let gate = try ServerNode.gate(configuration)
-        let beginning = try MembersStart(configuration, directory, client, gate, logger: logger)
+        let beginning = try AutomaticJoin(configuration, directory, client, gate, logger: logger)
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, beginning, logger)
         let stored = try ServerNode.claim(configuration, directory, beginning, client, logger)
@@ -158,7 +158,7 @@ final class ServerNode {
                 if case .full(let error) = report {
                     logger.debug("the log found no space", metadata: ["error": "\(error)"])
                 }
-                member.take(ReplicaNews(report), on: replicaLoop)
+                member.take(ReplicaNotification(report), on: replicaLoop)
             }
         case .connect:
             try listenToPeers()
@@ -392,7 +392,7 @@ final class ServerNode {
     }
 
     private var services: ServiceParts {
-        var limits = FrontLimits()
+        var limits = RouterLimits()
         limits.requestBytesMax = configuration.maxRequestBytes
         limits.operationsMax = configuration.maxTxnOps
         limits.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)

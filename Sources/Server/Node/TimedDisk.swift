@@ -11,7 +11,7 @@ final class TimedDisk: Disk {
     private let disk: any Disk
     private let logDirectory: String
     private let metrics: DiskMetrics
-    private let slowSyncs: RareWarning
+    private let slowSyncs: RateLimitedWarning
     private let clock: @Sendable () -> UInt64
 
     /// - Parameters:
@@ -24,7 +24,7 @@ final class TimedDisk: Disk {
         self.disk = disk
         self.logDirectory = logDirectory + "/"
         self.metrics = metrics
-        slowSyncs = RareWarning(logger)
+        slowSyncs = RateLimitedWarning(logger)
         self.clock = clock
     }
 
@@ -69,7 +69,7 @@ private final class TimedFile: DiskFile {
     private let isLog: Bool
     private let syncSeconds: Histogram?
     private let metrics: DiskMetrics
-    private let slowSyncs: RareWarning
+    private let slowSyncs: RateLimitedWarning
     private let clock: @Sendable () -> UInt64
 
     /// A sync of the log that takes longer is told of, as by etcd.
@@ -77,7 +77,7 @@ private final class TimedFile: DiskFile {
 
     init(
         _ file: any DiskFile, isLog: Bool, syncSeconds: Histogram?, metrics: DiskMetrics,
-        slowSyncs: RareWarning, clock: @escaping @Sendable () -> UInt64
+        slowSyncs: RateLimitedWarning, clock: @escaping @Sendable () -> UInt64
     ) {
         self.file = file
         self.isLog = isLog

@@ -1,5 +1,5 @@
 // EarlyPeerPorts.swift: the ports for other members before this one has a store to serve them from.
-// Belongs here: opening them, one answer to one question. Never here: what is asked (Bootstrapper, TakeoverVote).
+// Belongs here: opening them, one answer to one question. Never here: what is asked (Bootstrapper, MigrationVote).
 // Why: who asks a port that is closed behind a proxy, which takes the connection all the same, waits for nothing until
 // its time is over; and members that come from etcd have to speak with each other first.
 

@@ -1,6 +1,6 @@
 // PeerEvidence.swift: what a running member does when a peer shows that it has newer data.
 // Belongs here: recording it, stopping, and the wait of a first start. Never here: what counts as evidence
-// (Supersession.swift, TakeoverVote.swift).
+// (Supersession.swift, MigrationVote.swift).
 
 internal import Etcd
 internal import Logging
@@ -14,7 +14,7 @@ final class PeerEvidence: Sendable {
     private let directory: DataDirectory
     private let opening: ClientOpening
     private let logger: Logger
-    private let warnings: RareWarning
+    private let warnings: RateLimitedWarning
     private let ended: @Sendable (NodeEnd) -> Void
     private let superseded = StopSignal()
 
@@ -29,7 +29,7 @@ final class PeerEvidence: Sendable {
         self.opening = opening
         self.logger = logger
         self.ended = ended
-        warnings = RareWarning(logger)
+        warnings = RateLimitedWarning(logger)
     }
 
     /// Whether this member is stopping because of evidence.

@@ -1,5 +1,5 @@
 // PeerNetwork+Evidence.swift: hellos and requests of peers that show data which this member lacks.
-// Belongs here: passing them to the decisions. Never here: the decisions (Supersession.swift, TakeoverVote.swift), what
+// Belongs here: passing them to the decisions. Never here: the decisions (Supersession.swift, MigrationVote.swift), what
 // follows from them (PeerEvidence.swift).
 
 internal import Calls
@@ -25,7 +25,7 @@ extension PeerNetwork {
     /// Answers a member that waits to migrate etcd's data.
     func answerMigration(_ bytes: [UInt8], _ connection: PeerConnection) throws(WireError) {
         let takeover = directory.takeover
-        let question = try TakeoverQuestion(decoding: bytes)
+        let question = try MigrationRequest(decoding: bytes)
         if let found = directory.notice(question, showing: connection.certificate, by: own) {
             evidence?.stop(for: found)
         } else if question.clusterID == identity.clusterID,

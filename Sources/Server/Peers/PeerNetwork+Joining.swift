@@ -23,9 +23,9 @@ extension PeerNetwork {
                 directory.seat(of: own, named: identity.name, challenge: challenge)?.encoded())
         case .foundOrder:
             let refusal = "\(identity.name) belongs to a cluster, or founds one"
-            tell(connection, OrderAnswer.with { $0.refusal = refusal }.encoded())
+            tell(connection, BootstrapProposalResponse.with { $0.refusal = refusal }.encoded())
         case .joinQuestion:
-            let question = try ProvenQuestion(decoding: bytes)
+            let question = try AuthenticatedRequest(decoding: bytes)
             let request = try MemberReplaceRequest(decoding: question.content.array)
             guard request.oldID == 0, !request.peerURLs.isEmpty,
                 ClusterLimits.allow(urls: request.peerURLs),
@@ -36,7 +36,7 @@ extension PeerNetwork {
                 .memberReplace(request, nonce: UInt64.random(in: .min ... .max)), for: connection,
                 byteCount: bytes.count)
         case .declareQuestion:
-            let question = try ProvenQuestion(decoding: bytes)
+            let question = try AuthenticatedRequest(decoding: bytes)
             var request = try DeclareMembersRequest(decoding: question.content.array)
             request.isCurrent = false
             let urls = directory.members.flatMap(\.peerURLs)
@@ -57,7 +57,7 @@ extension PeerNetwork {
     ///
     /// - Parameter urls: his certificate has to be for a host of these; clients may have some of the same authority.
     private func isAllowed(
-        _ question: ProvenQuestion, _ kind: PeerFrame, _ connection: PeerConnection,
+        _ question: AuthenticatedRequest, _ kind: PeerFrame, _ connection: PeerConnection,
         asOneOf urls: [String]
     ) -> Bool {
         var refusal = gate.refusal(question, kind, now: MonotonicClock.now)

@@ -30,7 +30,7 @@ final class PeerNetwork: @unchecked Sendable {
     /// What members show that join by themselves.
     let gate: JoinGate
     /// They try again all the time.
-    let strangers: RareWarning
+    let strangers: RateLimitedWarning
     let logger: Logger
     private var links: [MemberLinks] = []
     /// The connections that members made to this one for log and requests.
@@ -70,7 +70,7 @@ final class PeerNetwork: @unchecked Sendable {
         self.snapshots = snapshots
         self.evidence = evidence
         self.gate = gate
-        strangers = RareWarning(logger)
+        strangers = RateLimitedWarning(logger)
         self.metrics = metrics
         self.limits = limits
         self.callers = callers
@@ -259,7 +259,7 @@ final class PeerNetwork: @unchecked Sendable {
     ///
     /// - Parameter damage: what of the own database must not be relied on.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, damage: Damage?) -> Bool {
+    func fetchSnapshot(from member: UInt64, damage: Corruption?) -> Bool {
         // One that can't be reached counts as asked, so that it is another's turn.
         guard let row = directory.reachable.first(where: { $0.id == member }) else { return true }
         return snapshots.fetch(from: member, urls: addresses(row), damage: damage, over: self)

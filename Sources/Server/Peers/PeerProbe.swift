@@ -19,14 +19,14 @@ struct PeerProbe {
 
     private let member: UInt64
     private let counts: PeerCounts
-    private let clocksDiffer: RareWarning
+    private let clocksDiffer: RateLimitedWarning
     /// The mean of the round trips, in nanoseconds; nil before the first.
     private var mean: UInt64?
 
     init(of member: UInt64, counts: PeerCounts, logger: Logger) {
         self.member = member
         self.counts = counts
-        clocksDiffer = RareWarning(logger)
+        clocksDiffer = RateLimitedWarning(logger)
     }
 
     /// What to ask any member.

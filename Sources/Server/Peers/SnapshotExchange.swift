@@ -22,7 +22,7 @@ final class SnapshotExchange: @unchecked Sendable {
     private let logger: Logger
     private let metrics: PeerMetrics
     private let repeats: SnapshotRepeats
-    private let tell: @Sendable (ReplicaNews) -> Void
+    private let tell: @Sendable (ReplicaNotification) -> Void
     private let completed: @Sendable () -> Void
     private let monitor = Monitor()
     private var senders: [SnapshotSender] = []
@@ -40,7 +40,8 @@ final class SnapshotExchange: @unchecked Sendable {
     ///   - completed: called once when a snapshot lies ready to be installed by the next start.
     init(
         pages: PageStore, log: LogStore, disk: any Disk, directory: String, metrics: PeerMetrics,
-        bytesPerSecond: Int, logger: Logger, tell: @escaping @Sendable (ReplicaNews) -> Void,
+        bytesPerSecond: Int, logger: Logger,
+        tell: @escaping @Sendable (ReplicaNotification) -> Void,
         completed: @escaping @Sendable () -> Void
     ) {
         self.pages = pages
@@ -57,7 +58,7 @@ final class SnapshotExchange: @unchecked Sendable {
 
     /// Begins to fetch a snapshot; false if one is being fetched, or was tried a moment ago.
     func fetch(
-        from member: UInt64, urls: [PeerURL], damage: Damage?, over network: PeerNetwork
+        from member: UInt64, urls: [PeerURL], damage: Corruption?, over network: PeerNetwork
     ) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
@@ -103,14 +104,14 @@ final class SnapshotExchange: @unchecked Sendable {
 
     func received(_ connection: PeerConnection, _ kind: PeerFrame?, _ bytes: [UInt8]) {
         if connection.isDialed { return receiving?.received(connection, kind, bytes) ?? () }
-        guard let question = SnapshotQuestion(kind, bytes) else {
+        guard let question = SnapshotFetchRequest(kind, bytes) else {
             logger.warning("a member asked for a snapshot in a way that can't be read")
             return connection.close()
         }
         answer(question, on: connection)
     }
 
-    private func answer(_ question: SnapshotQuestion, on connection: PeerConnection) {
+    private func answer(_ question: SnapshotFetchRequest, on connection: PeerConnection) {
         monitor.lock()
         defer { monitor.unlock() }
         if let known = senders.first(where: { $0.connection === connection }) {

@@ -23,12 +23,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let member: UInt64
     private let pages: PageStore
     private let log: LogStore
-    private let damage: Damage?
+    private let damage: Corruption?
     private let disk: any Disk
     private let directory: String
     private let counts: TransferCounts
     private let logger: Logger
-    private let tell: @Sendable (ReplicaNews) -> Void
+    private let tell: @Sendable (ReplicaNotification) -> Void
     private let ended: @Sendable (_ isComplete: Bool, StorageError?) -> Void
     private let monitor = Monitor()
     private let changed = MonitorCondition()
@@ -55,9 +55,9 @@ final class SnapshotReceiver: @unchecked Sendable {
     ///   - tell: called with what the replica has to know of the database file.
     ///   - ended: called at the end; complete is a snapshot that lies ready to be installed.
     init(
-        member: UInt64, pages: PageStore, log: LogStore, damage: Damage?, disk: any Disk,
+        member: UInt64, pages: PageStore, log: LogStore, damage: Corruption?, disk: any Disk,
         directory: String, counts: TransferCounts, logger: Logger,
-        tell: @escaping @Sendable (ReplicaNews) -> Void,
+        tell: @escaping @Sendable (ReplicaNotification) -> Void,
         ended: @escaping @Sendable (_ isComplete: Bool, StorageError?) -> Void
     ) {
         self.member = member
@@ -154,7 +154,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         return .brokenOff
     }
 
-    private func ask(_ question: SnapshotQuestion, over connection: PeerConnection) -> Bool {
+    private func ask(_ question: SnapshotFetchRequest, over connection: PeerConnection) -> Bool {
         let (kind, bytes) = question.frame
         guard connection.send(kind: kind.rawValue, bytes) else { return false }
         if case .state = question {

@@ -20,10 +20,10 @@ final class SnapshotRepeats: Sendable {
     private static let soonMilliseconds: UInt64 = 600_000
 
     private let last = Mutex<[Sent]>([])
-    private let warning: RareWarning
+    private let warning: RateLimitedWarning
 
     init(_ logger: Logger) {
-        warning = RareWarning(logger)
+        warning = RateLimitedWarning(logger)
     }
 
     /// The state as of a log index has been sent to a member, to its end.
@@ -35,7 +35,7 @@ final class SnapshotRepeats: Sendable {
     }
 
     /// A member asks for a state: warns if it had the last one whole, a few minutes ago.
-    func asked(_ have: SnapshotHave, by member: UInt64, at now: Tick) {
+    func asked(_ have: SnapshotBaseline, by member: UInt64, at now: Tick) {
         // Damage says nothing about how fast a member is, nor does a snapshot that it could not use.
         guard have.wanted.isEmpty else { return }
         let former: Sent? = last.withLock { last in

@@ -21,7 +21,7 @@ final class SnapshotSender: @unchecked Sendable {
     private let monitor = Monitor()
     private let changed = MonitorCondition()
     /// What was asked and not begun.
-    private var question: SnapshotQuestion?
+    private var question: SnapshotFetchRequest?
     private var isDrained = false
     private var isStopping = false
     private var thread: SystemThread?
@@ -32,7 +32,7 @@ final class SnapshotSender: @unchecked Sendable {
     private static let pieceBytes = 512 << 10
 
     init(
-        _ question: SnapshotQuestion, on connection: PeerConnection, pages: PageStore,
+        _ question: SnapshotFetchRequest, on connection: PeerConnection, pages: PageStore,
         bytesPerSecond: Int, counts: PeerCounts, repeats: SnapshotRepeats, logger: Logger
     ) {
         self.question = question
@@ -63,7 +63,7 @@ final class SnapshotSender: @unchecked Sendable {
     }
 
     /// Takes the next question; false if the one before was not answered yet.
-    func ask(_ next: SnapshotQuestion) -> Bool {
+    func ask(_ next: SnapshotFetchRequest) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
         guard question == nil else { return false }
@@ -103,7 +103,7 @@ final class SnapshotSender: @unchecked Sendable {
         return true
     }
 
-    private func next() -> SnapshotQuestion? {
+    private func next() -> SnapshotFetchRequest? {
         monitor.lock()
         defer { monitor.unlock() }
         while !isStopping, question == nil { changed.wait(monitor) }
@@ -114,7 +114,7 @@ final class SnapshotSender: @unchecked Sendable {
     /// Sends the answer to one question; false once the transfer is over.
     ///
     /// A state is pinned no longer than this takes.
-    private func answer(_ question: SnapshotQuestion) throws(StorageError) -> Bool {
+    private func answer(_ question: SnapshotFetchRequest) throws(StorageError) -> Bool {
         let reply = try SnapshotReply(to: question, from: pages)
         log(reply)
         if case .state(let have) = question {

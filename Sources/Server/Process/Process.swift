@@ -83,7 +83,7 @@ private func runCommand(_ arguments: [String]) {
 
 /// Does what k8s-dqlite's commands ask for, or has the flags begin with the directory that it uses without any.
 private func runK8sDqliteCommand(_ arguments: inout [String]) {
-    switch K8sDqliteWord(arguments) {
+    switch K8sDqliteCommand(arguments) {
     case .serve(let flags): arguments = flags
     case .answer(let text):
         say(text, to: STDOUT_FILENO)

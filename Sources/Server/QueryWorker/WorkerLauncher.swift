@@ -17,15 +17,15 @@ final class WorkerLauncher: Sendable {
     /// Nil once the node stops.
     private let entries = Mutex<[Entry]?>([])
     /// Rate-limited, because any client can crash a worker.
-    private let warning: RareWarning
+    private let warning: RateLimitedWarning
 
     init(logger: Logger) {
-        warning = RareWarning(logger)
+        warning = RateLimitedWarning(logger)
     }
 
     /// Slots for queries that run in these workers.
-    func places(figures: @escaping @Sendable () -> MemberFigures) -> QueryPlaces {
-        QueryPlaces(makeWorker: { [self] in makeWorker() }, figures: figures)
+    func places(figures: @escaping @Sendable () -> MemberFigures) -> QuerySlots {
+        QuerySlots(makeWorker: { [self] in makeWorker() }, figures: figures)
     }
 
     /// Kills all workers and lets no further one start.

@@ -44,7 +44,7 @@ struct StartPreparation {
             try configuration.makeCertificates(in: directory, logger: logger)
             loops.openProbePortsEarly(configuration, logger: logger)
         }
-        let takeover = EtcdTakeover(configuration, directory, opened.etcd, logger)
+        let takeover = EtcdMigration(configuration, directory, opened.etcd, logger)
         if migrates { try takeover.migrate() }
         try takeover.keepEtcdOut()
         try takeover.addRest()

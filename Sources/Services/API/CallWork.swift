@@ -1,5 +1,5 @@
 // CallWork.swift: what a call is doing, for whoever has to hear that its client is gone, or silent, or reads again.
-// Belongs here: the list. Never here: what follows for each (Front.swift).
+// Belongs here: the list. Never here: what follows for each (RequestRouter.swift).
 
 internal import Etcd
 
@@ -14,7 +14,7 @@ package enum CallWork {
     /// Waits to be the oldest key: for a lock, or to lead.
     case queue(KeyQueue)
     case observation(LeaderObservation)
-    case hashing(HashingPlace)
+    case hashing(HashingSlot)
     /// Changes something, and leaves its answer for the audit log.
     case change(AnswerNote)
 

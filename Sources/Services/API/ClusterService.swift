@@ -10,10 +10,10 @@ internal import Storage
 /// The members, as far as clients ask about them.
 final class ClusterService {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let auth: LoopAuth
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
     }
 

@@ -5,9 +5,9 @@ internal import Etcd
 
 /// Whether this server serves: whoever gets an answer knows.
 final class HealthService {
-    private let desk: CallDesk
+    private let desk: ReplicaClient
 
-    init(_ desk: CallDesk) { self.desk = desk }
+    init(_ desk: ReplicaClient) { self.desk = desk }
 
     var handlers: [Method: MethodHandler] {
         [

@@ -10,14 +10,14 @@ internal import Storage
 /// Keys: reading them here, having the leader change them.
 final class KVService {
     let context: LoopContext
-    let desk: CallDesk
+    let desk: ReplicaClient
     let leaderWatch: LeaderWatch
     private let auth: LoopAuth
     private let reads: LongReads
     private let txns: ReadTxns
 
     init(
-        _ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth, _ reads: LongReads,
+        _ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads,
         _ leaderWatch: LeaderWatch
     ) {
         (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)

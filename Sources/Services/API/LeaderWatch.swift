@@ -1,5 +1,5 @@
 // LeaderWatch.swift: calls that want a leader, where there is none, or this member does not keep up with it.
-// Belongs here: what is refused then, and which streams end. Never here: whether it keeps up (Replica+Room.swift).
+// Belongs here: what is refused then, and which streams end. Never here: whether it keeps up (Replica+Space.swift).
 // Source: Rules.md G9. Go's clients go on with another member when a watch ends as Unavailable; only told of no
 // leader they give it up.
 
@@ -9,13 +9,13 @@ internal import Member
 /// The open streams of one event loop whose clients want to know when there is no leader; confined to it.
 final class LeaderWatch {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let hub: WatchHub
     private var calls: [any ServiceCall] = []
     private var leaderlessSince: Tick?
     private var isLooking = false
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ hub: WatchHub) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ hub: WatchHub) {
         (self.context, self.desk, self.hub) = (context, desk, hub)
     }
 

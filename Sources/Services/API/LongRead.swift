@@ -92,7 +92,7 @@ struct LongReadQueue {
     /// Beyond, reads are refused as too many.
     static let countMax = 1000
 
-    /// `FrontLimits.partsHeldBytesMax`.
+    /// `RouterLimits.partsHeldBytesMax`.
     private let heldBytesMax: Int
     /// A client that takes nothing for so long, while others wait, loses its answer; in milliseconds.
     static let patienceMilliseconds: UInt64 = 30_000
@@ -106,11 +106,11 @@ struct LongReadQueue {
     private var heldBytes = 0
     private var snapshots: [LongRead] = []
     /// For answers whose rows need not be read twice.
-    let partsRoom: PartsRoom
+    let partsRoom: PartsBudget
 
-    init(_ limits: FrontLimits) {
+    init(_ limits: RouterLimits) {
         heldBytesMax = limits.partsHeldBytesMax
-        partsRoom = PartsRoom(bytesMax: limits.partsGatheredBytesMax)
+        partsRoom = PartsBudget(bytesMax: limits.partsGatheredBytesMax)
     }
 
     /// Whether a read may begin now.

@@ -11,13 +11,13 @@ internal import Storage
 /// The long reads of one event loop; confined to it.
 package final class LongReads {
     let context: LoopContext
-    let desk: CallDesk
+    let desk: ReplicaClient
     let auth: LoopAuth
     /// Reads that wait for a free reader.
     private(set) var queue: LongReadQueue
     private var counts = CountCache()
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
         queue = LongReadQueue(context.limits)
     }

@@ -1,5 +1,5 @@
 // LoopContext.swift: what all services of one event loop work with, and their settings.
-// Belongs here: what belongs to no service. Never here: calls (CallDesk.swift), what a method does (the services).
+// Belongs here: what belongs to no service. Never here: calls (ReplicaClient.swift), what a method does (the services).
 
 package import Etcd
 package import Member
@@ -9,20 +9,20 @@ package import Storage
 /// What the services of one loop share.
 package final class LoopContext {
     package let identity: Identity
-    package let limits: FrontLimits
+    package let limits: RouterLimits
     package let status: SharedStatus
     let store: LoopStore
     package let environment: any LoopEnvironment
     let loop: Int32
     let pages: PageStore
-    let queries: QueryPlaces
+    let queries: QuerySlots
     /// The cluster's id, as each answer of API v2 has it.
     package private(set) lazy var clusterIDText = identity.clusterID.idText
 
     package init(
-        identity: Identity, limits: FrontLimits, status: SharedStatus, store: LoopStore,
+        identity: Identity, limits: RouterLimits, status: SharedStatus, store: LoopStore,
         environment: any LoopEnvironment, loop: Int32, pages: PageStore,
-        queries: QueryPlaces = QueryPlaces()
+        queries: QuerySlots = QuerySlots()
     ) {
         self.identity = identity
         self.limits = limits
@@ -58,7 +58,7 @@ package final class LoopContext {
 }
 
 /// Settings of the front end.
-package struct FrontLimits: Sendable {
+package struct RouterLimits: Sendable {
     /// `--max-request-bytes`.
     package var requestBytesMax: Int
     /// `--max-txn-ops`.

@@ -10,11 +10,11 @@ internal import Storage
 /// What operators ask of one member.
 final class MaintenanceService {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let auth: LoopAuth
     private let reads: LongReads
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth, _ reads: LongReads) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
         (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
     }
 

@@ -6,7 +6,7 @@ internal import Member
 
 /// Reads that wait until local state is known to be new enough; confined to an event loop.
 ///
-/// A question for what comes in one turn; the replica gathers the questions of all loops (`Gather`).
+/// A question for what comes in one turn; the replica gathers the questions of all loops (`Coalescer`).
 struct ReadBatcher {
     /// A call that reads once it may.
     struct Read {

@@ -9,11 +9,11 @@ internal import Storage
 /// Carries out the transactions of one event loop that change nothing.
 final class ReadTxns {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let auth: LoopAuth
     private var queue = ReadTxnQueue()
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
     }
 

@@ -1,6 +1,6 @@
 // ServiceTable.swift: which function of which service answers the messages of a method.
 // Belongs here: the way from bytes to that function. Never here: what it does (the services), who may call it
-// (Front+Access.swift).
+// (RequestRouter+Access.swift).
 
 internal import Etcd
 internal import Member
@@ -33,7 +33,7 @@ struct MethodHandler {
 
     /// For a method whose requests the replica carries out as they are.
     init<Request: WireMessage>(
-        by desk: CallDesk, _ body: @escaping (Request) -> ReplicaRequest.Body
+        by desk: ReplicaClient, _ body: @escaping (Request) -> ReplicaRequest.Body
     ) {
         receive = { (call, message) throws(CallFailure) in
             try desk.submit(call, body(try Self.decode(message)), message)

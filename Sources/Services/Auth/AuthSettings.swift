@@ -24,9 +24,9 @@ package struct AuthSettings: Sendable {
     /// Whether the common name of a verified client certificate is a user's name (A13).
     package var trustsCertificates: Bool
     /// Whose passwords are being hashed; here, as all event loops of a member have the same settings.
-    let hashing = HashingPlaces()
+    let hashing = HashingSlots()
     /// Those found to be right lately; here for the same reason.
-    let passwords = PasswordMemory()
+    let passwords = PasswordCache()
 
     package init(
         tokens: TokenKind = TokenKind.simple, tokenTTLSeconds: UInt64 = 300,

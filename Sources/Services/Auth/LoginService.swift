@@ -1,6 +1,6 @@
 // LoginService.swift: Authenticate: from a password to a token.
 // Belongs here: having each password compared once, making tokens. Never here: who may have a hash made
-// (HashingPlaces.swift), whether a token is good (LoopAuth.swift). Source: Rules.md A3, A4, A14.
+// (HashingSlots.swift), whether a token is good (LoopAuth.swift). Source: Rules.md A3, A4, A14.
 //
 //   read index --(used lately)----------------------------> login through the log, or signature -> token
 //      \--> compared on another thread, once for all calls --/
@@ -14,11 +14,11 @@ internal import Storage
 /// The logins under way on one event loop; confined to it.
 final class LoginService {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let auth: LoopAuth
     private var checks = PasswordChecks()
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
     }
 

@@ -1,6 +1,6 @@
 // LoopAuth+Access.swift: a call of one event loop held against what its caller may do.
 // Belongs here: refusals that this member can tell. Never here: who calls (LoopAuth.swift), what methods need
-// (AccessTable.swift), when a call waits for its token (API/Front+Access.swift). Source: Rules.md A4-A9.
+// (AccessTable.swift), when a call waits for its token (API/RequestRouter+Access.swift). Source: Rules.md A4-A9.
 
 internal import Etcd
 internal import Member

@@ -15,14 +15,14 @@ final class PasswordCheck {
         let next: () throws(CallFailure) -> Void
     }
 
-    /// What the password is known by (`PasswordMemory.digest`).
+    /// What the password is known by (`PasswordCache.digest`).
     let digest: [UInt8]
     /// Where the first of the calls comes from.
     let host: String
     /// Compares; takes long.
     let matches: @Sendable () -> Bool
     /// Nil while another loop has the same password compared.
-    var place: HashingPlace?
+    var place: HashingSlot?
     fileprivate(set) var logins: [Login] = []
     fileprivate var byteCount = 0
 

@@ -12,12 +12,12 @@ internal import Member
 /// The unconfirmed watches of one service; confined to its event loop.
 final class WatchAdmissions {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private var newest: UInt64 = 0
     private var confirmed: UInt64 = 0
     private var isRequesting = false
 
-    init(_ context: LoopContext, _ desk: CallDesk) {
+    init(_ context: LoopContext, _ desk: ReplicaClient) {
         (self.context, self.desk) = (context, desk)
     }
 

@@ -9,10 +9,10 @@ internal import Etcd
 /// Locks and elections, made of calls of the other services.
 final class CoordinationService {
     /// Whose client this is: it holds this service.
-    private unowned let front: Front
-    private let desk: CallDesk
+    private unowned let front: RequestRouter
+    private let desk: ReplicaClient
 
-    init(_ front: Front) { (self.front, desk) = (front, front.desk) }
+    init(_ front: RequestRouter) { (self.front, desk) = (front, front.desk) }
 
     var handlers: [Method: MethodHandler] {
         [

@@ -102,7 +102,7 @@ final class InnerWatch: ServiceCall {
     func close() { received = nil }
 }
 
-extension Front {
+extension RequestRouter {
     /// Makes a call in the name of another; `then` gets the answer, perhaps at once.
     ///
     /// - Parameters:
@@ -117,7 +117,7 @@ extension Front {
             with: credentials ?? outer.credentials, load: outer.load,
             expires: isAwaited ? outer.expires : nil, isAwaited: isAwaited
         ) { result in
-            then(result.flatMap { Front.read($0) })
+            then(result.flatMap { RequestRouter.read($0) })
         }
         receive(call, method, request.encoded())
     }
@@ -128,7 +128,7 @@ extension Front {
         _ then: @escaping (Result<WatchAnswer, RPCStatus>) -> Void
     ) -> InnerWatch {
         let watch = InnerWatch(in: outer, environment: context.environment) { result in
-            then(result.flatMap { Front.read($0) })
+            then(result.flatMap { RequestRouter.read($0) })
         }
         start(watch, .watch)
         receive(watch, .watch, WatchRequest.create(request).encoded())

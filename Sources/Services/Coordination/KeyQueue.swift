@@ -29,7 +29,7 @@ package final class KeyQueue {
         let found: ResponseHeader
     }
 
-    private let front: Front
+    private let front: RequestRouter
     private let call: any ServiceCall
     private let prefix: Bytes
     private let value: Bytes?
@@ -53,7 +53,7 @@ package final class KeyQueue {
     ///   - expired: what the caller is told when its own key went while it waited.
     ///   - done: called once, when the caller's key is the oldest.
     init(
-        _ front: Front, _ call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
+        _ front: RequestRouter, _ call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
         expired: String, done: @escaping (Place) -> Void
     ) {
         self.front = front

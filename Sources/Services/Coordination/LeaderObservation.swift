@@ -10,13 +10,13 @@ internal import Etcd
 
 /// One Observe call; confined to its event loop.
 package final class LeaderObservation {
-    private let front: Front
+    private let front: RequestRouter
     private let call: any ServiceCall
     private let prefix: Bytes
     private var watch: InnerWatch?
     private var isOver = false
 
-    init(_ front: Front, _ call: any ServiceCall, name: Bytes) {
+    init(_ front: RequestRouter, _ call: any ServiceCall, name: Bytes) {
         self.front = front
         self.call = call
         prefix = Bytes(name.array + [UInt8(ascii: "/")])

@@ -22,10 +22,10 @@ package final class QueryOperation {
 /// The questions of one event loop; confined to it.
 final class QueryService {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let auth: LoopAuth
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
     }
 

@@ -1,6 +1,6 @@
 // V2Logins.swift: who asks something over API v2.
 // Belongs here: names and passwords, which clients of v2 send with each request. Never here: whether they are right
-// (Auth/LoginService.swift), what anybody may do (Front+V2.swift, Member/V2).
+// (Auth/LoginService.swift), what anybody may do (RequestRouter+V2.swift, Member/V2).
 // While the calls of v3 are checked, they are those of its users; else those of v2's own, if there are any.
 
 package import Calls
@@ -19,7 +19,7 @@ package enum V2Refusal: Error {
 
 /// The tokens behind names and passwords; confined to its event loop.
 package final class V2Logins {
-    private let front: Front
+    private let front: RequestRouter
     /// By a digest of what was sent; looked up, never iterated.
     private var tokens: [[UInt8]: String] = [:]
     /// Of the users that they belong to: a JWT does not tell that its user has another password since.
@@ -27,7 +27,7 @@ package final class V2Logins {
 
     private static let tokensMax = 1000
 
-    package init(front: Front) {
+    package init(front: RequestRouter) {
         self.front = front
     }
 

@@ -23,7 +23,7 @@ package final class V2Ticker {
     private static let patience: Int64 = 3_000_000_000
 
     /// - Parameter sees: told the leader at each look; 0 is none.
-    package init(front: Front, sees: @escaping (UInt64) -> Void) {
+    package init(front: RequestRouter, sees: @escaping (UInt64) -> Void) {
         context = front.context
         self.sees = sees
     }

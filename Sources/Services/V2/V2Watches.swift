@@ -33,7 +33,7 @@ package final class V2Watch {
 
 /// All of them; confined to its event loop.
 package final class V2Watches {
-    private unowned let front: Front
+    private unowned let front: RequestRouter
     /// By path, since an event concerns few of many.
     private var watches: [[UInt8]: [V2Watch]] = [:]
     /// The first event that nobody here has been told.
@@ -54,7 +54,7 @@ package final class V2Watches {
     /// What a watch is told of the past at once.
     private static let pastBytesMax = 1 << 20
 
-    init(front: Front) {
+    init(front: RequestRouter) {
         self.front = front
         admissions = WatchAdmissions(front.context, front.desk)
     }

@@ -10,14 +10,14 @@ internal import Storage
 /// The requests of watch streams.
 final class WatchService {
     private let context: LoopContext
-    private let desk: CallDesk
+    private let desk: ReplicaClient
     private let auth: LoopAuth
     private let admissions: WatchAdmissions
     /// The permissions that the unconfirmed watches were last checked against.
     private var reviewed: AuthMark?
     let hub: WatchHub
 
-    init(_ context: LoopContext, _ desk: CallDesk, _ auth: LoopAuth, _ hub: WatchHub) {
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub) {
         (self.context, self.desk, self.auth, self.hub) = (context, desk, auth, hub)
         admissions = WatchAdmissions(context, desk)
     }

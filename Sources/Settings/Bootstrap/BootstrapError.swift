@@ -162,7 +162,7 @@ private func list(_ urls: [String]) -> String { urls.joined(separator: ",") }
 
 extension BootstrapError {
     /// Why another founder refuses a member without data; nil if it does not.
-    package init?(_ answer: FounderAnswer, to member: UInt64) {
+    package init?(_ answer: BootstrapVerdict, to member: UInt64) {
         switch answer {
         case .knowsRemoval: self = .removed(member)
         case .knowsPast: self = .alreadyBootstrapped(member)

@@ -82,9 +82,9 @@ package struct ClusterDiscovery {
 
     /// Asks for all records and compares their addresses with this member's.
     package func find() throws(DiscoveryError) -> DiscoveredCluster {
-        var own: [OwnPlace] = []
+        var own: [OwnAddress] = []
         for url in configuration.initialAdvertisePeerURLs {
-            own.append(OwnPlace(url: url, addresses: try addresses(url.host)))
+            own.append(OwnAddress(url: url, addresses: try addresses(url.host)))
         }
         var found = FoundMembers(name: configuration.name, own: own)
         var faults: [String] = []
@@ -132,7 +132,7 @@ package struct ClusterDiscovery {
 }
 
 /// A URL that this member advertises, and where it leads.
-private struct OwnPlace {
+private struct OwnAddress {
     var url: EndpointURL
     let addresses: [String]
 }
@@ -141,14 +141,14 @@ private struct OwnPlace {
 private struct FoundMembers {
     let name: String
     /// Once a record names a place, its URL is the record's.
-    var own: [OwnPlace]
+    var own: [OwnAddress]
     private(set) var ownURLs: [EndpointURL] = []
     private(set) var others: [InitialMember] = []
     /// Why a record that leads to this member was left out.
     private(set) var mismatch: String?
     private var number = 0
 
-    init(name: String, own: [OwnPlace]) {
+    init(name: String, own: [OwnAddress]) {
         self.name = name
         self.own = own
     }

@@ -1,5 +1,5 @@
 // MemberSeeds.swift: where a member looks for the others: a DNS name of all, an SRV name, or a list of hosts.
-// Belongs here: the setting, and the places that it stands for. Never here: asking there (MembersStart.swift).
+// Belongs here: the setting, and the places that it stands for. Never here: asking there (AutomaticJoin.swift).
 // DNS says where somebody may be, never who belongs to a cluster, nor how many do.
 
 package import Etcd

@@ -1,6 +1,6 @@
 // RegistrySettings.swift: the discovery service at which the founders of a cluster find each other.
-// Belongs here: the settings, and what must hold between them. Never here: asking (Server/Runtime/FounderRegistry…),
-// what its lists mean (FounderList.swift).
+// Belongs here: the settings, and what must hold between them. Never here: asking (Server/Runtime/DiscoveryRegistry…),
+// what its lists mean (InitialMemberList.swift).
 // Source: etcd's --discovery (API v2) and --discovery-endpoints with --discovery-token (API v3).
 
 package import Etcd

@@ -27,7 +27,7 @@ extension FlagTable {
         Flag(
             "martlet-backup-s3", default: "", .backup,
             .custom("place") { text, configuration throws(ValueProblem) in
-                configuration.backup.bucket = text.isEmpty ? nil : try BucketPlace(text)
+                configuration.backup.bucket = text.isEmpty ? nil : try BucketLocation(text)
             },
             "Copies each backup to a bucket, s3://BUCKET/PREFIX, with the key of the AWS variables; empty = none."
         ),

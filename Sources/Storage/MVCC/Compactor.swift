@@ -38,7 +38,7 @@ public final class Compactor {
     /// Rows that the last step removed, at most: some may have been gone before.
     public private(set) var removedCount = 0
     /// Fills anew the pages in which these have left holes.
-    public let packer: Packer
+    public let packer: Defragmenter
 
     /// Adds the bytes of a change to a checksum, as HashKV has them.
     public typealias ChangeHasher = (
@@ -53,7 +53,7 @@ public final class Compactor {
     public init(connection: Connection, hasher: ChangeHasher? = nil) {
         self.connection = connection
         self.hasher = hasher
-        packer = Packer(connection: connection)
+        packer = Defragmenter(connection: connection)
         meta = MetaTable(connection: connection)
         walk = connection.statement(
             """

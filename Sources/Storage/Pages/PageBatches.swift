@@ -7,7 +7,7 @@ internal import DequeModule
 
 /// A batch that was sealed or applied and whose older versions are not collected yet; once published, maybe several
 /// in one, with the state of the last.
-struct Batch {
+struct PageBatch {
     var state: StoreState
     var pages: [UInt32]
 }
@@ -21,7 +21,7 @@ struct PageBatches {
     /// The most pages that the database had in any state so far.
     private(set) var pageCountMax: UInt32
     /// Oldest first.
-    private var batches: Deque<Batch> = []
+    private var batches: Deque<PageBatch> = []
     /// How many are published.
     private(set) var publishedCount = 0
     /// Batches published since they were last merged, and the pages in them, together.
@@ -43,7 +43,7 @@ struct PageBatches {
     var needsMerging: Bool { unmerged >= PageLimits.unmergedPagesMax }
 
     /// Makes a batch the tip.
-    mutating func append(_ batch: Batch) {
+    mutating func append(_ batch: PageBatch) {
         precondition(
             batch.state.index > tip.index,
             "index \(batch.state.index) is not after the tip \(tip.index)")
@@ -94,7 +94,7 @@ struct PageBatches {
     mutating func merge(pins: [UInt64]) {
         unmerged = 0
         var pins = pins[...]
-        var merged: [Batch] = []
+        var merged: [PageBatch] = []
         for batch in batches[..<publishedCount] {
             let previous = merged.last?.state.index ?? 0
             pins = pins.drop { $0 < previous }

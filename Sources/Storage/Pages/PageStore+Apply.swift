@@ -45,8 +45,8 @@ extension PageStore {
 
     private func patch(
         _ payload: [UInt8], index: UInt64, term: UInt64, into patched: inout [Frame]
-    ) throws(StorageError) -> Batch {
-        try payload.withUnsafeBufferPointer { (all) throws(StorageError) -> Batch in
+    ) throws(StorageError) -> PageBatch {
+        try payload.withUnsafeBufferPointer { (all) throws(StorageError) -> PageBatch in
             guard let start = all.baseAddress else { throw Self.malformed(index, "it is empty") }
             if let version = all.first, version != EntryHeader.version {
                 throw .incompatible(file: "log", found: "entry \(index) has format \(version)")
@@ -70,7 +70,7 @@ extension PageStore {
                 try compareOrigins(of: pages)
                 throw Self.malformed(index, "it leads to another database than where it was made")
             }
-            return Batch(state: state, pages: pages)
+            return PageBatch(state: state, pages: pages)
         }
     }
 

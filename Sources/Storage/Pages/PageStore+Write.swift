@@ -81,7 +81,7 @@ extension PageStore {
             pageCount: state.pageCount, changedPages: UInt32(pages.count),
             databaseHash: state.databaseHash, header: header)
         guard used <= PageLimits.entryBytesMax else { throw .busy(what: "a batch this large") }
-        pending.encode(Batch(state: state, pages: pages))
+        pending.encode(PageBatch(state: state, pages: pages))
         return buffer.payload(entry, count: used)
     }
 
@@ -181,7 +181,7 @@ extension PageStore {
     }
 
     /// Makes a batch whose versions are in place the tip.
-    func append(_ batch: Batch) {
+    func append(_ batch: PageBatch) {
         batches.append(batch)
         pending.clear(pageCount: batches.tip.pageCount)
     }

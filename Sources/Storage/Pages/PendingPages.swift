@@ -10,7 +10,7 @@ struct PendingPages {
     /// Whether SQLite wrote or cut anything.
     private(set) var hasChanges = false
     /// An encoded batch that waits for its index.
-    private(set) var encoded: Batch?
+    private(set) var encoded: PageBatch?
     /// Which connection may write: one that was opened in an earlier generation is refused (trap 11).
     private(set) var generation: UInt64 = 0
 
@@ -50,10 +50,10 @@ struct PendingPages {
     }
 
     /// They are one batch now, which `seal` gives its index.
-    mutating func encode(_ batch: Batch) { encoded = batch }
+    mutating func encode(_ batch: PageBatch) { encoded = batch }
 
     /// The encoded batch, as that of an entry.
-    func sealed(index: UInt64, term: UInt64) -> Batch {
+    func sealed(index: UInt64, term: UInt64) -> PageBatch {
         guard var batch = encoded else { preconditionFailure("nothing was encoded") }
         (batch.state.index, batch.state.term) = (index, term)
         return batch

@@ -23,7 +23,7 @@ struct SnapshotManifest: Equatable {
     /// How many records of the file `pages` count.
     var records: UInt32
     /// What to tell a sender in order to go on.
-    var have: SnapshotHave
+    var have: SnapshotBaseline
 
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
@@ -41,7 +41,8 @@ struct SnapshotManifest: Equatable {
     }
 
     init(
-        isComplete: Bool, base: StoreState, state: StoreState, records: UInt32, have: SnapshotHave
+        isComplete: Bool, base: StoreState, state: StoreState, records: UInt32,
+        have: SnapshotBaseline
     ) {
         self.isComplete = isComplete
         self.base = base
@@ -61,7 +62,7 @@ struct SnapshotManifest: Equatable {
                 let flags = reader.integer(UInt8.self), flags <= Self.completeFlag,
                 reader.integer(UInt16.self) == 0, let records = reader.integer(UInt32.self),
                 let base = StoreState(&reader), let state = StoreState(&reader),
-                let have = SnapshotHave(&reader), reader.integer(UInt32.self) == sum,
+                let have = SnapshotBaseline(&reader), reader.integer(UInt32.self) == sum,
                 reader.remaining == 0
             else { return nil }
             return SnapshotManifest(

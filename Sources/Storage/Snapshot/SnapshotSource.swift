@@ -26,7 +26,7 @@ public final class SnapshotSource {
 
     init(
         store: PageStore, slot: UnsafeMutablePointer<ReaderSlot>, state: StoreState,
-        have: SnapshotHave
+        have: SnapshotBaseline
     ) {
         self.store = store
         self.slot = slot
@@ -76,7 +76,7 @@ public final class SnapshotSource {
 
     private static func count(
         _ store: PageStore, _ slot: UnsafeMutablePointer<ReaderSlot>, _ state: StoreState,
-        _ have: SnapshotHave
+        _ have: SnapshotBaseline
     ) -> Int {
         guard state.pageCount > 0 else { return 0 }
         var selection = SnapshotSelection(have)
@@ -99,7 +99,7 @@ extension PageStore {
     /// - Throws: `busy` before recovery is complete, if there are too many readers, or if the
     ///   receiver has pages of a newer state than this member's.
     public func openSnapshotSource(
-        for have: SnapshotHave
+        for have: SnapshotBaseline
     ) throws(StorageError) -> SnapshotSource {
         let (slot, state) = try pinForCopy()
         guard have.newestIndex <= state.index else {

@@ -27,7 +27,7 @@ public final class SnapshotStaging {
     /// The newest state that pages are of; no older ones may come.
     private var newest: StoreState
     /// What was there before the present attempt.
-    private var held: SnapshotHave
+    private var held: SnapshotBaseline
     /// The sender's state in the present attempt.
     private var attempt: StoreState?
     /// The last page that came in the present attempt.
@@ -39,7 +39,7 @@ public final class SnapshotStaging {
 
     private init(
         disk: any Disk, directory: String, pages: StagedPages, base: StoreState,
-        newest: StoreState, held: SnapshotHave
+        newest: StoreState, held: SnapshotBaseline
     ) {
         self.disk = disk
         self.directory = directory
@@ -90,7 +90,7 @@ public final class SnapshotStaging {
             try SnapshotManifest.remove(disk, folder)
             try file.truncate(to: 0)
         }
-        let own = SnapshotHave(base, wanted: corrupt)
+        let own = SnapshotBaseline(base, wanted: corrupt)
         let relied = own == nil ? .empty : base
         return SnapshotStaging(
             disk: disk, directory: directory, pages: StagedPages(file: file), base: relied,
@@ -124,7 +124,7 @@ public final class SnapshotStaging {
     }
 
     /// What to tell a sender, so that it sends the rest.
-    public var have: SnapshotHave {
+    public var have: SnapshotBaseline {
         var have = held
         if let attempt, lastPage > 0 {
             have.advance(throughPage: lastPage, index: attempt.index)
@@ -338,9 +338,9 @@ extension SnapshotManifest {
     }
 }
 
-extension SnapshotHave {
+extension SnapshotBaseline {
     /// The same with more pages wanted; nil if they are too many.
-    fileprivate func wanting(_ more: [UInt32]) -> SnapshotHave? {
+    fileprivate func wanting(_ more: [UInt32]) -> SnapshotBaseline? {
         var have = self
         return have.want(more) ? have : nil
     }

@@ -153,7 +153,7 @@ extension LogStore {
                 rebasing: body[offset + LogRecordHeader.bytes..<offset + record.recordBytes])
             switch record.type {
             case .entry:
-                let place = LogPlace(sequence: sequence, offset: start + offset)
+                let place = LogPosition(sequence: sequence, offset: start + offset)
                 table.append(index: record.index, term: record.term, place: place)
             case .hardState:
                 savedHardState = LogHardState(record, payload)

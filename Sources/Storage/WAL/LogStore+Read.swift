@@ -54,13 +54,13 @@ extension LogStore {
     /// The places of a run of entries, and the files from the first one's segment on.
     private func places(
         from first: UInt64, through last: UInt64
-    ) throws(StorageError) -> (places: [LogPlace], files: [any DiskFile])? {
+    ) throws(StorageError) -> (places: [LogPosition], files: [any DiskFile])? {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw failure }
         let last = min(last, readableLast, first &+ UInt64(LogLimits.entriesPerReadMax - 1))
         guard first > table.base && first <= last else { return nil }
-        var places: [LogPlace] = []
+        var places: [LogPosition] = []
         places.reserveCapacity(Int(last - first) + 1)
         for index in first...last {
             guard let place = table.place(of: index) else { break }
@@ -79,7 +79,7 @@ private struct ReadWindow {
 
     /// Reads one entry, or nil if the bytes at its place are not that entry.
     mutating func entry(
-        _ index: UInt64, _ place: LogPlace, _ file: any DiskFile
+        _ index: UInt64, _ place: LogPosition, _ file: any DiskFile
     ) throws(StorageError) -> LogEntry? {
         try fill(place, LogRecordHeader.bytes, file)
         var from = place.offset - start
@@ -101,7 +101,7 @@ private struct ReadWindow {
     }
 
     private mutating func fill(
-        _ place: LogPlace, _ count: Int, _ file: any DiskFile
+        _ place: LogPosition, _ count: Int, _ file: any DiskFile
     ) throws(StorageError) {
         let isInside =
             sequence == place.sequence && place.offset >= start

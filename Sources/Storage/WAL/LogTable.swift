@@ -5,7 +5,7 @@
 internal import DequeModule
 
 /// The place of a record: which segment, and how far into it.
-struct LogPlace: Equatable {
+struct LogPosition: Equatable {
     /// Segment sequence in the upper half, byte offset in the lower: both are below 2^32.
     let packed: UInt64
 
@@ -24,7 +24,7 @@ struct LogTable {
     private(set) var base: UInt64
     private(set) var baseTerm: UInt64
     /// Places of the entries after `base`.
-    private var places: Deque<LogPlace> = []
+    private var places: Deque<LogPosition> = []
     /// Where each term begins, ascending; the first run may begin before `base`.
     private var runs: [Run] = []
 
@@ -41,7 +41,7 @@ struct LogTable {
     var last: UInt64 { base + UInt64(places.count) }
     var lastTerm: UInt64 { runs.last?.term ?? baseTerm }
 
-    mutating func append(index: UInt64, term: UInt64, place: LogPlace) {
+    mutating func append(index: UInt64, term: UInt64, place: LogPosition) {
         precondition(index == last + 1, "entry \(index) after \(last)")
         precondition(term >= lastTerm, "term \(term) after \(lastTerm)")
         places.append(place)
@@ -72,7 +72,7 @@ struct LogTable {
         if base == last { runs.removeAll() }
     }
 
-    func place(of index: UInt64) -> LogPlace? {
+    func place(of index: UInt64) -> LogPosition? {
         guard index > base && index <= last else { return nil }
         return places[Int(index - base) - 1]
     }

@@ -239,7 +239,7 @@ extension RecoveredState {
             guard record.index == table.last + 1 && record.term >= table.lastTerm else {
                 throw corrupt("entry \(record.index) after \(table.last)")
             }
-            let place = LogPlace(sequence: sequence, offset: offset)
+            let place = LogPosition(sequence: sequence, offset: offset)
             table.append(index: record.index, term: record.term, place: place)
         case .hardState:
             guard payload.count == LogHardState.payloadBytes else { throw corrupt("hard state") }

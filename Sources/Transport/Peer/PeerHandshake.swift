@@ -44,7 +44,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     private let greeter: any PeerGreeter
     private let settings: PeerSettings
     private let address: String
-    private let trouble: PeerTrouble
+    private let trouble: PeerCloseReason
     private var waitsForTLS: Bool
     private var received = ByteBuffer()
     private var timeout: Scheduled<Void>?
@@ -53,7 +53,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
 
     init(
         greeter: any PeerGreeter, settings: PeerSettings, address: String, isTLS: Bool,
-        trouble: PeerTrouble
+        trouble: PeerCloseReason
     ) {
         self.greeter = greeter
         self.settings = settings

@@ -38,7 +38,7 @@ public final class PeerListener: Sendable {
         let limits = settings.limits
         let children = ConnectionSet(max: limits.acceptedMax + limits.greetingMax)
         let registry = PeerRegistry(limits: limits)
-        let door = PeerDoor(
+        let door = PeerAcceptor(
             settings: settings, isTLS: isTLS, children: children, registry: registry)
         let allowance = ConnectionAllowance { [report = settings.report] in
             report(.acceptFailed($0))
@@ -104,7 +104,7 @@ public final class PeerListener: Sendable {
 }
 
 /// Makes the pipeline of an accepted connection.
-private struct PeerDoor: Sendable {
+private struct PeerAcceptor: Sendable {
     let settings: PeerSettings
     let isTLS: Bool
     let children: ConnectionSet

@@ -22,7 +22,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     private let settings: PeerSettings
     /// Nil after the end: whoever dialed may be keeping the connection, and the greeter keeps them.
     private var greeter: (any PeerGreeter)?
-    private let trouble: PeerTrouble
+    private let trouble: PeerCloseReason
     private var decoder: PeerFrameDecoder
     /// Nil before the hello and after the end.
     private var connection: PeerConnection?
@@ -45,7 +45,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
 
     init(
         channel: any Channel, kind: PeerChannel, settings: PeerSettings,
-        greeter: any PeerGreeter, trouble: PeerTrouble
+        greeter: any PeerGreeter, trouble: PeerCloseReason
     ) {
         nioChannel = channel
         eventLoop = channel.eventLoop
@@ -288,7 +288,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
 }
 
 /// Why a connection ends, told by whichever of its handlers knows first; confined to its loop.
-final class PeerTrouble {
+final class PeerCloseReason {
     private(set) var text: String?
 
     func note(_ reason: String) {

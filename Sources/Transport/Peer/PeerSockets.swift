@@ -20,7 +20,7 @@ enum PeerSockets {
         address: String, role: TLSRole?, remoteIP: String?
     ) throws -> PeerHandshake {
         let pipeline = channel.pipeline.syncOperations
-        let trouble = PeerTrouble()
+        let trouble = PeerCloseReason()
         if let role, let tls = settings.tls {
             try pipeline.addHandler(
                 tls.handler(

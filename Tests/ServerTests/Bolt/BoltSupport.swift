@@ -54,7 +54,7 @@ enum BoltFiles {
     static func pairs(_ count: Int, valueBytes: Int = 40) -> [BoltPair] {
         (0..<count).map { number in
             BoltPair(
-                EtcdPlace(main: Int64(number)).bytes,
+                EtcdRevision(main: Int64(number)).bytes,
                 [UInt8](
                     repeating: UInt8(truncatingIfNeeded: number), count: number % (valueBytes + 1)))
         }

@@ -1,5 +1,5 @@
 // BoltTests.swift: what the writer writes is read back, by any shape of tree.
-// Belongs here: whole files. Never here: damage (BoltDamageTests).
+// Belongs here: whole files. Never here: damage (BoltCorruptionTests).
 
 import Testing
 
@@ -22,7 +22,7 @@ import Testing
         let sizes = [0, 1, 4_000, 4_046, 4_047, 4_048, 4_096, 8_192, 100_000, 1_500_000]
         let pairs = sizes.enumerated().map { position, size in
             BoltPair(
-                EtcdPlace(main: Int64(position)).bytes, [UInt8](repeating: 7, count: size))
+                EtcdRevision(main: Int64(position)).bytes, [UInt8](repeating: 7, count: size))
         }
         let file = try BoltFiles.written(["key": pairs])
         #expect(try BoltFiles.read(file) == ["key": pairs])
@@ -74,7 +74,7 @@ import Testing
         let database = try BoltDatabase(file)
         let cursor = try #require(try database.bucket("key"))
         #expect(try cursor.next())
-        #expect(Array(cursor.key) == EtcdPlace(main: 0).bytes)
+        #expect(Array(cursor.key) == EtcdRevision(main: 0).bytes)
         #expect(try !cursor.next())
         #expect(try database.bucket("ke") == nil)
         #expect(try database.bucket("keys") == nil)

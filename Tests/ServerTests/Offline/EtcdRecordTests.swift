@@ -27,13 +27,13 @@ import Testing
 
     @Test("record: a put, a deletion and a raised revision are told apart")
     func kinds() throws {
-        let place = EtcdPlace(main: 5, sub: 2).bytes
+        let place = EtcdRevision(main: 5, sub: 2).bytes
         guard case .put(let put, let at) = try change(place, Self.record().encoded()) else {
             Issue.record("not a put")
             return
         }
         #expect(put == Self.record() && at == PackedRevision(main: 5, sub: 2))
-        let tombstone = EtcdPlace(main: 5, isTombstone: true).bytes
+        let tombstone = EtcdRevision(main: 5, isTombstone: true).bytes
         guard
             case .deletion(let key, _) = try change(tombstone, WireKeyValue(key: "a").encoded())
         else {
@@ -41,7 +41,7 @@ import Testing
             return
         }
         #expect(key == "a")
-        guard case .floor(5) = try change(EtcdPlace(main: 5).bytes, []) else {
+        guard case .floor(5) = try change(EtcdRevision(main: 5).bytes, []) else {
             Issue.record("not a raised revision")
             return
         }
@@ -49,15 +49,15 @@ import Testing
 
     @Test("record: what contradicts itself is refused with the page")
     func refused() {
-        let place = EtcdPlace(main: 5).bytes
+        let place = EtcdRevision(main: 5).bytes
         let bad: [([UInt8], [UInt8])] = [
             (place, Self.record(mod: 6).encoded()), (place, Self.record(create: 6).encoded()),
             (place, Self.record(create: 0).encoded()), (place, Self.record(version: 0).encoded()),
             (place, Self.record(version: .max).encoded()), (place, Self.record(key: "").encoded()),
             (place, [0xff, 0xff]), (Array(place.dropLast()), Self.record().encoded()),
             (place + [0], Self.record().encoded()), (place + [116, 116], Self.record().encoded()),
-            (EtcdPlace(main: .max).bytes, Self.record().encoded()),
-            (EtcdPlace(main: 5, sub: 1 << 20).bytes, Self.record().encoded()),
+            (EtcdRevision(main: .max).bytes, Self.record().encoded()),
+            (EtcdRevision(main: 5, sub: 1 << 20).bytes, Self.record().encoded()),
             ([UInt8](repeating: 0x41, count: 17), Self.record().encoded()),
         ]
         for (key, value) in bad {

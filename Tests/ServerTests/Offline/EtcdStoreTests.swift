@@ -1,6 +1,6 @@
 // EtcdStoreTests.swift: whole etcd databases: what cannot be is refused with the reason, and none changes meanwhile.
 // Belongs here: EtcdStore, EtcdImporter, EtcdExporter. Never here: single records (EtcdRecordTests), pages
-// (BoltDamageTests).
+// (BoltCorruptionTests).
 
 import Foundation
 import Storage
@@ -16,12 +16,12 @@ import Testing
     private static func put(_ main: Int64) -> BoltPair {
         let record = WireKeyValue(
             key: "a", createRevision: main, modRevision: main, version: 1, value: "v", lease: 0)
-        return BoltPair(EtcdPlace(main: main).bytes, record.encoded())
+        return BoltPair(EtcdRevision(main: main).bytes, record.encoded())
     }
 
     private static func tombstone(_ main: Int64) -> BoltPair {
         BoltPair(
-            EtcdPlace(main: main, isTombstone: true).bytes, WireKeyValue(key: "a").encoded())
+            EtcdRevision(main: main, isTombstone: true).bytes, WireKeyValue(key: "a").encoded())
     }
 
     private static func lease(ttl: Int64, remaining: Int64 = 0) -> BoltPair {
@@ -68,7 +68,7 @@ import Testing
 
     @Test("import: numbers at their bounds are taken")
     func bounds() {
-        let place = EtcdPlace(main: EtcdChange.mainMax - 1).bytes
+        let place = EtcdRevision(main: EtcdChange.mainMax - 1).bytes
         let text = refusal([
             "key": [Self.put(1), Self.put(2), Self.tombstone(3)],
             "lease": [Self.lease(ttl: Executor.leaseTTLMax, remaining: Executor.leaseTTLMax)],
@@ -170,7 +170,10 @@ import Testing
             (["key": [], "lease": [lease(ttl: .max)]], "lease 7 has"),
             (["key": [], "lease": [lease(ttl: 5, remaining: .max)]], "lease 7 has 5 seconds"),
             (
-                ["key": [], "meta": [meta("scheduledCompactRev", EtcdPlace(main: 1 << 43).bytes)]],
+                [
+                    "key": [],
+                    "meta": [meta("scheduledCompactRev", EtcdRevision(main: 1 << 43).bytes)],
+                ],
                 "a compacted revision is not one"
             ),
             (

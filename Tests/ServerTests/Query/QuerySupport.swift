@@ -8,7 +8,7 @@
 extension ReplicaRig {
     /// The rows of an answer as lines, behind one with the names of the columns.
     func query(_ sql: String, memoryBytesMax: Int = 8 << 20) throws -> [String] {
-        let query = try Query(sql, on: pages, in: QueryPlaces(), memoryBytesMax: memoryBytesMax)
+        let query = try Query(sql, on: pages, in: QuerySlots(), memoryBytesMax: memoryBytesMax)
         var columns: [String] = []
         var values: [String] = []
         while let message = query.next() {

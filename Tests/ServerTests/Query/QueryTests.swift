@@ -175,7 +175,7 @@ import Testing
         } throws: {
             if case .tooDear = $0 as? QueryFailure { true } else { false }
         }
-        let places = QueryPlaces()
+        let places = QuerySlots()
         var open = try (0..<4).map { _ in
             try Query(Self.endless + " WHERE x < 0", on: rig.pages, in: places)
         }
@@ -189,7 +189,7 @@ import Testing
     @Test("state: a query reads the state that was committed when it was admitted")
     func pinnedState() throws {
         let rig = try rig()
-        let query = try Query("SELECT count(*) FROM keys", on: rig.pages, in: QueryPlaces())
+        let query = try Query("SELECT count(*) FROM keys", on: rig.pages, in: QuerySlots())
         _ = rig.ask(.put("/later", "x"))
         #expect(try QueryPart(decoding: try #require(query.next())).values == [.integer(3)])
     }

@@ -23,7 +23,7 @@ import Testing
     /// The messages and the failure of a query whose worker sends these bytes.
     private func run(_ script: [UInt8]) throws -> ([[UInt8]], QueryFailure?) {
         let (rig, worker) = (try ReplicaRig.started(), ScriptedWorker(script))
-        let query = try Query("", on: rig.pages, in: QueryPlaces(makeWorker: { worker }))
+        let query = try Query("", on: rig.pages, in: QuerySlots(makeWorker: { worker }))
         var parts: [[UInt8]] = []
         while let part = query.next() { parts.append(part) }
         let isReaped = worker.isReaped.load(ordering: .relaxed)

@@ -132,7 +132,7 @@ import Transport
         let settings = ObserverSettings(
             audit: log, logger: Logger(label: "test"), failedLogins: Counter())
         let observer = CallObserver(settings) { _ in nil }
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let txn = TxnRequest(
             compare: [Compare(target: .value, key: "k", operand: .value("other"))],
             failure: [.put(PutRequest(key: "l"))])

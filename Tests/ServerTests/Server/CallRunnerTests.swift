@@ -48,7 +48,7 @@ final class CountedCall: ClientCall {
         identity: MetricIdentity(memberID: 1, serverVersion: "", clusterVersion: ""),
         methods: MetricMethod.standard, level: .basic)
 
-    private func runner(_ rig: FrontRig) -> CallRunner {
+    private func runner(_ rig: RouterRig) -> CallRunner {
         let observer = ObserverSettings(
             logger: Logger(label: "test"), failedLogins: metrics.server.failedLogins)
         return CallRunner(
@@ -58,7 +58,7 @@ final class CountedCall: ClientCall {
     // Without this, each text that anybody sends is kept and shown, however long, before any login.
     @Test("releases of clients: those that are none, or too long, are counted together")
     func releases() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let calls = runner(rig)
         let odd = [String(repeating: "9", count: 17), "3.5\"", "3 5", "3.é"]
         for release in odd + ["3.5", "3.6.0-alpha.0"] {
@@ -76,7 +76,7 @@ final class CountedCall: ClientCall {
 
     @Test("lease: a time to live that is refused is not counted, however long")
     func timeToLive() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let calls = runner(rig)
         for ttl in [.max, .max, .max, Executor.leaseTTLMax + 1, 60] as [Int64] {
             let call = CountedCall()

@@ -52,9 +52,9 @@ private final class CheckpointDesk {
 @Suite struct CheckpointerTests {
     /// What the work told the replica.
     private final class News: Sendable {
-        private let list = Mutex<[ReplicaNews]>([])
+        private let list = Mutex<[ReplicaNotification]>([])
 
-        func add(_ item: ReplicaNews) { list.withLock { $0.append(item) } }
+        func add(_ item: ReplicaNotification) { list.withLock { $0.append(item) } }
 
         var damage: [StorageError] {
             list.withLock {

@@ -82,7 +82,7 @@ private final class QuietSocket: HTTPStreamSink {
         #expect(token([named, cookie], isWebSocket: false) == nil)
     }
 
-    private func gateway(_ rig: FrontRig) -> Gateway {
+    private func gateway(_ rig: RouterRig) -> Gateway {
         let metrics = Metrics(
             identity: MetricIdentity(memberID: 1, serverVersion: "", clusterVersion: ""),
             methods: MetricMethod.standard, level: .basic)
@@ -107,7 +107,7 @@ private final class QuietSocket: HTTPStreamSink {
 
     @Test("a request is not carried out by a leader that comes after its timeout")
     func timeout() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         _ = post(
             #"{"key":"aw=="}"#, to: "/v3/kv/put", [("grpc-timeout", "100m")], of: gateway(rig))
         #expect(rig.loop.takeSubmitted().map(\.expires) == [Tick(milliseconds: 100)])
@@ -116,7 +116,7 @@ private final class QuietSocket: HTTPStreamSink {
     // Without this, megabytes of small requests are carried out before the loop looks at another connection.
     @Test("after some of the requests in one body the other connections have their turn")
     func manyRequests() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         rig.loop.heldSteps = []
         let cancel = #"{"cancel_request":{"watch_id":"7"}}"#
         let stream = post(
@@ -134,7 +134,7 @@ private final class QuietSocket: HTTPStreamSink {
 
     @Test("a client that sends no more is answered, but waits for nothing without an end")
     func halfClosed() throws {
-        let gateway = gateway(try FrontRig())
+        let gateway = gateway(try RouterRig())
         let put = post(#"{"key":"aw=="}"#, to: "/v3/kv/put", of: gateway)
         let watch = post(#"{"create_request":{"key":"aw=="}}"#, to: "/v3/watch", of: gateway)
         #expect(put.isOpen && watch.isOpen)

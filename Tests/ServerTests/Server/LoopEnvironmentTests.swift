@@ -1,5 +1,5 @@
 // LoopEnvironmentTests.swift: what services rely on when they run on a real event loop.
-// Belongs here: turns, steps, work on other threads. Never here: services (FrontRig.swift has a loop in hand).
+// Belongs here: turns, steps, work on other threads. Never here: services (RouterRig.swift has a loop in hand).
 
 import Foundation
 import NIOCore

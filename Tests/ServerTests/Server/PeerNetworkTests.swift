@@ -56,10 +56,12 @@ import Transport
     }
 
     /// Waits for a piece of news, at most two minutes; false if it never came.
-    private static func hears(_ inbox: ReplicaInbox, _ isWanted: (ReplicaNews) -> Bool) -> Bool {
+    private static func hears(_ inbox: ReplicaInbox, _ isWanted: (ReplicaNotification) -> Bool)
+        -> Bool
+    {
         for _ in 0..<120_000 {
             var requests: [ReplicaRequest] = []
-            var news: [ReplicaNews] = []
+            var news: [ReplicaNotification] = []
             inbox.take(&requests, &news)
             if news.contains(where: isWanted) { return true }
             usleep(1_000)

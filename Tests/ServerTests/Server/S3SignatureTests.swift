@@ -47,14 +47,14 @@ import Testing
 
     @Test("bucket: a place is read, and what is none is refused")
     func places() throws {
-        #expect(try BucketPlace("s3://backups").description == "s3://backups/")
-        let place = try BucketPlace("s3://my.backups-2/etcd main/a//")
+        #expect(try BucketLocation("s3://backups").description == "s3://backups/")
+        let place = try BucketLocation("s3://my.backups-2/etcd main/a//")
         #expect(place.bucket == "my.backups-2" && place.prefix == "etcd main/a/")
         for text in [
             "", "backups", "s3://", "s3://ab", "s3://Backups", "s3://a_b_c", "https://backups/a",
             "s3://backups//a", "s3://backups/a\nb",
         ] {
-            #expect(throws: ValueProblem.self, "\(text)") { try BucketPlace(text) }
+            #expect(throws: ValueProblem.self, "\(text)") { try BucketLocation(text) }
         }
     }
 

@@ -53,7 +53,7 @@ import Transport
         func ask(_ index: UInt64, wanted: [UInt32] = [], minute: UInt64) throws {
             var state = StoreState.empty
             (state.index, state.pageCount) = (index, 9)
-            let have = try #require(SnapshotHave(state, wanted: wanted))
+            let have = try #require(SnapshotBaseline(state, wanted: wanted))
             repeats.asked(have, by: 0xb2, at: Tick(milliseconds: minute * 60_000))
         }
         // Given a member that was sent a snapshot

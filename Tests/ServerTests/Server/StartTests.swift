@@ -158,7 +158,7 @@ import Transport
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         var client = BootstrapClient(name: "m1", group: group, tls: nil, logger: Self.logger)
         client.answerSeconds = 120
-        let check = FounderCheck(
+        let check = InitialMemberCheck(
             StoredIdentity(Identity(clusterID: 9, memberID: 1), founders: founders), client: client,
             directory: try DataDirectory(path: "data", disk: FaultyDisk()), logger: Self.logger)
         check.start(confirmed: {}, failed: {})
@@ -213,29 +213,29 @@ extension StartTests {
                 id: id, name: "m\(id)", peerURLs: ["\(url)"], clientURLs: [], role: .voter)
         }
         let disk = FaultyDisk()
-        let files = TakeoverFiles(try DataDirectory(path: "data", disk: disk))
-        let image = TakeoverImage.sample(1)
+        let files = MigrationFiles(try DataDirectory(path: "data", disk: disk))
+        let image = MigrationImage.sample(1)
         let pages = try disk.open("data/takeover-\(image.digest.prefix(16)).db", create: true)
         try pages.write([1, 2, 3], at: 0)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let client = BootstrapClient(name: "m4", group: group, tls: nil, logger: Self.logger)
-        let session = TakeoverSession(
+        let session = MigrationSession(
             .sample(id: 1, voters: [1, 2, 3], last: 20), members: rows, files: files,
             client: client, origin: .etcd, logger: Self.logger)
         let member = EarlyPeerPorts(
             try loadConfiguration("--listen-peer-urls=\(url)").configuration,
             identity: PeerIdentity(clusterID: 7, memberID: 1, name: "m1"), group: group, tls: nil,
             logger: Self.logger, answer: session.answer)
-        func agrees(_ question: TakeoverQuestion) -> Bool? {
+        func agrees(_ question: MigrationRequest) -> Bool? {
             client.ask(url, .takeoverQuestion, question.encoded())
-                .flatMap(TakeoverAnswer.init(valid:))?.isYes
+                .flatMap(MigrationResponse.init(valid:))?.isYes
         }
         func piece() -> [UInt8]? {
-            let question = TakeoverPieceQuestion.with { ($0.from, $0.digest) = (4, image.digest) }
+            let question = MigrationChunkRequest.with { ($0.from, $0.digest) = (4, image.digest) }
             return client.ask(url, .takeoverPiece, question.encoded())
         }
         // When one asks whom it does not name, then it gets no answer as long as it shows too little
-        var question = TakeoverQuestion.sample(from: 4, .vote, ballot: 1, last: 19)
+        var question = MigrationRequest.sample(from: 4, .vote, ballot: 1, last: 19)
         question.peerURLs = ["http://m4:2380"]
         #expect(agrees(question) == nil)
         #expect(piece() == nil)

@@ -1,5 +1,5 @@
 // CallTableTests.swift: tickets of calls: an answer reaches its own call or nobody.
-// Belongs here: CallTable alone. Never here: what an answer does (Front).
+// Belongs here: CallTable alone. Never here: what an answer does (RequestRouter).
 
 import Testing
 import Transport

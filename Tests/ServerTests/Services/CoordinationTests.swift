@@ -16,13 +16,13 @@ import Transport
         LockRequest(name: Bytes(name), lease: lease).encoded()
     }
 
-    private func grant(_ rig: FrontRig, _ id: Int64) {
+    private func grant(_ rig: RouterRig, _ id: Int64) {
         let call = rig.call(.leaseGrant, LeaseGrantRequest(ttl: 600, id: id).encoded())
         rig.settle()
         #expect(call.status == .ok)
     }
 
-    private func keys(_ rig: FrontRig) throws -> [String] {
+    private func keys(_ rig: RouterRig) throws -> [String] {
         var request = RangeRequest()
         request.key = [0]
         request.rangeEnd = [0]
@@ -33,14 +33,14 @@ import Transport
     }
 
     /// The client of a call gives up.
-    private func leave(_ rig: FrontRig, _ call: FakeCall) {
+    private func leave(_ rig: RouterRig, _ call: FakeCall) {
         call.isOpen = false
         rig.front.cancel(call.work)
     }
 
     @Test("X1: the second waits for the first, and is told when its key is gone")
     func waits() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         grant(rig, 0x20)
         let first = rig.call(.lock, lock("a", lease: 0x10))
@@ -61,7 +61,7 @@ import Transport
 
     @Test("X2: a client that leaves while it waits leaves no key and no watch")
     func leavesWaiting() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         grant(rig, 0x20)
         _ = rig.call(.lock, lock("a", lease: 0x10))
@@ -77,7 +77,7 @@ import Transport
 
     @Test("X2: a key that is being put when its client leaves goes if the server made its lease")
     func leavesEntering() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         let call = rig.call(.lock, lock("a", lease: 0x10))
         leave(rig, call)
@@ -97,7 +97,7 @@ import Transport
     // If what the first call leaves behind is deleted, the next client gets the lock that the second call has.
     @Test("X1, X2: a second call with the same lease keeps the lock when the first one leaves")
     func asksAgain() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         let first = rig.call(.lock, lock("a", lease: 0x10))
         leave(rig, first)
@@ -109,7 +109,7 @@ import Transport
 
     @Test("X1, X2: the same where the first call waited, and its turn came as it left")
     func asksAgainInTurn() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         grant(rig, 0x20)
         _ = rig.call(.lock, lock("a", lease: 0x10))
@@ -128,7 +128,7 @@ import Transport
 
     @Test("X1: the key of a negative lease has a sign")
     func negativeLease() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, -0xff)
         _ = rig.call(.lock, lock("a", lease: -0xff))
         rig.settle()
@@ -137,7 +137,7 @@ import Transport
 
     @Test("X1, X2: one that leaves takes nothing from the holder of the same lease")
     func leavesHolding() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         _ = rig.call(.lock, lock("a", lease: 0x10))
         rig.settle()
@@ -149,7 +149,7 @@ import Transport
 
     @Test("X2: without a lease there is one of 60 seconds")
     func ownLease() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let call = rig.call(.lock, lock("a", lease: 0))
         guard case .leaseGrant(let request)? = rig.loop.submitted.first?.body else {
             Issue.record("no lease was asked for")
@@ -162,7 +162,7 @@ import Transport
 
     @Test("X3: what goes wrong inside is Unknown with the same text")
     func innerErrors() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let unknown = rig.call(.lock, lock("a", lease: 99))
         rig.settle()
         #expect(unknown.status == RPCStatus(.unknown, EtcdError.leaseNotFound.rawValue))
@@ -176,7 +176,7 @@ import Transport
 
     @Test("X4, X5, X7: without the leader's key nothing is proclaimed or given up")
     func leaderField() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         for (method, message) in [
             (Method.proclaim, ProclaimRequest(value: "v").encoded()),
             (Method.resign, ResignRequest().encoded()),
@@ -192,7 +192,7 @@ import Transport
     // A key without a lease stays when its owner dies, and nobody else is ever elected.
     @Test("X5: who proclaims without naming the lease keeps the one that ends the key")
     func proclaimsWithoutLease() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         _ = rig.call(.campaign, CampaignRequest(name: "e", lease: 0x10, value: "one").encoded())
         rig.settle()
@@ -211,7 +211,7 @@ import Transport
 
     @Test("X6: an observer hears of the first leader and of each change, and leaves no watch")
     func observes() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         let observer = rig.call(.observe, LeaderRequest(name: "e").encoded())
         let work = observer.work
@@ -236,7 +236,7 @@ import Transport
     // Without this, it is elected with its old value, and proclaims the new one after that.
     @Test("X4: a candidate that asks again with another value is announced with that one alone")
     func campaignsAgain() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         grant(rig, 0x10)
         grant(rig, 0x20)
         for (lease, value) in [(0x10, "one"), (0x20, "old"), (0x20, "new")] as [(Int64, Bytes)] {
@@ -257,7 +257,7 @@ import Transport
 
     @Test("R15: a stream is cut into messages of which only the last has the header")
     func rangeStream() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         for number in 0..<25 {
             var put = PutRequest()
             put.key = Bytes("k\(number + 10)")

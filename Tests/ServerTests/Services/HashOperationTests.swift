@@ -1,5 +1,5 @@
 // HashOperationTests.swift: HashKV against a checksum over records that the test makes itself.
-// Belongs here: HashOperation alone. Never here: the call (Front).
+// Belongs here: HashOperation alone. Never here: the call (RequestRouter).
 // Source: Rules.md M6, which has the form of records, too.
 
 import Storage

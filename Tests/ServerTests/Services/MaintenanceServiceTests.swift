@@ -1,5 +1,5 @@
 // MaintenanceServiceTests.swift: the short answers of the Maintenance and Health services.
-// Belongs here: what they say by themselves. Never here: long reads (FrontListTests, FrontSnapshotTests).
+// Belongs here: what they say by themselves. Never here: long reads (RouterListTests, RouterSnapshotTests).
 // Source: Rules.md G16, M7, M9, M10.
 
 import Storage
@@ -13,7 +13,7 @@ import Testing
 @Suite struct MaintenanceServiceTests {
     @Test("M9: only the leader hands leadership over")
     func moveLeader() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let request = MoveLeaderRequest.with { $0.targetID = 7 }.encoded()
         #expect(rig.call(.moveLeader, request).isOpen)
         guard case .moveLeader(to: 7)? = rig.loop.takeSubmitted().first?.body else {
@@ -27,7 +27,7 @@ import Testing
 
     @Test("M7: the hash of the database is the same until it changes")
     func hash() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         _ = rig.rig.ask(.put("k", "1"))
         let before = rig.call(.hash, []).messages
         #expect(before.count == 1 && rig.call(.hash, []).messages == before)
@@ -42,14 +42,14 @@ import Testing
             ("3", .wrongDowngradeVersionFormat), ("three", .wrongDowngradeVersionFormat),
         ])
     func downgrade(version: String, error: EtcdError) throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let request = DowngradeRequest.with { ($0.action, $0.version) = (.enable, version) }
         #expect(rig.call(.downgrade, request.encoded()).status == error.status)
     }
 
     @Test("G16: the server as a whole serves, and no part of it is known by a name")
     func health() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         #expect(rig.call(.healthCheck, []).messages == [[8, 1]])
         let named = HealthCheckRequest.with { $0.service = "etcdserverpb.KV" }.encoded()
         #expect(rig.call(.healthCheck, named).status == EtcdError.unknownHealthService.status)

@@ -155,7 +155,7 @@ import Transport
 
     @Test("password memory: the one that was unused for longest makes room")
     func memory() {
-        let memory = PasswordMemory()
+        let memory = PasswordCache()
         let now = Tick(milliseconds: 0)
         func digest(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 255)] }
         for number in 0..<AuthLimits.passwordsKnownMax { memory.add(digest(number), now: now) }
@@ -207,8 +207,8 @@ import Transport
         rig.front.cancel(.hashing(kept))
         #expect(!kept.isWanted)
 
-        let places = HashingPlaces()
-        func take() -> HashingPlace? {
+        let places = HashingSlots()
+        func take() -> HashingSlot? {
             guard case .place(let place) = places.take(for: "a") else { return nil }
             return place
         }
@@ -229,7 +229,7 @@ import Transport
 
     @Test("login: so many different passwords wait at a time, wherever they come from")
     func places() {
-        let places = HashingPlaces()
+        let places = HashingSlots()
         let taken = (0..<100).filter {
             guard case .place = places.take(for: "10.0.0.\($0)") else { return false }
             return true

@@ -15,8 +15,8 @@ import Testing
     }
 
     /// The part of a front end that reads, on a store with one key.
-    private static func made() throws -> (ReadTxns, FrontRig) {
-        let rig = try FrontRig()
+    private static func made() throws -> (ReadTxns, RouterRig) {
+        let rig = try RouterRig()
         _ = rig.rig.ask(.put("k", "v"))
         let context = rig.front.context
         return (ReadTxns(context, rig.front.desk, rig.front.auth), rig)

@@ -1,6 +1,6 @@
 // SnapshotFileTests.swift: the file that Maintenance.Snapshot sends is the store at the moment it was asked for.
 // Belongs here: its content and its frames while the store goes on. Never here: what etcd makes of it (the conformance
-// suite), slow clients (FrontSnapshotTests.swift).
+// suite), slow clients (RouterSnapshotTests.swift).
 
 import Storage
 import Testing
@@ -108,7 +108,7 @@ import Transport
 
     /// Takes a snapshot to its end, writing between any two steps; returns the file without its checksum.
     private func taken(
-        _ rig: FrontRig, _ message: [UInt8] = [], meanwhile write: () -> Void
+        _ rig: RouterRig, _ message: [UInt8] = [], meanwhile write: () -> Void
     ) throws -> [UInt8] {
         let call = rig.call(.snapshot, message)
         var turns = 0
@@ -141,7 +141,7 @@ import Transport
         "snapshots: the file is the store as it was when it was asked for, whatever is written meanwhile",
         arguments: 0..<6)
     func state(seed: UInt64) throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         var dice = WireRandom(seed: seed)
         for _ in 0..<(Int(seed) * 400) { _ = rig.rig.ask(request(&dice, rig.rig)) }
         let expected = try history(rig.rig)
@@ -174,9 +174,9 @@ import Transport
     @Test("snapshots: SQLite's file comes if the server is set to it, or the request asks for it")
     func sqlite() throws {
         for asks in [false, true] {
-            var limits = FrontLimits()
+            var limits = RouterLimits()
             if !asks { limits.snapshotFormat = .sqlite }
-            let rig = try FrontRig(limits: limits)
+            let rig = try RouterRig(limits: limits)
             _ = rig.rig.ask(.put("a", "b"))
             let request = SnapshotRequest(wantsSQLite: asks)
             let file = try taken(rig, request.encoded()) { _ = rig.rig.ask(.put("a", "c")) }

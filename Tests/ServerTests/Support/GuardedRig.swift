@@ -13,19 +13,19 @@ import Transport
 final class GuardedRig {
     let rig: ReplicaRig
     let loop = FakeLoop()
-    let front: Front
+    let front: RequestRouter
     private var delivered = 0
 
     init(auth: AuthSettings = AuthSettings(bcryptCost: 4)) throws {
         rig = try ReplicaRig.started()
         loop.nonceStep = 0x9e37_79b9_7f4a_7c15
         let store = LoopStore(pages: rig.pages) { preconditionFailure("\($0)") }
-        var limits = FrontLimits()
+        var limits = RouterLimits()
         limits.auth = auth
         let context = LoopContext(
             identity: ReplicaRig.identity, limits: limits, status: rig.status, store: store,
             environment: loop, loop: 0, pages: rig.pages)
-        front = Front(
+        front = RequestRouter(
             context: context,
             watches: WatchHub(
                 identity: ReplicaRig.identity, status: rig.status, store: store, environment: loop,

@@ -76,13 +76,13 @@ final class RecordedOutput: ReplicaOutput {
         newcomers.append((number, content))
     }
 
-    private(set) var repairs: [Damage] = []
+    private(set) var repairs: [Corruption] = []
     /// Who was asked for them.
     private(set) var repairSources: [UInt64] = []
     /// Nothing is begun.
     var refusesRepairs = false
 
-    func repair(_ damage: Damage, from member: UInt64) -> Bool {
+    func repair(_ damage: Corruption, from member: UInt64) -> Bool {
         guard !refusesRepairs else { return false }
         repairs.append(damage)
         repairSources.append(member)
@@ -395,7 +395,7 @@ final class ReplicaRig {
 
     private var context: Services.LoopContext {
         Services.LoopContext(
-            identity: Self.identity, limits: FrontLimits(), status: SharedStatus(),
+            identity: Self.identity, limits: RouterLimits(), status: SharedStatus(),
             store: LoopStore(pages: store.pages) { _ in }, environment: NoEnvironment(), loop: 0,
             pages: store.pages)
     }

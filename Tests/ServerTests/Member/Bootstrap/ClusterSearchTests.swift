@@ -1,5 +1,5 @@
 // ClusterSearchTests.swift: a member without data: what it writes down, and whom it asks for a place.
-// Belongs here: ClusterSearch.swift on a disk in memory. Never here: which order is taken (FoundingTests.swift).
+// Belongs here: ClusterSearch.swift on a disk in memory. Never here: which order is taken (BootstrapParticipantTests.swift).
 
 import Calls
 import Storage
@@ -16,11 +16,13 @@ import Testing
         try ClusterSearch(name: "n1", peerURLs: ["http://n1:1"], number: 7, in: directory)
     }
 
-    private func answer(_ state: SeatAnswer.State, cluster: UInt64 = 0) -> SeatAnswer {
+    private func answer(_ state: ParticipantResponse.State, cluster: UInt64 = 0)
+        -> ParticipantResponse
+    {
         .with { ($0.state, $0.name, $0.clusterID) = (state, "n2", cluster) }
     }
 
-    private let order = FoundOrder.with {
+    private let order = BootstrapProposal.with {
         $0.seat = 7
         $0.members = [2, 1].map { id in
             .with { ($0.id, $0.name, $0.peerURLs) = (id, "n\(id)", ["http://n\(id):1"]) }

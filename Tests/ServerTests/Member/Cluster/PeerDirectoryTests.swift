@@ -42,14 +42,14 @@ import Testing
             status: SharedStatus())
         let answer = try #require(founder.answer(to: BootstrapRequest(), by: Self.identity))
         #expect(answer.isFounding && answer.isUndecided)
-        guard case .undecided = FounderAnswer(answer, to: Self.identity) else {
+        guard case .undecided = BootstrapVerdict(answer, to: Self.identity) else {
             Issue.record("\(answer)")
             return
         }
-        #expect(FounderAnswer.isEnough([.agrees, .undecided, .undecided]))
-        #expect(FounderAnswer.isEnough([.agrees, .agrees, .none]))
-        #expect(!FounderAnswer.isEnough([.agrees, .undecided, .none]))
-        #expect(!FounderAnswer.isEnough([.undecided, .none]))
+        #expect(BootstrapVerdict.isEnough([.agrees, .undecided, .undecided]))
+        #expect(BootstrapVerdict.isEnough([.agrees, .agrees, .none]))
+        #expect(!BootstrapVerdict.isEnough([.agrees, .undecided, .none]))
+        #expect(!BootstrapVerdict.isEnough([.undecided, .none]))
         founder.set([Self.row(1)], removed: [])
         #expect(founder.answer(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
     }
@@ -57,10 +57,10 @@ import Testing
     /// What a founder without data makes of a member's word, as it comes over the wire.
     private static func word(
         of directory: PeerDirectory, to id: UInt64
-    ) throws -> FounderAnswer {
+    ) throws -> BootstrapVerdict {
         let response = try #require(
             directory.answer(to: BootstrapRequest(memberID: id), by: identity))
-        return FounderAnswer(
+        return BootstrapVerdict(
             try BootstrapResponse(decoding: response.encoded()),
             to: Identity(clusterID: 0xc1, memberID: id))
     }
@@ -95,12 +95,13 @@ import Testing
         status.publish(state, freePages: 0)
         #expect(try Self.word(of: directory, to: 3) == .admits)
         #expect(
-            !FounderAnswer.isEnough([.runs, .none]) && !FounderAnswer.isEnough([.runs, .runs]))
+            !BootstrapVerdict.isEnough([.runs, .none])
+                && !BootstrapVerdict.isEnough([.runs, .runs]))
         // Nor do two that both lost their disks confirm each other beside one that has its data.
-        #expect(!FounderAnswer.isEnough([.runs, .agrees]))
+        #expect(!BootstrapVerdict.isEnough([.runs, .agrees]))
         // Who comes late to a cluster that serves needs nobody else.
-        #expect(FounderAnswer.isEnough([.admits, .none]))
-        #expect(FounderAnswer.isEnough([.runs, .admits, .none, .none]))
+        #expect(BootstrapVerdict.isEnough([.admits, .none]))
+        #expect(BootstrapVerdict.isEnough([.runs, .admits, .none, .none]))
     }
 
     private static func message(from id: UInt64, _ body: Message.Body) -> Message {

@@ -93,7 +93,7 @@ import Testing
 
     @Test("a single-node cluster stops for a member with etcd's data under its cluster id")
     func etcdData() {
-        var question = TakeoverQuestion()
+        var question = MigrationRequest()
         (question.clusterID, question.from) = (0xc1, 2)
         #expect(Supersession(question, to: Self.alone())?.evidence == .etcdData)
         #expect(Supersession(question, to: Self.alone { $0.isSoleInitialMember = false }) == nil)
@@ -181,17 +181,17 @@ import Testing
         return outline
     }
 
-    private static func vote(_ id: UInt64, _ state: TakeoverState) -> TakeoverVote {
-        TakeoverVote(
+    private static func vote(_ id: UInt64, _ state: MigrationState) -> MigrationVote {
+        MigrationVote(
             identity: Identity(clusterID: 0xc1, memberID: id), voters: [1, 2, 3], state: state,
             seed: 1, now: Tick(milliseconds: 0))
     }
 
     /// Whether a member with etcd's log joins the cluster of one that has migrated, asking it or told by it.
-    private func joins(_ log: EtcdLogOutline, _ migrated: TakeoverState) throws -> [Bool] {
+    private func joins(_ log: EtcdLogOutline, _ migrated: MigrationState) throws -> [Bool] {
         let now = Tick(milliseconds: 0)
-        var old = Self.vote(1, try #require(TakeoverState(text: migrated.text)))
-        var asking = Self.vote(2, TakeoverState(log))
+        var old = Self.vote(1, try #require(MigrationState(text: migrated.text)))
+        var asking = Self.vote(2, MigrationState(log))
         var told = asking
         let (asked, said) = (asking.question(at: now), old.question(at: now))
         let question = try #require(asked)
@@ -227,9 +227,9 @@ import Testing
     @Test("no member joins a migration that lacks entries which etcd has committed")
     func outdatedPages() throws {
         // This member lagged, and the pages were made of a longer log.
-        var state = TakeoverState(Self.log(through: 10))
+        var state = MigrationState(Self.log(through: 10))
         state.founded = String(repeating: "a", count: 64)
-        state.source = TakeoverSource(term: 2, index: 20)
+        state.source = MigrationSource(term: 2, index: 20)
         #expect(try joins(Self.log(through: 20), state) == [true, true])
         #expect(try joins(Self.log(through: 21), state) == [false, false])
         #expect(try joins(Self.log(through: 19, newTermFrom: 18), state) == [false, false])
@@ -247,11 +247,11 @@ import Testing
         let response = try BootstrapResponse(decoding: waiting.response.encoded())
         #expect(response.isMigrating)
         let answers = [2, 3].map { (id: UInt64) in
-            FounderAnswer(response, to: Identity(clusterID: 0xc1, memberID: id))
+            BootstrapVerdict(response, to: Identity(clusterID: 0xc1, memberID: id))
         }
         #expect(answers == [.knowsPast, .runs])
-        let seat = try SeatAnswer(decoding: waiting.seat.encoded())
-        guard case .noQuorum = FoundingStep([(place: "m1", answer: seat)], token: "") else {
+        let seat = try ParticipantResponse(decoding: waiting.seat.encoded())
+        guard case .noQuorum = BootstrapStep([(place: "m1", answer: seat)], token: "") else {
             Issue.record("martlet found would claim success")
             return
         }

@@ -9,19 +9,20 @@ import Testing
 @testable import Member
 
 @Suite struct BatchesInFlightTests {
-    private static func batch(_ index: UInt64, term: UInt64 = 1, answers: Int = 1) -> Batch {
-        Batch(
+    private static func batch(_ index: UInt64, term: UInt64 = 1, answers: Int = 1) -> ProposedBatch
+    {
+        ProposedBatch(
             index: index, term: term, byteCount: 10,
             answers: (0..<answers).map { _ in answer(index) }, events: [],
             header: StateHeader(revision: 1, compactedRevision: -1), changesMembers: false)
     }
 
     /// Known by the number of its asker.
-    private static func answer(_ number: UInt64) -> Batch.Answer {
-        Batch.Answer(to: .newcomer(number), .message([]))
+    private static func answer(_ number: UInt64) -> ProposedBatch.Answer {
+        ProposedBatch.Answer(to: .newcomer(number), .message([]))
     }
 
-    private static func askers(_ answers: [Batch.Answer]) -> [RequestOrigin] {
+    private static func askers(_ answers: [ProposedBatch.Answer]) -> [RequestOrigin] {
         answers.map(\.origin)
     }
 

@@ -50,7 +50,7 @@ import Testing
 
     @Test("part: what concerns the other part changes nothing")
     func part() {
-        var part = Part.follows(Following())
+        var part = ReplicaRole.follows(FollowerState())
         part.following?.offered(reaching: LogIndex(9), isDiskFull: true)
         part.leadership?.separate(3)
         #expect(part.leadership == nil && part.following?.lacksEntries(applied: 1) == true)
@@ -62,7 +62,7 @@ import Testing
 
     @Test("handovers: who gave leadership back comes last, unless it is gone")
     func turns() {
-        var handovers = Handovers()
+        var handovers = LeadershipTransfers()
         let members = (1...3).map { MemberID($0) }
         for member in [members[0], members[1], members[0]] { handovers.note(successor: member) }
         #expect(members.map { handovers.turn(of: $0) } == [1, 0, -1])
@@ -72,7 +72,7 @@ import Testing
 
     @Test("handovers: one at a time, whose end all hear that asked meanwhile")
     func callers() {
-        var handovers = Handovers()
+        var handovers = LeadershipTransfers()
         func isJoined() -> Bool { handovers.join((.newcomer(2), 8)) }
         #expect(!isJoined())
         handovers.begin(now: Self.tick(100), for: [(.newcomer(1), 7)])

@@ -15,7 +15,9 @@ import Testing
         func found(_ page: UInt32, at time: UInt64) -> Bool {
             repair.found(.pages([page]), now: Self.tick(time))
         }
-        func due(at time: UInt64) -> Damage? { repair.takeDue(now: Self.tick(time), pause: 100) }
+        func due(at time: UInt64) -> Corruption? {
+            repair.takeDue(now: Self.tick(time), pause: 100)
+        }
         #expect(due(at: 0) == nil)
         #expect(found(3, at: 0) && due(at: 0) == .pages([3]))
         #expect(!found(3, at: 50) && due(at: 99) == nil)

@@ -24,7 +24,7 @@ struct ReplicaInboxTests {
         /// Begins a turn; how much news it takes.
         func take() -> Int {
             var requests: [ReplicaRequest] = []
-            var news: [ReplicaNews] = []
+            var news: [ReplicaNotification] = []
             inbox.take(&requests, &news)
             return news.count
         }

@@ -85,7 +85,7 @@ import Transport
 
     @Test("txn: one that only reads has the same bound, on the event loop that it came to")
     func readOnly() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         _ = rig.call(
             .put,
             PutRequest(key: "a", value: Bytes([UInt8](repeating: 7, count: 1 << 20))).encoded())

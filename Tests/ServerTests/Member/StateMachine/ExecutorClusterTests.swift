@@ -1,6 +1,6 @@
 // ExecutorClusterTests.swift: what each membership request checks, writes and answers.
 // Belongs here: one rule a test, on a plain database in memory. Never here: the counts alone
-// (ReconfigurationRulesTests), URLs (FrontClusterTests), commits (Replica's tests).
+// (ReconfigurationRulesTests), URLs (RouterClusterTests), commits (Replica's tests).
 // Source: Rules.md K1-K7, K9, G2, G4, G17, G18.
 
 import Storage

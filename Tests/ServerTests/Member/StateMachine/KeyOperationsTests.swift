@@ -39,7 +39,7 @@ import Testing
 
     @Test("ranges are counted where they are read, alone and in transactions")
     func ranges() throws {
-        let rig = try FrontRig()
+        let rig = try RouterRig()
         let status = rig.rig.status
         for end in ["", "z"] as [Bytes] {
             _ = rig.call(.range, RangeRequest(key: "a", rangeEnd: end).encoded())

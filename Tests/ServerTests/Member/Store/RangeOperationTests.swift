@@ -1,5 +1,5 @@
 // RangeOperationTests.swift: range requests of every shape, against a model that knows no indexes.
-// Belongs here: RangeOperation and RangeCounter. Never here: readers, calls (Front), single tables
+// Belongs here: RangeOperation and RangeCounter. Never here: readers, calls (RequestRouter), single tables
 // (StorageTests).
 // Source: Rules.md R1-R14.
 
@@ -219,7 +219,7 @@ import Testing
         let operation = try RangeOperation(
             request: request, reader: reader, revision: revision,
             header: .inTxn(revision: 9), splits: true,
-            room: PartsRoom(bytesMax: encodedBytesMax), knownCount: nil)
+            room: PartsBudget(bytesMax: encodedBytesMax), knownCount: nil)
         var total = 0
         steps: while true {
             switch try operation.step() {
@@ -253,7 +253,7 @@ import Testing
         var works: [Int] = []
         for encodedBytesMax in [0, 2 << 20, 8 << 20] {
             let before = reader.work
-            let room = PartsRoom(bytesMax: encodedBytesMax)
+            let room = PartsBudget(bytesMax: encodedBytesMax)
             let operation = try RangeOperation(
                 request: RangeRequest(key: "k", rangeEnd: "l"), reader: reader, revision: nil,
                 header: .empty, splits: true, room: room, knownCount: nil)

@@ -40,7 +40,7 @@ import Testing
 
     @Test("API v2: nothing is changed while a member of an older release is connected")
     func oldMember() throws {
-        let front = try FrontRig()
+        let front = try RouterRig()
         var results: [Result<V2Answer, RPCStatus>] = []
         let client = V2Client(credentials: Credentials(), load: nil)
         func change() {

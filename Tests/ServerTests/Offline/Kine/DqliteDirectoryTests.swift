@@ -22,11 +22,11 @@ import Testing
     /// What a directory holds, and that nothing was wrong with it.
     private func texts(_ node: DqliteWriter) throws -> [String] {
         let source = try #require(try node.folder.open())
-        #expect(source.summary.damage == KineDamage())
+        #expect(source.summary.damage == KineCorruption())
         return try source.content.texts
     }
 
-    private func damage(_ node: DqliteWriter) throws -> (KineDamage, Int64) {
+    private func damage(_ node: DqliteWriter) throws -> (KineCorruption, Int64) {
         let source = try #require(try node.folder.open())
         return (source.summary.damage, source.content.revision)
     }
@@ -176,7 +176,7 @@ import Testing
         try node.prepare(2...3)
         #expect(try damage(node).0.remarks.first?.contains("2 are there") == true)
         try node.open(1, 7...8)
-        #expect(try damage(node).0 == KineDamage())
+        #expect(try damage(node).0 == KineCorruption())
         // Each snapshot ends a segment, so a stop leaves one more.
         let other = try self.node()
         try other.snapshot()
@@ -244,7 +244,8 @@ import Testing
             let path = node.folder.path
             let source = try KineSource.open(
                 [path], through: revision, beside: path, disk: PosixDisk())
-            #expect(source?.summary.revision == revision && source?.summary.damage == KineDamage())
+            #expect(
+                source?.summary.revision == revision && source?.summary.damage == KineCorruption())
             return try source?.content.texts.filter { !$0.hasPrefix("compact") }
         }
         #expect(try state(6) == ["/a=4 2/5 v3", "/b=1 6/6 v1"])

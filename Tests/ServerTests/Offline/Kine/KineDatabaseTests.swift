@@ -33,7 +33,7 @@ import Testing
         for name in [nil, "state.db"] {
             let source = try #require(try folder.open(name))
             #expect(try source.content.texts == Self.keys)
-            #expect(source.summary.damage == KineDamage())
+            #expect(source.summary.damage == KineCorruption())
             #expect(source.summary.lines.contains { $0.contains("no checksums") })
         }
         #expect(try folder.names == names)
@@ -103,7 +103,7 @@ import Testing
             try folder.write(server.bytes("db\(suffix)"), to: "state.db\(suffix)")
         }
         let source = try #require(try folder.open())
-        #expect(source.summary.damage == KineDamage())
+        #expect(source.summary.damage == KineCorruption())
         #expect(try source.content.texts.last == "/last=1 10/10 v1")
     }
 
@@ -212,7 +212,7 @@ import Testing
         try folder.write(archive + end, to: "backup.tar")
         let source = try #require(try folder.open("backup.tar"))
         #expect(try source.content.texts == ["/a= 1/1 v1", "/b=two 2/2 v1"])
-        #expect(source.content.revision == 0 && source.summary.damage == KineDamage())
+        #expect(source.content.revision == 0 && source.summary.damage == KineCorruption())
         try folder.write(archive + Self.entry("3.key", [47]) + end, to: "backup.tar")
         #expect(
             try folder.open("backup.tar")?.summary.damage.losses.first?.contains("2 of 4") == true)

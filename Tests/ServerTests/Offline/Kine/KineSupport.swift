@@ -58,7 +58,7 @@ final class KineFolder {
     func openWithoutDamage(_ name: String? = nil) -> KineSource? {
         do {
             let source = try open(name)
-            return source?.summary.damage == KineDamage() ? source : nil
+            return source?.summary.damage == KineCorruption() ? source : nil
         } catch {
             return nil
         }

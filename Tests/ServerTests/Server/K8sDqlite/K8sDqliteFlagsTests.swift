@@ -101,8 +101,8 @@ import Testing
         #expect(K8sDqliteSettings.isMeant(by: "martlet", ["--storage-dir", "x"]))
         #expect(!K8sDqliteSettings.isMeant(by: "martlet", ["import", "storage-dir"]))
         #expect(!K8sDqliteSettings.isMeant(by: "martlet", ["--data-dir=storage-dir"]))
-        #expect(K8sDqliteWord([]) == .serve(["--storage-dir=/var/tmp/k8s-dqlite"]))
-        guard case .refuse = K8sDqliteWord(["migrator", "--mode=backup"]) else {
+        #expect(K8sDqliteCommand([]) == .serve(["--storage-dir=/var/tmp/k8s-dqlite"]))
+        guard case .refuse = K8sDqliteCommand(["migrator", "--mode=backup"]) else {
             Issue.record("the migrator runs")
             return
         }

@@ -1,5 +1,5 @@
 // K8sDqliteNodeTests.swift: what nodes of k8s-dqlite tell each other of their logs before one's data is taken.
-// Belongs here: outlines of directories, compared. Never here: the vote (TakeoverVoteTests.swift), the data
+// Belongs here: outlines of directories, compared. Never here: the vote (MigrationVoteTests.swift), the data
 // (DqliteDirectoryTests.swift).
 
 import Storage

@@ -1,0 +1,64 @@
+// EventSchedule.swift: what will happen, in the order in which it will.
+// Belongs here: the queue. Never here: what events do (CoreWorld.swift).
+// Events of one moment happen in the order in which they were added.
+
+/// Events by time.
+struct EventSchedule<Event> {
+    private struct Place {
+        var time: Int
+        var number: Int
+        var slot: Int
+
+        func isBefore(_ other: Place) -> Bool {
+            time != other.time ? time < other.time : number < other.number
+        }
+    }
+
+    /// A heap of plain numbers; what an event does stays in its slot.
+    private var heap: [Place] = []
+    private var slots: [Event?] = []
+    private var free: [Int] = []
+    private var added = 0
+
+    /// Adds an event at a time in microseconds.
+    mutating func add(at time: Int, _ event: Event) {
+        let slot = free.popLast() ?? slots.count
+        if slot == slots.count { slots.append(event) } else { slots[slot] = event }
+        added += 1
+        heap.append(Place(time: time, number: added, slot: slot))
+        var child = heap.count - 1
+        while child > 0, heap[child].isBefore(heap[(child - 1) / 2]) {
+            heap.swapAt(child, (child - 1) / 2)
+            child = (child - 1) / 2
+        }
+    }
+
+    /// When the next one happens.
+    var nextTime: Int? { heap.first?.time }
+
+    /// Takes the next one.
+    mutating func removeFirst() -> Event? {
+        guard let first = heap.first, let last = heap.popLast() else { return nil }
+        if !heap.isEmpty {
+            heap[0] = last
+            sink()
+        }
+        defer { slots[first.slot] = nil }
+        free.append(first.slot)
+        return slots[first.slot]
+    }
+
+    private mutating func sink() {
+        var parent = 0
+        while true {
+            var least = parent
+            for child in [2 * parent + 1, 2 * parent + 2]
+            where child < heap.count && heap[child].isBefore(heap[least]) {
+                least = child
+            }
+            guard least != parent else { return }
+            heap.swapAt(parent, least)
+            parent = least
+        }
+    }
+}

@@ -1,0 +1,71 @@
+// TreeRecorder.swift: writes down what happens to the tree of API v2, and has members look for keys that are due.
+// Belongs here: what the server's loops do for API v2 besides answering, and the record. Never here: clients.
+// Members keep the last thousand changes; a run makes more.
+
+import Storage
+
+@testable import Member
+@testable import Services
+
+/// Notes each change as soon as any member shows it.
+final class TreeRecorder: SimulatedClient {
+    private unowned(unsafe) let world: World
+    private var next: Int64 = 0
+    /// What looks for keys that are due, of the process of each machine; by place.
+    private var tickers: [Int: (process: Int, ticker: V2Ticker)] = [:]
+    let isBusy = false
+
+    /// How often it looks; a key that ends earlier than this before its time is found out.
+    private static let interval: UInt64 = .milliseconds(50)
+
+    init(world: World) {
+        self.world = world
+    }
+
+    func start() { look() }
+
+    /// Keys go on ending while nobody asks.
+    func stop() {}
+
+    private func look() {
+        for node in world.nodes {
+            guard let process = node.process, process.servesClients,
+                node.isRunning(at: world.now), let loop = process.loops.first
+            else { continue }
+            read(loop.front)
+            guard tickers[node.place]?.process != process.number else { continue }
+            let ticker = V2Ticker(front: loop.front) { _ in }
+            tickers[node.place] = (process.number, ticker)
+            ticker.run()
+        }
+        world.schedule(after: Self.interval) { [self] in look() }
+    }
+
+    private func read(_ front: RequestRouter) {
+        guard front.context.status.totalBytes > 0 else { return }
+        do throws(StorageError) {
+            _ = try front.context.store.read { (keys, _) throws(StorageError) in
+                try answeringV2 { () throws(V2Failure) in
+                    let reader = V2Reader(keys.tree)
+                    let answer = try reader.indexAnswer()
+                    guard answer.index >= next else { return answer }
+                    try reader.forEachEvent(from: max(1, next)) { event in
+                        note(event)
+                        return true
+                    }
+                    return answer
+                }
+            }
+        } catch {
+            // Another member shows the same, and this one is judged elsewhere.
+        }
+    }
+
+    private func note(_ event: TreeEvent) {
+        if next != 0, event.index != next { world.clients.tree.isCut = true }
+        next = event.index + 1
+        world.clients.tree.events.append(
+            TreeHistory.Event(
+                index: event.index, body: event.body, seen: world.now.microseconds))
+    }
+}

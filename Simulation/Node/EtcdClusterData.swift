@@ -1,0 +1,214 @@
+// EtcdClusterData.swift: what the members of an etcd cluster left on the machines of a world when they stopped.
+// Belongs here: who has which entries and names which members, and what must hold whatever becomes of that. Never here:
+// how machines agree on it (MigrationAgent.swift).
+
+import Storage
+
+@testable import Etcd
+@testable import Member
+
+/// What one machine has.
+struct EtcdMemberData {
+    /// Whose entries these are.
+    enum Past: CaseIterable {
+        /// Those of the cluster that the others go on with.
+        case common
+        /// Another cluster's, whose member had the same id.
+        case otherCluster
+        /// From before an old restore: each entry is of another term.
+        case otherTerms
+        /// The same terms, and something else in them.
+        case otherContent
+        /// All of them lie behind the others' last.
+        case later
+    }
+
+    let past: Past
+    let outline: EtcdLogOutline
+    /// The members as these entries name them.
+    let rows: [MemberRow]
+
+    /// Who a machine is by what it has.
+    func identity(of node: SimulatedNode) -> Identity {
+        guard past == .otherCluster else { return node.identity }
+        return Identity(clusterID: 0xc2, memberID: node.identity.memberID)
+    }
+}
+
+/// What all of them had, the pages made of that, and what may become of it.
+final class EtcdClusterData {
+    /// The pages of a new store, and what they were made of.
+    struct Pages {
+        let bytes: [UInt8]
+        let header: StateHeader
+        let legacy: EtcdMemberData
+    }
+
+    unowned(unsafe) let world: World
+    /// Entries up to here had been committed: clients may have been told of them.
+    let committed: UInt64
+    /// Who votes by the last change of the members.
+    let voters: [UInt64]
+    /// Who was removed, by the entry that says so.
+    let removals: [(index: UInt64, member: UInt64)]
+    var pages: [String: Pages] = [:]
+    /// Who has ever held pages, by their digest.
+    private var holders: [String: Set<UInt64>] = [:]
+    /// The pages that the cluster was founded on.
+    private var founded: String?
+
+    init(
+        world: World, committed: UInt64, voters: [UInt64],
+        removals: [(index: UInt64, member: UInt64)]
+    ) {
+        self.world = world
+        self.committed = committed
+        self.voters = voters
+        self.removals = removals
+    }
+
+    // MARK: what must hold
+
+    /// A machine has written down what it promises.
+    func noteSaved(_ state: MigrationState, by member: UInt64) {
+        if let image = state.image { holders[image.digest, default: []].insert(member) }
+    }
+
+    /// A machine agrees to what another one asked.
+    func judge(_ answer: MigrationResponse, of one: EtcdMemberData, to other: EtcdMemberData) {
+        guard answer.isYes, one.past != other.past else { return }
+        world.fail(
+            "takeover",
+            "member \(answer.from.idText) has data of the past \"\(one.past)\", and votes for one of \"\(other.past)\""
+        )
+    }
+
+    /// A machine goes on as a member of the cluster that was founded on some pages.
+    func judge(_ digest: String, _ pages: Pages, for legacy: EtcdMemberData) {
+        func fail(_ text: String) { world.fail("takeover", "the cluster was founded \(text)") }
+        guard legacy.past == .common, pages.legacy.past == .common else {
+            return fail("on data of \"\(pages.legacy.past)\" by a member with \"\(legacy.past)\"")
+        }
+        guard pages.legacy.outline.last >= committed else {
+            return fail(
+                "on entries through \(pages.legacy.outline.last), and \(committed) were agreed")
+        }
+        guard founded ?? digest == digest else { return fail("twice, on different pages") }
+        founded = digest
+        let count = voters.count { holders[digest]?.contains($0) ?? false }
+        guard count > voters.count / 2 else {
+            return fail("while \(count) of \(voters.count) voters held its pages")
+        }
+    }
+}
+
+/// Chooses what the machines of a world have.
+private struct EtcdDataGenerator {
+    private var dice: RandomStream
+    private var rows: [MemberRow]
+    private let committed: UInt64
+    private var removals: [(index: UInt64, member: UInt64)] = []
+    /// Whose entries are not the cluster's.
+    private var pasts: [UInt64: EtcdMemberData.Past] = [:]
+    /// The last entry of each member.
+    private var lasts: [UInt64: UInt64] = [:]
+
+    /// - Parameter founders: the members of the cluster, all of them voters.
+    init(_ founders: [MemberRow], _ dice: RandomStream) {
+        self.dice = dice
+        rows = founders
+        committed = self.dice.within(20...60)
+        for row in rows { lasts[row.id] = self.dice.within(1...committed + 3) }
+        // Half of the clusters are as they should be.
+        if self.dice.chance(percent: 50) { makeOdd() }
+        agree()
+    }
+
+    /// Removes some members, takes the vote of another, and gives some the directories of others.
+    private mutating func makeOdd() {
+        var places = dice.reordered(Array(rows.indices))
+        for number in 0..<dice.within(0...UInt64(rows.count - 1) / 2) {
+            guard let place = places.popLast() else { return }
+            removals.append((5 + 5 * number + dice.within(0...4), rows[place].id))
+        }
+        if places.count > 1, dice.chance(percent: 50), let place = places.popLast() {
+            rows[place].role = .learner
+        }
+        // So many may be missing that the others are a majority.
+        let missing = dice.within(0...UInt64(places.count - 1) / 2)
+        for place in places.prefix(Int(missing)) {
+            pasts[rows[place].id] = dice.pick(
+                EtcdMemberData.Past.allCases.filter { $0 != .common })
+        }
+    }
+
+    /// Gives a majority of those who voted at each time all that was committed by then.
+    private mutating func agree() {
+        for end in removals.map(\.index) + [committed] {
+            let voters = voters(before: end)
+            let common = dice.reordered(voters.filter { pasts[$0] == nil })
+            var missing = voters.count / 2 + 1 - common.count { lasts[$0] ?? 0 >= end }
+            for member in common where missing > 0 && lasts[member] ?? 0 < end {
+                lasts[member] = end + dice.within(0...3)
+                missing -= 1
+            }
+        }
+        // Nobody hears of more than its removal.
+        for (index, member) in removals { lasts[member] = min(lasts[member] ?? 0, index) }
+    }
+
+    /// Who voted on an entry: a removal counts from the next one on.
+    private func voters(before end: UInt64) -> [UInt64] {
+        rows(through: end - 1).filter { $0.role == .voter }.map(\.id)
+    }
+
+    private func rows(through last: UInt64) -> [MemberRow] {
+        rows.filter { row in !removals.contains { $0.member == row.id && $0.index <= last } }
+    }
+
+    func heritage(of world: World) -> EtcdClusterData {
+        EtcdClusterData(
+            world: world, committed: committed, voters: voters(before: committed + 1),
+            removals: removals)
+    }
+
+    func legacy(of member: UInt64, at place: Int) -> EtcdMemberData {
+        let past = pasts[member] ?? .common
+        let last = lasts[member] ?? 1
+        let start: UInt64 = past == .later ? 1000 : 0
+        var outline = EtcdLogOutline()
+        for index in start + 1...start + last {
+            // What was not committed may be another leader's on each machine.
+            var term = index <= start + committed ? 2 : 3 + UInt64(place % 2)
+            if past == .otherTerms { term += 7 }
+            let content = UInt32(index * term) ^ (past == .otherContent ? 99 : 0)
+            outline.append(index: index, term: term, checksum: content)
+        }
+        outline.committed = start + min(last, committed)
+        return EtcdMemberData(
+            past: past, outline: outline, rows: past == .common ? rows(through: last) : rows)
+    }
+}
+
+extension World {
+    /// Has machines with what etcd's members left: a majority of the voters has all that was committed, others may be
+    /// behind, learners, removed, or have a directory that is not this cluster's.
+    func inherit(_ founders: [MemberRow]) {
+        let draw = EtcdDataGenerator(
+            founders, RandomStream(seed: setup.seed, .node, number: 1 << 41))
+        let heritage = draw.heritage(of: self)
+        for node in nodes {
+            let legacy = draw.legacy(of: node.identity.memberID, at: node.place)
+            // The others do without it, and its operator has been told to move the directory away.
+            if legacy.past != .common { node.isRetired = true }
+            node.peers = legacy.rows
+            // A member that knows of its removal does not start.
+            guard legacy.rows.contains(where: { $0.id == node.identity.memberID }) else {
+                node.isRetired = true
+                continue
+            }
+            node.takeover = MigrationAgent(
+                world: self, node: node, heritage: heritage, legacy: legacy)
+        }
+    }
+}

@@ -1,0 +1,94 @@
+// SweepTotals.swift: what a batch of seeds adds up to.
+// Belongs here: sums, and how they are said. Never here: running seeds (SeedSweep.swift).
+
+import Simulation
+
+/// What a batch adds up to.
+struct SweepTotals {
+    private var seeds = 0
+    private var microseconds: UInt64 = 0
+    private var steps: UInt64 = 0
+    private var operations = 0
+    private var failures = 0
+    private var doubles = (runs: 0, differences: 0)
+    private let faults = FaultCounter()
+    private let marks = Marks()
+    private let chances = Chances()
+
+    mutating func add(_ world: World) {
+        let result = world.result
+        seeds += 1
+        microseconds += result.microseconds
+        steps += result.steps
+        operations += result.operations.answered
+        if result.failure != nil { failures += 1 }
+        faults.add(world.faults)
+        marks.add(world.marks)
+        chances.add(world.chances)
+    }
+
+    mutating func countDouble(differs: Bool) {
+        doubles.runs += 1
+        if differs { doubles.differences += 1 }
+    }
+
+    /// Whether all held, and over how much.
+    func verdict(seconds: Double, coreSeconds: Double) -> String {
+        let virtual = Double(microseconds) / 1e6
+        let verdict =
+            failures == 0
+            ? "no violation in \(seedCount)"
+            : "a violation in \(failures) of \(seedCount)"
+        return """
+            \(verdict): \(Int(virtual)) s of virtual time in \(rounded(seconds)) s, \
+            \(Int(virtual / max(seconds, 0.001))) x real time \
+            (\(Int(virtual / max(coreSeconds, 0.001))) x on a core of its own)
+            """ + (doubles.runs == 0 ? "" : "\n\(doubleRuns)")
+    }
+
+    /// How far it is.
+    var progress: String {
+        "\(seedCount), \(microseconds / 1_000_000) s of virtual time, "
+            + (failures == 0 ? "no violation" : "\(failures) failed")
+    }
+
+    /// What happened how often, and what never did.
+    var counters: String {
+        let virtual = Double(microseconds) / 1e6
+        let happened = FaultKind.allCases.map { "\($0.name) \(faults.counts[$0.rawValue])" }
+        let reached = Mark.allCases.filter { marks.counts[$0.rawValue] > 0 }.map {
+            "\($0.name) \(marks.counts[$0.rawValue])"
+        }
+        let points = ChancePoint.allCases.map {
+            "\($0.name) \(chances.strikes[$0.rawValue]) of \(chances.visits[$0.rawValue])"
+        }
+        let missed = Mark.allCases.filter { marks.counts[$0.rawValue] == 0 }.map(\.name)
+        return """
+            events \(steps), operations answered \(operations) \
+            (\(Int(Double(operations) / max(virtual, 0.001))) for each virtual second)
+            faults: \(happened.joined(separator: ", "))
+            chance inside the code: \(points.joined(separator: ", "))
+            marks: \(reached.joined(separator: ", "))
+            marks never reached: \(missed.isEmpty ? "none" : missed.joined(separator: ", "))
+            """
+    }
+
+    private var seedCount: String { seeds == 1 ? "1 seed" : "\(seeds) seeds" }
+
+    private var doubleRuns: String {
+        "double runs \(doubles.runs), differences \(doubles.differences)"
+    }
+
+    private func rounded(_ seconds: Double) -> String {
+        let tenths = Int(seconds * 10)
+        return "\(tenths / 10).\(tenths % 10)"
+    }
+}
+
+extension RunResult {
+    func line(_ scenario: String) -> String {
+        "seed \(seed) \(scenario): hash \(String(traceHash, radix: 16)), \(steps) events, "
+            + "\(microseconds / 1_000_000) s, \(operations.answered) of \(operations.begun) answered, "
+            + "\(entries) entries: \(failure.map { "\($0.rule)" } ?? "ok")"
+    }
+}

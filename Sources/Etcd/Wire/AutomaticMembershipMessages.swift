@@ -1,0 +1,137 @@
+// AutomaticMembershipMessages.swift: what is said at peer URLs to members that begin, or of how many members there are to be.
+// Belongs here: fields and their numbers. Never here: who may say it (JoinGate.swift), what follows.
+
+/// Who is at a peer URL, and what to prove oneself with there.
+package struct ParticipantResponse: FieldMessage, Hashable {
+    /// How far a member has come.
+    package struct State: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        /// It has nothing, and waits to be told of a cluster.
+        package static let waiting = State(rawValue: 1)
+        /// It has nothing any more: it can only join.
+        package static let lost = State(rawValue: 2)
+        /// It founds a cluster, which may not be there yet.
+        package static let founding = State(rawValue: 3)
+        /// It has a cluster's data.
+        package static let running = State(rawValue: 4)
+    }
+
+    package var state = State(rawValue: 0)
+    package var name = ""
+    package var peerURLs: [String] = []
+    /// Drawn anew by each process that waits: what is meant for an earlier one does not reach a later one.
+    package var seat: UInt64 = 0
+    /// The cluster that it founds or has.
+    package var clusterID: UInt64 = 0
+    package var challenge = Bytes()
+    /// Whether it has a cluster's data and knows no leader; older releases never say so.
+    package var hasNoLeader = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &state)
+        try fields.field(2, &name)
+        try fields.field(3, &peerURLs)
+        try fields.field(4, &seat)
+        try fields.field(5, &clusterID)
+        try fields.field(6, &challenge)
+        try fields.field(7, &hasNoLeader)
+    }
+}
+
+/// A question with a proof that whoever asks may do so.
+package struct AuthenticatedRequest: FieldMessage, Hashable {
+    package var content = Bytes()
+    /// What the asked member gave out.
+    package var challenge = Bytes()
+    /// Empty where a certificate is proof enough.
+    package var proof = Bytes()
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &content)
+        try fields.field(2, &challenge)
+        try fields.field(3, &proof)
+    }
+}
+
+/// Has a waiting member found a cluster with others.
+package struct BootstrapProposal: FieldMessage, Hashable {
+    /// The seat that is meant.
+    package var seat: UInt64 = 0
+    /// All founders, with names and peer URLs.
+    package var members: [WireMember] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &seat)
+        try fields.field(2, &members)
+    }
+}
+
+/// What became of an order.
+package struct BootstrapProposalResponse: FieldMessage, Hashable {
+    /// Why it was refused; empty if it was not, and is on the disk.
+    package var refusal = ""
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &refusal)
+    }
+}
+
+/// Says how many members there are to be.
+package struct DeclareMembersRequest: FieldMessage, Hashable {
+    /// 0 for any number.
+    package var count: Int64 = 0
+    /// Tells later words of one source from earlier ones; 0 for an operator's, which counts in any case.
+    package var version: Int64 = 0
+    /// The StatefulSet that is to have so many pods: of members that are no pods of it the number says nothing.
+    package var statefulSet = ""
+    /// Whether the leader has just read it: then it counts, though the version is a lower one.
+    ///
+    /// Kubernetes was restored.
+    package var isCurrent = false
+    /// The number of its first pod, plus one; 0 from whoever does not know it.
+    package var podsStart: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &count)
+        try fields.field(2, &version)
+        try fields.field(3, &statefulSet)
+        try fields.field(4, &isCurrent)
+        try fields.field(5, &podsStart)
+    }
+}
+
+/// How many members there are to be, and who is one too many.
+package struct DeclareMembersAnswer: FieldMessage, Hashable {
+    /// 0 for any number.
+    package var count: Int64 = 0
+    package var members: [WireMember] = []
+    /// Those that leave, the first one first.
+    package var beyond: [String] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &count)
+        try fields.field(2, &members)
+        try fields.field(3, &beyond)
+    }
+}

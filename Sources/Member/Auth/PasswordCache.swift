@@ -1,0 +1,70 @@
+// PasswordCache.swift: passwords that were found to be right a while ago, so that logging in again is cheap.
+// Belongs here: what is remembered, and for how long. Never here: comparing with a hash (PasswordHash.swift).
+// Clients that log in with every call, as etcdctl does, must not cost a hash each.
+//
+// What is kept is a digest under a key that this process drew and never shows, of user, stored hash and password:
+// it can't be looked up without the password, does not outlive the process, and means nothing once the stored hash
+// changes. Wrong passwords are never remembered: each costs whoever tries it the full time.
+
+internal import Synchronization
+
+/// The passwords of the last logins; one for all event loops.
+package final class PasswordCache: Sendable {
+    private struct Known {
+        /// Empty before the first event loop gave one.
+        var key: [UInt8] = []
+        /// Until when each counts.
+        var ends = UseOrder<Tick>()
+    }
+
+    private let known = Mutex(Known())
+
+    package init() {}
+
+    /// Gives the key of all digests; the first counts.
+    ///
+    /// - Parameter key: Random bytes that nobody else has.
+    package func begin(key: [UInt8]) {
+        known.withLock { known in
+            if known.key.isEmpty { known.key = key }
+        }
+    }
+
+    /// What a password is known by here, together with the user that it is said for.
+    ///
+    /// - Parameter hash: the stored one; empty if there is no such user.
+    package func digest(name: [UInt8], hash: [UInt8], password: [UInt8]) -> [UInt8] {
+        let key = known.withLock { $0.key }
+        precondition(!key.isEmpty, "a password is looked up before there is a key")
+        // Lengths keep one pair from reading like another.
+        var message: [UInt8] = []
+        for part in [name, hash, password] {
+            withUnsafeBytes(of: UInt64(part.count).littleEndian) { message.append(contentsOf: $0) }
+            message.append(contentsOf: part)
+        }
+        return SecretDigest.of(message, key: key)
+    }
+
+    /// Whether a password was right, and used, not long ago; if so it counts for as long again.
+    package func holds(_ digest: [UInt8], now: Tick) -> Bool {
+        known.withLock { known in
+            guard let end = known.ends[digest], now < end else { return false }
+            known.ends.set(Self.end(from: now), for: digest)
+            return true
+        }
+    }
+
+    /// Notes a password that is right, in the place of the one that was unused for longest if there are too many.
+    package func add(_ digest: [UInt8], now: Tick) {
+        known.withLock { known in
+            known.ends.set(Self.end(from: now), for: digest)
+            if known.ends.count > AuthLimits.passwordsKnownMax, let first = known.ends.first {
+                known.ends.remove(first.digest)
+            }
+        }
+    }
+
+    private static func end(from now: Tick) -> Tick {
+        now.advanced(milliseconds: AuthLimits.passwordMemoryMilliseconds)
+    }
+}

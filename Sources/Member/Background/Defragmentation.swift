@@ -1,0 +1,74 @@
+// Defragmentation.swift: when a leader refills pages that compaction has left half empty.
+// Belongs here: what begins a pass, and where it stands. Never here: moving rows (Storage's Defragmenter), the pauses
+// (BackgroundWork).
+// Why: the quota counts pages. Without this small values could be deleted in masses, and its alarm would stay.
+
+internal import Storage
+
+/// Passes over the key tables, each of them with a compaction before it; part of `BackgroundWork`.
+struct Defragmentation {
+    /// What came of a step.
+    enum Outcome {
+        /// There is no reason for a pass.
+        case idle
+        case underWay
+        /// The pass is over. Rows that were removed meanwhile may be a reason for the next.
+        case finished
+    }
+
+    /// When the next step is due, or a look whether there is a reason for one; nil for never.
+    var nextStep: Tick?
+    /// An operator wants a pass, however much space there is.
+    var isWanted = false
+    /// Rows that compaction has removed since the last pass began.
+    var removedCount = 0
+    /// Rows that the last pass met; nil until one has ended under this leader.
+    private var keptCount: Int?
+    private var pass: Defragmenter.Pass?
+    /// Under the quota's alarm a pass begins once one in so many rows is gone.
+    ///
+    /// A tenth of the pages ends it, and few rows may have had them. A single one is no reason all the same: API
+    /// servers of Kubernetes have one or two removed every five minutes, under the alarm too.
+    private static let leastLossDivisorUnderAlarm = 100
+
+    /// Takes a step of the pass that is under way, or of one for which there is a reason; bounds are those of `Defragmenter`.
+    mutating func step(
+        on executor: Executor, limit: Int, pageLoadsMax: Int
+    ) throws(StorageError) -> Outcome {
+        if pass == nil {
+            defer { isWanted = false }
+            guard try isDue(on: executor) else { return .idle }
+            removedCount = 0
+        }
+        var current = pass ?? Defragmenter.Pass()
+        let isMore = try executor.compactor.packer.step(
+            &current, limit: limit, pageLoadsMax: pageLoadsMax)
+        pass = isMore ? current : nil
+        guard !isMore else { return .underWay }
+        keptCount = current.rowCount
+        return .finished
+    }
+
+    /// Ends the pass: the next compaction is the next reason for one.
+    mutating func giveUp() {
+        pass = nil
+        isWanted = false
+        removedCount = 0
+        keptCount = keptCount ?? 0
+    }
+
+    private func isDue(on executor: Executor) throws(StorageError) -> Bool {
+        // The leader before may not have got to the end of its pass.
+        if keptCount == nil, isWanted || executor.hasQuotaAlarm { return true }
+        guard removedCount > 0 else { return false }
+        if isWanted { return true }
+        // Else a store that is always nearly full would be read after each compaction.
+        let divisor =
+            executor.hasQuotaAlarm ? Self.leastLossDivisorUnderAlarm : Defragmenter.leastGainDivisor
+        guard removedCount >= (keptCount ?? 0) / divisor,
+            let quota = executor.settings.quotaBytes
+        else { return false }
+        let pages = try executor.compactor.pages() - executor.compactor.freePages()
+        return pages * Int64(PageLimits.pageBytes) > QuotaMarks.packing(quota)
+    }
+}

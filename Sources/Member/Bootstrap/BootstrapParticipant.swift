@@ -1,0 +1,161 @@
+// BootstrapParticipant.swift: what a member without a cluster tells, and the one order to found that it takes.
+// Belongs here: the decision. Never here: files (ClusterSearch.swift), the order's proof (JoinGate.swift).
+//
+// A member never founds by itself: it can't tell its first start from a lost disk. Two clusters can't arise from orders
+// either. A member takes one order in its life, which is on its disk before it says so; and the founders of an order
+// begin only once all of them have taken it (`InitialMemberCheck`). Of two orders that share a member one is never taken by
+// all.
+
+package import Etcd
+
+/// A member that waits for a cluster.
+package struct BootstrapParticipant: Sendable {
+    package let name: String
+    package let peerURLs: [String]
+    /// Drawn by the process.
+    package let number: UInt64
+    /// Whether others have said that this member's data is gone.
+    package let isLost: Bool
+    /// What it founds.
+    package private(set) var order: BootstrapProposal?
+    /// What the others said that it asked last; nil before that.
+    package var others: [ParticipantResponse]?
+
+    package init(name: String, peerURLs: [String], number: UInt64, isLost: Bool) {
+        (self.name, self.peerURLs, self.number, self.isLost) = (name, peerURLs, number, isLost)
+    }
+
+    /// What it tells whoever asks.
+    package func answer(challenge: Bytes) -> ParticipantResponse {
+        .with {
+            $0.state = order != nil ? .founding : isLost ? .lost : .waiting
+            ($0.name, $0.peerURLs, $0.seat) = (name, peerURLs, number)
+            $0.clusterID =
+                order.map { ClusterIdentity.clusterID(memberIDs: $0.members.map(\.id)) } ?? 0
+            $0.challenge = challenge
+        }
+    }
+
+    /// Takes an order; returns why not, or nil.
+    ///
+    /// It must be on the disk before anybody hears that it was taken.
+    package mutating func take(_ order: BootstrapProposal) -> String? {
+        guard self.order == nil || self.order == order else {
+            return "\(name) founds another cluster already"
+        }
+        guard !isLost else { return "\(name) has lost its data: it can only join" }
+        guard order.seat == number else {
+            return "\(name) was started anew meanwhile: ask it again"
+        }
+        guard
+            order.members.contains(where: { $0.name == name && Set($0.peerURLs) == Set(peerURLs) })
+        else { return "\(name) at \(peerURLs.joined(separator: ",")) is not among the founders" }
+        if let refusal = refusalBySight(of: order) { return refusal }
+        self.order = order
+        return nil
+    }
+
+    /// Refuses to found where others have a cluster: this member may have been one of theirs, and can't know it.
+    private func refusalBySight(of order: BootstrapProposal) -> String? {
+        guard let others else { return "\(name) has just started, and looks for the others first" }
+        if let other = others.first(where: { $0.state == .running }) {
+            return
+                "\(other.name) has the data of a cluster, which \(name) is to join: start its other members. Only if "
+                + "there is to be a new, empty one, empty the directory of \(other.name)"
+        }
+        let cluster = ClusterIdentity.clusterID(memberIDs: order.members.map(\.id))
+        let other = others.first { $0.state == .founding && $0.clusterID != cluster }
+        return other.map {
+            "\($0.name) founds a cluster with others: empty its directory if that is to end"
+        }
+    }
+}
+
+/// What `martlet found` does next, by what the members said.
+package enum BootstrapStep: Equatable, Sendable {
+    /// What is to be given to the member at one of the places.
+    package struct Letter: Equatable, Sendable {
+        package let place: Int
+        package let order: BootstrapProposal
+    }
+
+    /// Some can't be asked yet.
+    case wait(String)
+    case order([Letter])
+    /// There is a cluster, and it has a leader.
+    case done
+    /// There is a cluster's data, but no member that has it knows a leader.
+    case noQuorum(String)
+    case refuse(String)
+
+    /// Decides.
+    ///
+    /// - Parameters:
+    ///   - answers: one of each place; nil if there was none.
+    ///   - token: `--initial-cluster-token`.
+    package init(_ answers: [(place: String, answer: ParticipantResponse?)], token: String) {
+        let known = answers.compactMap(\.answer)
+        if let running = known.first(where: { $0.state == .running }) {
+            // Those that wait will join it by themselves.
+            let other = known.first { $0.clusterID != 0 && $0.clusterID != running.clusterID }
+            if let other {
+                self = .refuse(
+                    "\(running.name) and \(other.name) are members of different clusters")
+            } else if known.contains(where: { $0.state == .running && !$0.hasNoLeader }) {
+                self = .done
+            } else {
+                self = .noQuorum(
+                    "\(running.name) has the data of cluster \(running.clusterID.idText), which has no quorum, so no "
+                        + "new cluster is bootstrapped. Start its other members on their data; if a majority is lost, "
+                        + "run \"martlet recover\" on \(running.name)")
+            }
+            return
+        }
+        if let lost = known.first(where: { $0.state == .lost }) {
+            self = .refuse(
+                "\(lost.name) has lost its data: there was a cluster. Start its other members, and it joins them. "
+                    + "Only if there is to be a new, empty one, empty its directory")
+            return
+        }
+        let silent = answers.filter { $0.answer == nil }.map(\.place)
+        guard silent.isEmpty else {
+            self = .wait("no answer from \(silent.joined(separator: ", "))")
+            return
+        }
+        for (place, answer) in known.enumerated() {
+            let others = known[..<place]
+            let twin = others.first {
+                $0.name == answer.name || !Set($0.peerURLs).isDisjoint(with: answer.peerURLs)
+            }
+            if let twin {
+                self = .refuse(
+                    "\(answers[place].place) leads to \(answer.name), and so does another place, or \(twin.name) has "
+                        + "the same --name or --initial-advertise-peer-urls")
+                return
+            }
+        }
+        let founders = known.map { seat in
+            WireMember.with {
+                $0.id = ClusterIdentity.memberID(
+                    peerURLs: seat.peerURLs.compactMap { EndpointURL(valid: $0) }, token: token)
+                ($0.name, $0.peerURLs) = (seat.name, seat.peerURLs)
+            }
+        }
+        let id = ClusterIdentity.clusterID(memberIDs: founders.map(\.id))
+        if let other = known.first(where: { $0.clusterID != 0 && $0.clusterID != id }) {
+            self = .refuse("\(other.name) founds a cluster with other members")
+            return
+        }
+        let waiting = known.indices.filter { known[$0].state == .waiting }
+        guard !waiting.isEmpty else {
+            self = .wait("the founders begin")
+            return
+        }
+        self = .order(
+            waiting.map { place in
+                Letter(
+                    place: place,
+                    order: .with { ($0.seat, $0.members) = (known[place].seat, founders) })
+            })
+    }
+}

@@ -1,0 +1,63 @@
+// BootstrapVerdict.swift: whether a founder without data may vote, by what the other founders say.
+// Belongs here: what an answer means, and which answers are enough. Never here: asking (InitialMemberCheck.swift), answering
+// (PeerDirectory.swift).
+
+package import Etcd
+
+/// What another founder's word means for one without data.
+package enum BootstrapVerdict: Equatable {
+    /// Nothing: there is none, or it is of another cluster.
+    case none
+    /// It founds the cluster too.
+    case agrees
+    /// It was restarted while the cluster was founded, and can't tell whether that came to an end.
+    case undecided
+    /// It runs the cluster, but its tables may be older than this member's first vote.
+    case runs
+    /// It leads the cluster, and has never seen this member.
+    case admits
+    /// It refuses this member, whose id was removed.
+    case knowsRemoval
+    /// It refuses this member, which has taken part and so has lost its data.
+    case knowsPast
+
+    package init(_ response: BootstrapResponse, to own: Identity) {
+        let hasPublished = response.members.contains {
+            $0.id == own.memberID && !$0.clientURLs.isEmpty
+        }
+        if response.isRemoved {
+            self = .knowsRemoval
+        } else if hasPublished || response.hasTakenPart {
+            // Also of a cluster that was restored: its id is another one.
+            self = .knowsPast
+        } else if response.clusterID != own.clusterID {
+            self = .none
+        } else if response.isFounding {
+            self = response.isUndecided ? .undecided : .agrees
+        } else {
+            self = response.mayBeOld ? .runs : .admits
+        }
+    }
+
+    /// Whether a founder without data may vote by what the others say.
+    ///
+    /// A quorum with it founds, or nobody at all knows more. Once there is a cluster only its leader can tell.
+    ///
+    /// All have been asked by then: before this member has published its client URLs, only those that it voted for,
+    /// followed or led know that it took part.
+    ///
+    /// Those that are undecided count only if all answer: whoever does not may have committed much with this member,
+    /// before its disk was lost. So may whoever is missing where some run the cluster and nobody leads. A leader has a
+    /// quorum that did without this member, and that has all that was ever committed.
+    ///
+    /// - Parameters:
+    ///   - answers: one of each other founder; none refuses.
+    ///   - needsAll: whether no founder may be missing until there is a cluster.
+    package static func isEnough(_ answers: [BootstrapVerdict], needsAll: Bool = false) -> Bool {
+        if answers.contains(.admits) { return true }
+        if answers.contains(.runs) { return false }
+        guard !needsAll else { return !answers.contains(.none) }
+        let agreeing = answers.count { $0 == .agrees }
+        return agreeing >= (answers.count + 1) / 2 || !answers.contains(.none)
+    }
+}

@@ -1,0 +1,68 @@
+// ClusterDiskSpace.swift: whether the disks that entries need have room: the one place where "the disk is full" is decided.
+// Belongs here: that decision. Never here: looking at this disk (SpaceGuard.swift), what is refused then (Executor),
+// the alarm (BackgroundWork). Others are told: event loops and members by `SharedStatus`, batches as they begin.
+// Source: Operations.md, "The disk is full".
+
+internal import Raft
+internal import Storage
+
+/// The room on this disk, and what the other members say of theirs.
+struct ClusterDiskSpace {
+    private let own: MemberID
+    private var space: SpaceGuard
+    /// Other members whose disks are full, as far as they said so.
+    private var fullMembers: [MemberID] = []
+    /// Whether what grows the store is refused for want of space, here or on too many other members.
+    private(set) var isFull = false
+    /// Whether voters that have space can commit entries without the others.
+    private(set) var canCommit = true
+
+    init(of own: MemberID, _ space: SpaceGuard) {
+        (self.own, self.space) = (own, space)
+    }
+
+    /// Whether this disk is full.
+    var isShort: Bool { space.isShort }
+    /// Whether the log waits for space: it tries again when this disk is looked at.
+    var isLogFull: Bool { space.isLogFull }
+
+    /// Looks at this disk if it is time.
+    mutating func look(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
+        try space.look(now: now, pages: pages, log: log)
+    }
+
+    /// The log has found no space since the last look.
+    mutating func noteLogFull() { space.noteLogFull() }
+
+    /// Notes what a member says of its disk.
+    mutating func note(_ member: MemberID, isFull: Bool) {
+        guard isFull != fullMembers.contains(member) else { return }
+        if isFull {
+            fullMembers.append(member)
+        } else {
+            fullMembers.removeAll { $0 == member }
+        }
+    }
+
+    /// Whether a member's disk is full.
+    func isFull(_ member: MemberID) -> Bool {
+        member == own ? space.isShort : fullMembers.contains(member)
+    }
+
+    /// Decides whether what grows the store is refused; true if that is news.
+    ///
+    /// Also for the disks of others: entries that no quorum has room for would be committed no more, and then
+    /// deletions, which make room, would not be either.
+    ///
+    /// - Parameter isAway: who has been silent for long. That matters only once the disk of a voter is full: then such
+    ///   a one does not make up for it.
+    mutating func decide(by voters: [MemberID], isAway: (MemberID) -> Bool) -> Bool {
+        canCommit = true
+        if voters.contains(where: { isFull($0) }) {
+            canCommit = voters.count { !isFull($0) && !isAway($0) } > voters.count / 2
+        }
+        let was = isFull
+        isFull = isShort || !canCommit
+        return isFull != was
+    }
+}

@@ -1,0 +1,33 @@
+// DeferredEntryReads.swift: entries that other members lack, and that could not be read for them at once.
+// Belongs here: whose turn it is. Never here: reading them (Replica+Effects.swift).
+// Why: one read is enough for a turn, for heartbeats wait meanwhile.
+
+internal import Raft
+
+/// Reads for members that lag, one request a member at most.
+struct DeferredEntryReads {
+    /// Those that wait, for their turn or for the log's disk.
+    private var requests: [EntriesRequest] = []
+    /// How many of them waited before this turn.
+    private var lateCount = 0
+    /// Whether something was read in this turn: then all others wait for the next.
+    private(set) var hasLoaded = false
+
+    var isEmpty: Bool { requests.isEmpty }
+
+    /// Lets a request wait.
+    mutating func wait(_ request: EntriesRequest) { requests.append(request) }
+
+    /// Something was read.
+    mutating func noteLoaded() { hasLoaded = true }
+
+    /// A turn begins.
+    mutating func beginTurn() { (hasLoaded, lateCount) = (false, requests.count) }
+
+    /// Takes the next request that waited before this turn; nil once something was read.
+    mutating func takeNext() -> EntriesRequest? {
+        guard !hasLoaded, lateCount > 0 else { return nil }
+        lateCount -= 1
+        return requests.removeFirst()
+    }
+}

@@ -1,0 +1,122 @@
+// PublishedMembers.swift: who the members are by the published table, and what this one knows of the others.
+// Belongs here: keeping that. Never here: what follows from it (Replica+Membership.swift), who votes (Raft).
+// Source: Rules.md K5, K6, K9.
+
+internal import Raft
+internal import Storage
+
+/// The members as published, and the connections with them.
+struct PublishedMembers {
+    /// The connections for messages between this member and another; there is one at least.
+    private struct Contact {
+        let member: UInt64
+        /// Each of the two makes one; one that hangs may outlive its successor for a while.
+        var connections: Int
+        /// When the first was made, or the last one broke.
+        var since: Tick
+    }
+
+    /// This member's id, and how it has to stand in the table.
+    private let id: UInt64
+    private let own: MemberRow
+    /// The members as published; meaningless where they are not known.
+    private(set) var rows: [MemberRow] = []
+    private(set) var isKnown = false
+    /// How many there are to be.
+    private(set) var declared = DeclaredMembers.anyNumber
+    /// The table has another name or other URLs of this member.
+    private var isWrong = false
+    /// This member's name and URLs are on their way into the table.
+    private var isPublishing = false
+    /// This member is none any more, and has been told so.
+    private var isRemoved = false
+    /// Whoever leads: the next leader may be this member.
+    private var contacts: [Contact] = []
+    /// The members that were told of because their cluster was begun anew.
+    private var foreigners: [MemberID] = []
+    /// What a learner must have to become a voter.
+    private var promotionMark: (index: LogIndex, taken: Tick) = (.zero, Tick(milliseconds: 0))
+
+    init(of id: UInt64, publishing own: MemberRow) {
+        (self.id, self.own) = (id, own)
+    }
+
+    // MARK: the table
+
+    /// Who is to vote, and who to leave, where members organise themselves.
+    var shape: DesiredMembership { DesiredMembership(members: rows, declared: declared) }
+
+    /// Takes the table as it is published now; true if this member is found to be removed, once.
+    mutating func take(
+        _ rows: [MemberRow], removed: [UInt64], declared: DeclaredMembers
+    ) -> Bool {
+        (self.rows, self.declared) = (rows, declared)
+        isKnown = true
+        isWrong = rows.contains { $0.id == id && !$0.isPublished(as: own) }
+        guard !isRemoved, removed.contains(id) else { return false }
+        isRemoved = true
+        return true
+    }
+
+    /// Whether a newer table gives this member other peer URLs than the present one.
+    func hasMoved(in newer: [MemberRow]) -> Bool {
+        guard let before = rows.first(where: { $0.id == id }) else { return false }
+        return newer.contains { $0.id == id && $0.peerURLs != before.peerURLs }
+    }
+
+    /// The table can't be read.
+    mutating func lose() { isKnown = false }
+
+    /// Whether this member has to be written down anew; then it is on its way until `published`.
+    mutating func beginPublishing() -> Bool {
+        guard isKnown, isWrong, !isPublishing else { return false }
+        isPublishing = true
+        return true
+    }
+
+    /// What came of that is known; if nothing did it is tried again.
+    mutating func published() { isPublishing = false }
+
+    // MARK: the others
+
+    /// A connection with a member stands.
+    mutating func connected(_ member: UInt64, now: Tick) {
+        if let place = contacts.firstIndex(where: { $0.member == member }) {
+            contacts[place].connections += 1
+        } else {
+            contacts.append(Contact(member: member, connections: 1, since: now))
+        }
+    }
+
+    /// A connection with a member broke.
+    mutating func disconnected(_ member: UInt64, now: Tick) {
+        guard let place = contacts.firstIndex(where: { $0.member == member }) else { return }
+        contacts[place].connections -= 1
+        contacts[place].since = now
+        if contacts[place].connections == 0 { contacts.remove(at: place) }
+    }
+
+    /// How a member is connected.
+    ///
+    /// - Parameter isHeard: whether it answers this leader.
+    func contact(with member: UInt64, isHeard: Bool, now: Tick) -> ClusterView.Contact {
+        guard let contact = contacts.first(where: { $0.member == member }) else { return .none }
+        guard isHeard else { return .silent }
+        return now.since(contact.since) >= ClusterView.steadyMilliseconds ? .steady : .recent
+    }
+
+    /// Notes a member whose data has another beginning; true the first time.
+    mutating func note(foreigner member: MemberID) -> Bool {
+        guard !foreigners.contains(member) else { return false }
+        foreigners.append(member)
+        return true
+    }
+
+    /// What a learner must have to become a voter: committed a while ago, for nobody has the newest.
+    ///
+    /// - Parameter age: how old it is at most, in milliseconds.
+    mutating func promotionMark(commit: LogIndex, now: Tick, age: UInt64) -> LogIndex {
+        if now.since(promotionMark.taken) >= age { promotionMark = (commit, now) }
+        return promotionMark.index
+    }
+}

@@ -1,0 +1,119 @@
+// Replica+Corruption.swift: pages that are not what they should be, and the way back.
+// Belongs here: what a member does about damage to its own database. Never here: finding it (Storage,
+// CheckpointWork.swift), fetching (SnapshotExchange.swift).
+// Source: Replication.md, "Damage and repair".
+//
+//   found --(leads)--> hands leadership over
+//   found --> fetches these pages --> goes on, or starts anew if it was stalled
+//         --(nobody has them as they were)--> fetches a snapshot with them --> starts anew
+//         (the one asked can't)--> asks the next member
+//   found --(nobody else has the data)--> alarm CORRUPT
+//         (a committed entry can't be applied for it)--> ends: it would serve what was true once
+//
+// The alarm CORRUPT ends all writes of the whole cluster (Rules.md M4). Where others have the data, one damaged
+// page of one member must not: there the damage is an alarm of this member alone: /readyz fails, a metric and the log
+// say so, and it serves nothing of what is damaged. All of that ends with the repair.
+//
+// Every entry carries the hash of the whole database after it, so that each member compares itself with the
+// leader at every entry it applies.
+
+internal import Raft
+package import Storage
+
+extension Replica {
+    /// What of the database is known to be wrong, until the process begins anew with a good one.
+    var damage: Corruption? { repair.damage }
+
+    /// Notes damage that was found; what can be done about it follows in the next turns.
+    package func found(_ more: Corruption, because error: StorageError) {
+        guard repair.found(more, now: now) else { return }
+        status.isDamaged = true
+        output.report(.damaged(error))
+    }
+
+    /// Notes pages that somebody found damaged: readers, the writer, or who sends a snapshot.
+    func lookForDamage() {
+        for error in pages.takeFailures() {
+            if let more = Corruption(error) { found(more, because: error) }
+        }
+    }
+
+    /// Does what is due about damage.
+    func mend() {
+        guard let damage = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
+        else { return }
+        guard !isOnlyMember else { return background.raiseCorrupt() }
+        if node.role == .leader { handOverToBest(reason: "this member's database is damaged") }
+        // Also while it leads: who takes over may be damaged as well, and hand leadership back.
+        guard let other = repair.source(among: repairSources) else { return }
+        if output.repair(damage, from: other) { repair.noteAttempt() }
+    }
+
+    /// Pages of the file are whole again, with copies that another member had.
+    ///
+    /// - Parameter left: pages that were found bad besides, and still are.
+    package func mended(_ pages: Set<UInt32>, left: [UInt32]) {
+        // Who met them before they were whole must not have them fetched once more.
+        lookForDamage()
+        guard repair.mended(pages, left: left) else { return }
+        status.isDamaged = false
+        // What could not be read at the start, applied since, or led with, is best read by a new start.
+        let hasMissedSomething =
+            repair.isStalled || node.membership.members.isEmpty
+            || (node.role == .leader && tip == nil)
+        output.report(.mended(startsAnew: hasMissedSomething))
+        guard !hasMissedSomething, !memberBook.isKnown else { return }
+        guarded { () throws(StorageError) in try noteMembers() }
+    }
+
+    /// Whether nobody else can have a good copy.
+    private var isOnlyMember: Bool { node.membership.members == [node.id] }
+
+    /// Who may have a good copy: the leader first, then the others, for the leader's may be damaged too.
+    ///
+    /// A member that could not read who the members are asks the leader, and the founders: without it there may be no
+    /// leader. The leader may have joined later than either.
+    private var repairSources: [UInt64] {
+        let known = node.membership.members.map(\.rawValue)
+        let others = (known.isEmpty ? settings.founders.map(\.id) : known).filter {
+            $0 != settings.identity.memberID
+        }
+        guard let leader = node.leader?.rawValue, leader != settings.identity.memberID else {
+            return others
+        }
+        return [leader] + others.filter { $0 != leader }
+    }
+
+    /// Applies an entry, unless the store can't: then it is stalled until it is repaired.
+    ///
+    /// - Throws: also damage that nobody can repair. An only member can't lead before it has applied what is committed,
+    ///   so it would neither raise an alarm nor take a write, and answer reads without what it has acknowledged.
+    func applyUnlessDamaged(_ entry: Entry) throws(StorageError) -> Bool {
+        guard !repair.isStalled else { return false }
+        do throws(StorageError) {
+            try apply(entry)
+            return true
+        } catch {
+            guard let more = Corruption(error) else { throw error }
+            guard !isOnlyMember else { throw error.ofOnlyCopy }
+            repair.stall()
+            found(more, because: error)
+            return false
+        }
+    }
+}
+
+extension StorageError {
+    /// Damage, with what is left to do about it where there is no other copy.
+    fileprivate var ofOnlyCopy: StorageError {
+        let advice =
+            ". What was acknowledged since the last checkpoint needs it, and no other member has a copy: restore a "
+            + "backup; see \"Damage\" in Operations.md"
+        return switch self {
+        case .corruptPage(let page, let reason): .corruptPage(page: page, reason: reason + advice)
+        case .corrupt(let file, let offset, let reason):
+            .corrupt(file: file, offset: offset, reason: reason + advice)
+        default: self
+        }
+    }
+}

@@ -1,0 +1,51 @@
+// Replica+ScaleDown.swift: the leader removes members beyond the declared number.
+// Belongs here: when that can be done. Never here: who is beyond it (DesiredMembership.swift), the change
+// (Executor+Cluster).
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Replica {
+    /// Removes the next member that is beyond the declared number, once the others need it no more.
+    func shapeCluster() {
+        guard settings.organisesItself, mayChangeMembers else { return }
+        let own = settings.identity.memberID
+        let view = clusterView
+        let others = memberBook.rows.map(\.id).filter { $0 != own }
+        let down = others.filter { view.contact(with: $0) == .none }
+        let heard = others.filter { view.contact(with: $0).isHeard }
+        var next = memberBook.shape.leaving(down: down, heard: heard)
+        #if SIMULATION
+            if ServerBug.silentRemoved.isPlanted {
+                next = memberBook.rows.first { down.contains($0.id) }
+            }
+        #endif
+        guard let leaving = next else { return }
+        let voters = memberBook.rows.filter { $0.role == .voter }
+        let staying = voters.filter { $0.id != leaving.id }
+        // Whoever is there has to have everything: one that was down may still need it from the member that leaves.
+        let isReady = staying.allSatisfy { row in
+            row.id == own || view.contact(with: row.id) == .none || view.isCaughtUp(row.id)
+        }
+        // A machine that has just vanished may take with it what two that are left can't do without.
+        let isHeard = { (row: MemberRow) in row.id == own || self.node.hears(MemberID(row.id)) }
+        guard isReady, staying.count(where: isHeard) > staying.count / 2 else { return }
+        guard leaving.id != own else {
+            let successor = staying.first { view.contact(with: $0.id) == .steady }
+            guard let successor, !handovers.isUnderWay else { return }
+            return beginHandover(
+                to: successor.id, for: [], reason: "this member is beyond the declared number")
+        }
+        do throws(EtcdError) {
+            try ReconfigurationRules(members: memberBook.rows, view: view, ownID: own)
+                .checkRemoving(leaving.id)
+        } catch {
+            return
+        }
+        queue(
+            ReplicaRequest(
+                origin: .replica, body: .memberRemove(.with { $0.id = leaving.id }), byteCount: 64,
+                authority: .member))
+    }
+}

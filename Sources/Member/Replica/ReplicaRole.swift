@@ -1,0 +1,33 @@
+// ReplicaRole.swift: the part that a member has in its cluster: it follows, or it leads.
+// Belongs here: the two, with what each keeps for itself alone. Never here: who leads (Raft).
+
+/// What a member does, with what it needs for that alone.
+enum ReplicaRole {
+    case follows(FollowerState)
+    case leads(Leadership)
+
+    /// The leadership of this member; nil while it follows.
+    var leadership: Leadership? {
+        get {
+            guard case .leads(let leadership) = self else { return nil }
+            return leadership
+        }
+        // Moved out of the enum meanwhile: else each change would copy what is changed.
+        _modify {
+            var own = leadership
+            if own != nil { self = .follows(FollowerState()) }
+            defer { if let own { self = .leads(own) } }
+            yield &own
+        }
+    }
+
+    /// What this member knows as a follower; nil while it leads.
+    var following: FollowerState? {
+        get {
+            guard case .follows(let following) = self else { return nil }
+            return following
+        }
+        // Two numbers: copied sooner than moved. Nil comes back from each change that found a leader.
+        set { if let newValue { self = .follows(newValue) } }
+    }
+}

@@ -1,0 +1,26 @@
+// StallDetector.swift: whether a member has long not got on.
+// Belongs here: the rule. Never here: what keeps it (FollowerState.swift, Repair.swift), what becomes of clients
+// (LeaderWatch.swift).
+
+/// Since when a member has been where it is, though it lacks what is committed.
+struct StallDetector {
+    /// How far it has been since then; nil while nothing keeps it from getting on.
+    private var place: (applied: UInt64, since: Tick)?
+
+    /// Nothing is known to keep this member from getting on.
+    mutating func end() { place = nil }
+
+    /// Whether nothing has come of what is committed for long.
+    ///
+    /// - Parameters:
+    ///   - isStalled: whether something keeps this member from getting on now.
+    ///   - patience: how long that is, in milliseconds.
+    mutating func lasts(isStalled: Bool, applied: UInt64, now: Tick, patience: UInt64) -> Bool {
+        guard isStalled else {
+            place = nil
+            return false
+        }
+        if place?.applied != applied { place = (applied, now) }
+        return place.map { now.since($0.since) >= patience } ?? false
+    }
+}

@@ -1,0 +1,37 @@
+// Coalescer.swift: when what comes next is better sent together, and for how long it may wait for that.
+// Belongs here: the rule. Never here: what is sent (Replica+Reads.swift).
+// Why: a message between members costs as much as twenty of the requests in it. When an answer comes, those it
+// was for are about to ask again; who sends at once what is there splits them into ever smaller groups.
+
+/// Whether requests should wait for those that are about to come.
+///
+/// Requests are counted since the start, by whoever receives them: `begun`. Those of the last group, and those that
+/// came since it was sent, are as many as there are clients; three quarters of them are worth waiting for.
+struct Coalescer {
+    /// How many had begun when the last group was sent.
+    private var covered = 0
+    /// How many the last group had.
+    private(set) var last = 0
+    /// How many shall have begun before the next group goes.
+    private(set) var wanted = 0
+    /// When it goes whatever their number.
+    private(set) var until = Tick(milliseconds: 0)
+
+    /// Notes a group that was sent.
+    mutating func sent(begun: Int) {
+        last = begun - covered
+        covered = begun
+        until = Tick(milliseconds: 0)
+    }
+
+    /// Notes that the answer to a group came: the next one begins to gather.
+    mutating func answered(begun: Int, now: Tick) {
+        let clients = last + begun - covered
+        guard clients >= ReplicaLimits.gatheringMin else { return }
+        wanted = covered + clients * 3 / 4
+        until = now.advanced(milliseconds: ReplicaLimits.gatheringMilliseconds)
+    }
+
+    /// Whether the next group should wait for others.
+    func holds(begun: Int, now: Tick) -> Bool { now < until && begun < wanted }
+}

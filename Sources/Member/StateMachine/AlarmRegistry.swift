@@ -1,0 +1,106 @@
+// AlarmRegistry.swift: the alarms that are raised, and why the store raised NOSPACE by itself.
+// Belongs here: who may end an alarm. Never here: what an alarm forbids and when space is short (Executor+Space.swift).
+// Source: Rules.md M2-M4. An alarm that the store raised goes when its cause is gone; that of an operator is theirs to
+// clear.
+
+internal import Etcd
+internal import Storage
+
+/// Why the store raised NOSPACE by itself; written down, so that any leader knows.
+enum NoSpaceCause: CaseIterable {
+    case quota, disk
+
+    fileprivate var name: MetaTable.Name {
+        switch self {
+        case .quota: .quotaAlarm
+        case .disk: .diskAlarm
+        }
+    }
+}
+
+/// The alarms as stored, with their causes.
+struct AlarmRegistry {
+    private let table: AlarmTable
+    private let meta: MetaTable
+    /// The member that raises what the store raises by itself.
+    private let own: UInt64
+    private(set) var rows: [AlarmRow]
+    /// Whether NOSPACE is raised because of the quota, and goes by itself.
+    private(set) var isRaisedByQuota: Bool
+
+    /// - Parameter own: this member's id.
+    init(connection: Connection, own: UInt64) throws(StorageError) {
+        table = AlarmTable(connection: connection)
+        meta = MetaTable(connection: connection)
+        self.own = own
+        rows = try table.all()
+        isRaisedByQuota = try meta.value(.quotaAlarm) != nil
+        #if SIMULATION
+            if ServerBug.quotaCauseForgotten.isPlanted { isRaisedByQuota = false }
+        #endif
+    }
+
+    /// Whether the store raised NOSPACE because the disk was full, and has not ended it.
+    func isRaisedByDisk() throws(StorageError) -> Bool { try meta.value(.diskAlarm) != nil }
+
+    /// Whether any member has raised an alarm of this kind.
+    func isRaised(_ kind: AlarmType) -> Bool { rows.contains { $0.kind == kind.rawValue } }
+
+    /// The kinds that are raised, one bit each.
+    var kinds: UInt8 { rows.reduce(0) { $0 | 1 << UInt8(clamping: $1.kind) } }
+
+    /// Raises an alarm; raised already is no error.
+    mutating func raise(_ row: AlarmRow) throws(StorageError) {
+        guard !rows.contains(row) else { return }
+        try table.raise(row)
+        rows = try table.all()
+    }
+
+    /// Ends an alarm.
+    mutating func clear(_ row: AlarmRow) throws(StorageError) {
+        try table.clear(row)
+        rows = try table.all()
+    }
+
+    /// Raises NOSPACE for this member, for a cause that can go.
+    ///
+    /// A leader that fails may have raised it for itself: then it is this one's from now on.
+    mutating func raiseNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
+        try clearNoSpace(cause)
+        // One that an operator raised is theirs to clear.
+        let row = AlarmRow(member: own, kind: AlarmType.noSpace.rawValue)
+        if rows.contains(row) {
+            guard try !causes(of: own).isEmpty else { return }
+        }
+        try raise(row)
+        try meta.set(cause.name, to: Int64(bitPattern: own))
+        if cause == .quota { isRaisedByQuota = true }
+    }
+
+    /// Ends what was raised for a cause; the alarm goes unless it has another one.
+    mutating func clearNoSpace(_ cause: NoSpaceCause) throws(StorageError) {
+        if cause == .quota { isRaisedByQuota = false }
+        guard let member = try meta.value(cause.name).map(UInt64.init(bitPattern:)) else { return }
+        try meta.remove(cause.name)
+        guard try causes(of: member).isEmpty else { return }
+        try clear(AlarmRow(member: member, kind: AlarmType.noSpace.rawValue))
+    }
+
+    /// Forgets why an alarm was raised: an operator raised it too, or ended it.
+    mutating func disownNoSpace(of member: UInt64) throws(StorageError) {
+        for cause in try causes(of: member) {
+            try meta.remove(cause.name)
+            if cause == .quota { isRaisedByQuota = false }
+        }
+    }
+
+    /// Why the store raised NOSPACE for a member; nothing if it did not.
+    private func causes(of member: UInt64) throws(StorageError) -> [NoSpaceCause] {
+        var causes: [NoSpaceCause] = []
+        for cause in NoSpaceCause.allCases
+        where try meta.value(cause.name) == Int64(bitPattern: member) {
+            causes.append(cause)
+        }
+        return causes
+    }
+}

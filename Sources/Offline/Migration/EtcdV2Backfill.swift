@@ -1,0 +1,80 @@
+// EtcdV2Backfill.swift: keys of API v2 that lie in an etcd's files still, though Martlet has taken the rest over.
+// Belongs here: whether there are any, and adding them to a store that nobody else has. Never here: reading them
+// (EtcdV2Keys.swift), a takeover of everything (MigrationFiles.swift).
+// Releases that knew no such keys left them there.
+
+package import Member
+internal import Storage
+
+/// What an earlier takeover has left out.
+package struct EtcdV2Backfill {
+    private let directory: DataDirectory
+    private let logFolder: String
+    private let files: MigrationFiles
+
+    /// - Parameter logFolder: where etcd had its log, if not beside its database.
+    package init(_ directory: DataDirectory, logFolder: String) {
+        (self.directory, self.logFolder) = (directory, logFolder)
+        files = MigrationFiles(directory)
+    }
+
+    /// Adds the keys, if a store that came from etcd never had a tree; returns what is to be said of it, or nil.
+    package func add() throws(OfflineError) -> String? {
+        guard
+            try storing(
+                in: directory.path, { () throws(StorageError) in try files.hasUnseenKeys() })
+        else { return nil }
+        let store: StoppedStore
+        let (hasTree, isAlone): (Bool, Bool)
+        do throws(OfflineError) {
+            store = try StoppedStore(directory)
+            _ = try store.applyRest()
+            (hasTree, isAlone) = try store.read { (connection) throws(StorageError) in
+                (
+                    try KeyReader(connection: connection).tree.exist(),
+                    try MemberTable(connection: connection).all().count == 1
+                )
+            }
+        } catch {
+            // The start opens the store next, and other members may mend it.
+            return "nobody looked for keys of API v2 in \(files.keptPath): \(error)"
+        }
+        let outcome: EtcdV2Outcome
+        do throws(OfflineError) {
+            outcome = hasTree ? .taken(keys: 0) : try add(to: store, isAlone: isAlone)
+        } catch {
+            guard !isAlone else { throw error }
+            outcome = .unreadable("\(error)")
+        }
+        guard case .taken(let keys) = outcome else { return outcome.remark }
+        guard isAlone || keys == 0 else {
+            return
+                "\(keys) keys of API v2 are in \(files.keptPath) still, and not in this cluster: \"martlet export "
+                + "--v2\" reads them"
+        }
+        try storing(in: directory.path) { () throws(StorageError) in try files.noteKeysSeen() }
+        return outcome.remark
+    }
+
+    /// - Parameter isAlone: whether no other member has to get the same. If there are others, nobody knows whose files
+    ///   have most, and the keys are only counted.
+    private func add(to store: StoppedStore, isAlone: Bool) throws(OfflineError) -> EtcdV2Outcome {
+        let disk = directory.disk
+        let content: EtcdV2Content
+        do throws(OfflineError) {
+            let layout = try EtcdDirectory(files.keptPath, logFolder: logFolder, disk: disk)
+            content = EtcdV2Content(
+                beside: try layout.openStore(), logFolder: layout.logFolder, disk: disk)
+        } catch {
+            return .unreadable("\(error)")
+        }
+        guard case .keys = content, isAlone else {
+            return try content.copy(
+                into: ScratchTables(for: files.keptPath, beside: files.keptPath))
+        }
+        let tables = StoppedTables(store)
+        let outcome = try content.copy(into: tables)
+        try tables.finish()
+        return outcome
+    }
+}

@@ -1,0 +1,223 @@
+// MigrationFiles.swift: the files in a store's folder while a migration builds it, and what is left of them.
+// Belongs here: names, the order of files, what a crash leaves. Never here: who decides on whose pages (MigrationVote),
+// etcd's own files (EtcdFiles.swift).
+//
+//   DIR/takeover             what this member has promised, and later that it was migrated (MigrationState)
+//   DIR/takeover-DIGEST.db   the database to continue with; ….part while it is being fetched
+//   DIR/member.v2            says that keys of API v2 in etcd's files were looked for
+//
+// Until the file `identity` is there, the next start begins again with what `takeover` says. From then on the store is
+// Martlet's, and the next start only cleans up.
+
+internal import Etcd
+package import Member
+package import Storage
+
+/// The files of a takeover; confined to one thread, but for `piece`.
+package struct MigrationFiles: Sendable {
+    private let directory: DataDirectory
+    package var path: String { directory.path }
+    private var disk: any Disk { directory.disk }
+
+    private static let stateBytesMax: UInt64 = 4 << 20
+    private static let imagePrefix = "takeover-"
+
+    package init(_ directory: DataDirectory) {
+        self.directory = directory
+    }
+
+    private var statePath: String { "\(path)/takeover" }
+
+    /// Where a migration in layout 1 left etcd's files.
+    var keptPath: String { "\(directory.root)/member.etcd" }
+
+    /// Whether a file name is that of a database which a migration made or is fetching.
+    static func isImage(_ name: String) -> Bool {
+        name.hasPrefix(imagePrefix) && (name.hasSuffix(".db") || name.hasSuffix(".db.part"))
+    }
+
+    private func imagePath(_ image: MigrationImage) -> String {
+        "\(path)/\(Self.imagePrefix)\(image.digest.prefix(16)).db"
+    }
+
+    // MARK: promises
+
+    /// What was written down; nil if that is nothing.
+    package func state() throws(StorageError) -> MigrationState? {
+        let text = try onDisk { () throws(DiskError) -> String? in
+            guard try disk.exists(statePath) else { return nil }
+            return try disk.text(of: statePath, bytesMax: Self.stateBytesMax)
+        }
+        guard let text else { return nil }
+        guard let state = MigrationState(text: text) else {
+            throw .corrupt(
+                file: statePath, offset: 0, reason: "it does not say what this member promised")
+        }
+        return state
+    }
+
+    /// Writes it down; durable when it returns.
+    package func save(_ state: MigrationState) throws(StorageError) {
+        try onDisk { () throws(DiskError) in try disk.replace(statePath, with: state.text) }
+    }
+
+    // MARK: pages
+
+    /// Makes the pages of a new store out of what the member has.
+    package func makeImage(of member: EtcdMember) throws(OfflineError) -> MigrationImage {
+        try makeImage { (builder) throws(OfflineError) in try member.copy(into: builder) }
+    }
+
+    /// The same of what a node of k8s-dqlite has.
+    package func makeImage(of node: K8sDqliteNode) throws(OfflineError) -> MigrationImage {
+        try makeImage { (builder) throws(OfflineError) in try node.copy(into: builder) }
+    }
+
+    private func makeImage(
+        _ copy: (StoreBuilder) throws(OfflineError) -> Void
+    ) throws(OfflineError) -> MigrationImage {
+        let builder = try StoreBuilder(in: directory)
+        try copy(builder)
+        // etcd's ids repeat after a restore or a rollback. Without an incarnation until its first leader, the new store
+        // would follow a member that kept the old one.
+        var generator = SystemRandomNumberGenerator()
+        let incarnation = Int64(bitPattern: generator.next() | 1)
+        try builder.write { (connection) throws(StorageError) in
+            try MetaTable(connection: connection).set(.incarnation, to: incarnation)
+        }
+        try builder.closeDatabase()
+        let made = "\(path)/db"
+        let image = try describe(made)
+        try storing(in: path) { () throws(StorageError) in
+            do throws(DiskError) {
+                try disk.rename(made, to: imagePath(image))
+                try disk.syncDirectory(path)
+            } catch {
+                throw .disk(error)
+            }
+        }
+        return image
+    }
+
+    private func describe(_ path: String) throws(OfflineError) -> MigrationImage {
+        let file = try InputFile(path)
+        let digest = SHA256()
+        try file.forEachPart(upTo: file.byteCount) { (part, _) in digest.update(part) }
+        return .with {
+            ($0.digest, $0.byteCount) = (SHA256.text(digest.finish()), file.byteCount)
+        }
+    }
+
+    /// A part of the pages that this member holds; nil if it has no such.
+    package func piece(of image: MigrationImage, at offset: UInt64) -> [UInt8]? {
+        var bytes = [UInt8](repeating: 0, count: MigrationChunkRequest.pieceBytes)
+        do throws(DiskError) {
+            let file = try disk.open(imagePath(image), create: false)
+            try file.read(into: &bytes, at: offset)
+            return bytes
+        } catch {
+            return nil
+        }
+    }
+
+    /// Fetches pages in parts, goes on where an earlier attempt ended, and makes them durable.
+    ///
+    /// - Parameter ask: for the bytes from an offset on; nil if there is no answer.
+    /// - Returns: false if the other member stopped answering; what has come stays.
+    package func fetch(
+        _ image: MigrationImage, ask: (_ offset: UInt64) -> [UInt8]?
+    ) throws(OfflineError) -> Bool {
+        let target = imagePath(image)
+        let scratch = "\(target).part"
+        let isWhole = try storing(in: path) { () throws(StorageError) -> Bool in
+            do throws(DiskError) {
+                if try disk.exists(target) { return true }
+                let file = try disk.open(scratch, create: true)
+                var offset = min(try file.size(), image.byteCount)
+                offset -= offset % UInt64(MigrationChunkRequest.pieceBytes)
+                while offset < image.byteCount {
+                    guard let bytes = ask(offset), !bytes.isEmpty else { return false }
+                    try file.write(bytes, at: offset)
+                    offset += UInt64(bytes.count)
+                }
+                try file.truncate(to: image.byteCount)
+                try file.sync()
+                return true
+            } catch {
+                throw .disk(error)
+            }
+        }
+        guard isWhole, try !InputFile.exists(target, disk) else { return isWhole }
+        let isRight = try describe(scratch) == image
+        try storing(in: path) { () throws(StorageError) in
+            do throws(DiskError) {
+                // Wrong bytes on the way, or an attempt at other pages that was interrupted: the next one begins anew.
+                if isRight {
+                    try disk.rename(scratch, to: target)
+                } else {
+                    try disk.remove(scratch)
+                }
+                try disk.syncDirectory(path)
+            } catch {
+                throw .disk(error)
+            }
+        }
+        return isRight
+    }
+
+    // MARK: the end
+
+    /// Makes a store of the pages, and the directory this member's.
+    package func install(
+        _ image: MigrationImage, identity: Identity, seed: UInt64
+    ) throws(OfflineError) {
+        let database = try MartletImage(try InputFile(imagePath(image)))
+        let builder = try StoreBuilder(in: directory)
+        try builder.adopt(database)
+        try builder.finish(StoredIdentity(identity, peers: members(in: database)), seed: seed)
+    }
+
+    /// Who belongs to the cluster by pages that this member holds.
+    package func members(of image: MigrationImage) throws(OfflineError) -> [MemberRow] {
+        try members(in: MartletImage(try InputFile(imagePath(image))))
+    }
+
+    private func members(in database: MartletImage) throws(OfflineError) -> [MemberRow] {
+        try storing(in: path) { () throws(StorageError) in
+            try MemberTable(connection: database.connection).all()
+        }
+    }
+
+    /// Makes the directory that of a member which fetches everything from others.
+    package func join(_ identity: Identity, members: [MemberRow]) throws(OfflineError) {
+        try storing(in: path) { () throws(StorageError) in
+            try directory.removeStore()
+            try directory.found(StoredIdentity(identity, peers: members))
+        }
+    }
+
+    private var keysSeenPath: String { "\(path)/member.v2" }
+
+    /// Whether etcd's files were put aside, and nobody has looked yet whether all keys of API v2 came along.
+    func hasUnseenKeys() throws(StorageError) -> Bool {
+        try onDisk { () throws(DiskError) in
+            guard try disk.exists("\(keptPath)/snap/db") else { return false }
+            return try !disk.exists(keysSeenPath)
+        }
+    }
+
+    /// Notes that all of them are in the store.
+    package func noteKeysSeen() throws(StorageError) {
+        try onDisk { () throws(DiskError) in try disk.replace(keysSeenPath, with: "") }
+    }
+
+    /// Removes the pages that the store was made of.
+    package func dropImages() throws(StorageError) {
+        try onDisk { () throws(DiskError) in
+            for name in try disk.list(path) where Self.isImage(name) {
+                try disk.remove("\(path)/\(name)")
+            }
+            try disk.syncDirectory(path)
+        }
+    }
+}

@@ -1,0 +1,34 @@
+// HeartbeatGapHistory.swift: how long others were silent lately, and lived.
+// Belongs here: the longest silence and when it is forgotten. Never here: what follows (RaftNode+Suspicion.swift).
+// Why: where packets are lost or processors are busy, silence means less than elsewhere.
+
+/// The longest silence of a leader, or of a quorum, that ended by itself.
+struct HeartbeatGapHistory: Sendable {
+    /// A silence is forgotten after one to two of these, in ticks: minutes, with the ticks of a server.
+    private static let periodTicks = 2_400
+
+    /// How long the others are silent between two messages at present, in ticks: hardly at all under load, and for a
+    /// heartbeat's time without any.
+    private(set) var usual = 0
+
+    private var current = 0
+    private var former = 0
+    private var age = 0
+
+    /// The longest silence that is remembered, in ticks.
+    var longest: Int { max(current, former) }
+
+    /// Notes a silence that is over.
+    mutating func note(_ ticks: Int, usual: Int) {
+        self.usual = usual
+        current = max(current, ticks)
+    }
+
+    /// Lets time pass.
+    mutating func pass(ticks: Int) {
+        age += ticks
+        guard age >= Self.periodTicks else { return }
+        // Nobody sleeps for a whole period.
+        (former, current, age) = (current, 0, 0)
+    }
+}

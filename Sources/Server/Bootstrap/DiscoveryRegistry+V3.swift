@@ -1,0 +1,152 @@
+// DiscoveryRegistry+V3.swift: an etcd that serves API v3, at which founders register.
+// Belongs here: its keys, requests and answers. Never here: when they are made (DiscoveryRegistry.swift).
+// Source: etcd 3.6's v3 discovery: /_etcd/registry/TOKEN/_config/size, /_etcd/registry/TOKEN/members/ID.
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Settings
+internal import Transport
+
+/// The keys of a token.
+struct V3DiscoveryRegistry: DiscoveryRegistry {
+    private let settings: RegistrySettings
+    private let targets: [ClientTarget]
+    private let prefix: String
+
+    var place: String { settings.endpoints.joined(separator: ",") }
+
+    init(_ settings: RegistrySettings) throws(RegistryError) {
+        self.settings = settings
+        prefix = "/_etcd/registry/\(settings.token)"
+        var tls = ClientTLS()
+        tls.trustedCAFile = settings.trustedCAFile
+        tls.certificateFile = settings.certFile
+        tls.keyFile = settings.keyFile
+        tls.skipsVerification = settings.skipsVerification
+        let hasFiles = !settings.trustedCAFile.isEmpty || !settings.certFile.isEmpty
+        let scheme = hasFiles || !settings.isPlain ? "https" : "http"
+        var targets: [ClientTarget] = []
+        for text in settings.endpoints {
+            let full = text.contains("://") ? text : "\(scheme)://\(text)"
+            do throws(ValueProblem) {
+                let url = try EndpointURL(full)
+                targets.append(
+                    ClientTarget(
+                        host: url.host, port: url.scheme.isUnix ? nil : url.port,
+                        tls: url.scheme.isSecure ? tls : nil))
+            } catch {
+                // The text may contain a password.
+                throw .refused(
+                    "--discovery-endpoints: endpoint \(targets.count + 1): expected \(error.expected)"
+                )
+            }
+        }
+        self.targets = targets
+    }
+
+    func size() throws(RegistryFault) -> String? {
+        let request = RangeRequest.with { $0.key = Bytes("\(prefix)/_config/size".utf8Bytes) }
+        let found = try range(request).first
+        return found.map { String(decoding: $0.value.array, as: UTF8.self) }
+    }
+
+    func registrations() throws(RegistryFault) -> [Registration] {
+        let request = RangeRequest.with { ($0.key, $0.rangeEnd) = members }
+        return try range(request).map { kv in
+            Registration(
+                id: String(decoding: kv.key.array.dropFirst(members.key.count), as: UTF8.self),
+                text: String(decoding: kv.value.array, as: UTF8.self), order: kv.createRevision)
+        }
+    }
+
+    func register(id: String, text: String) throws(RegistryFault) {
+        let request = PutRequest.with {
+            $0.key = Bytes("\(prefix)/members/\(id)".utf8Bytes)
+            $0.value = Bytes(text.utf8Bytes)
+        }
+        _ = try ask(.put, request.encoded())
+    }
+
+    func awaitRegistration(after order: Int64) {
+        let request = WatchCreateRequest.with {
+            ($0.key, $0.rangeEnd) = members
+            $0.startRevision = order + 1
+        }
+        for target in targets {
+            do throws(ClientError) {
+                let client = try GRPCClient(to: target)
+                try client.begin(
+                    Method.watch.path, WatchRequest.create(request).encoded(),
+                    token: try logIn(client), timeoutMilliseconds: Self.watchMilliseconds)
+                // The first message says that the watch has begun.
+                if try client.next() != nil { _ = try client.next() }
+                return
+            } catch {
+                // Also at the end of the time. The list tells what is wrong, if anything is.
+                if case .refused = error { return }
+            }
+        }
+    }
+
+    private static let watchMilliseconds = 10_000
+
+    /// All that is below the directory of members: "0" is what follows "/".
+    private var members: (key: Bytes, rangeEnd: Bytes) {
+        (Bytes("\(prefix)/members/".utf8Bytes), Bytes("\(prefix)/members0".utf8Bytes))
+    }
+
+    private func range(_ request: RangeRequest) throws(RegistryFault) -> [WireKeyValue] {
+        let bytes = try ask(.range, request.encoded())
+        do throws(WireError) {
+            return try RangeAnswer(decoding: bytes).kvs
+        } catch {
+            throw .final(.foreign("an answer of \(place) can't be read: \(error)"))
+        }
+    }
+
+    /// Asks the first endpoint that can be reached.
+    private func ask(_ method: Method, _ request: [UInt8]) throws(RegistryFault) -> [UInt8] {
+        var reasons: [String] = []
+        for target in targets {
+            do throws(ClientError) {
+                let client = try GRPCClient(to: target)
+                return try call(client, method, request, token: try logIn(client))
+            } catch {
+                guard case .unreachable(let reason) = RegistryFault(error) else {
+                    throw RegistryFault(error)
+                }
+                reasons.append(reason)
+            }
+        }
+        throw .unreachable(reasons.joined(separator: "; "))
+    }
+
+    /// The token of a user; empty if there is none.
+    private func logIn(_ client: GRPCClient) throws(ClientError) -> String {
+        let (name, password) = settings.user.splitOnce(at: ":")
+        guard !name.isEmpty else { return "" }
+        let login = AuthenticateRequest.with {
+            ($0.name, $0.password) = (name, password ?? settings.password)
+        }
+        let answer = try call(client, .authenticate, login.encoded(), token: "")
+        do throws(WireError) {
+            return try LoginToken(decoding: answer).token
+        } catch {
+            throw .foreign(reason: "the answer to a login can't be read: \(error)")
+        }
+    }
+
+    private func call(
+        _ client: GRPCClient, _ method: Method, _ request: [UInt8], token: String
+    ) throws(ClientError) -> [UInt8] {
+        let limit = settings.requestTimeout.milliseconds
+        try client.begin(
+            method.path, request, token: token,
+            timeoutMilliseconds: limit > 0 ? Int(clamping: limit) : nil)
+        guard let answer = try client.next(), try client.next() == nil else {
+            throw .foreign(reason: "a call without an answer")
+        }
+        return answer
+    }
+}

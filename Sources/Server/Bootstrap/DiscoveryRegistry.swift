@@ -1,0 +1,119 @@
+// DiscoveryRegistry.swift: a member that begins registers at a discovery service, and waits for the other founders.
+// Belongs here: registering, waiting, trying again. Never here: the protocols (DiscoveryRegistry+V2.swift,
+// DiscoveryRegistry+V3.swift), who founds (InitialMemberList.swift).
+// Source: etcd registers, then watches the service. This member reads the list anew after each event, and now and then
+// without one, so no history of the service has to hold, and none of its watches.
+
+internal import Calls
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Settings
+internal import Transport
+
+/// A service that keeps registrations in their order.
+protocol DiscoveryRegistry {
+    /// Where the service is, for logs and errors: without the token, which is a secret.
+    var place: String { get }
+    /// How many members found the cluster, as text; nil if there is no such token.
+    func size() throws(RegistryFault) -> String?
+    /// All members that have registered.
+    func registrations() throws(RegistryFault) -> [Registration]
+    /// Registers a member, whose id must not be registered yet.
+    func register(id: String, text: String) throws(RegistryFault)
+    /// Returns once somebody has registered behind that place in the order, after a while without, or if there is no
+    /// waiting.
+    func awaitRegistration(after order: Int64)
+}
+
+/// Why the service did not do what it was asked.
+enum RegistryFault: Error {
+    /// It may answer later.
+    case unreachable(String)
+    case final(RegistryError)
+
+    /// What an error of a connection means for somebody who can wait.
+    init(_ error: ClientError) {
+        switch error {
+        case .connection, .foreign: self = .unreachable("\(error)")
+        case .tls: self = .final(.refused("\(error)"))
+        case .refused(let status)
+        where status.code == .unavailable || status.code == .deadlineExceeded:
+            self = .unreachable("\(error)")
+        case .refused: self = .final(.refused("\(error)"))
+        }
+    }
+}
+
+/// Finds the founders of this member's cluster.
+struct RegistrySession {
+    let configuration: Configuration
+    let registry: any DiscoveryRegistry
+    let logger: Logger
+
+    /// The service is asked no more often than that.
+    private static let pauseNanoseconds: UInt64 = 500_000_000
+    private static let reportNanoseconds: UInt64 = 5_000_000_000
+
+    /// The founders, this member among them unless it came too late; blocks until there are as many as the token says.
+    func founders() throws(RegistryError) -> [InitialMember] {
+        let own = configuration.ownRegistration
+        var hasRegistered = false
+        var nextReport: UInt64 = 0
+        while true {
+            let asked = MonotonicClock.nanoseconds
+            var state: String
+            var last: Int64?
+            do throws(RegistryFault) {
+                guard let text = try registry.size() else {
+                    throw .final(.unknownToken(registry.place))
+                }
+                let size = try asFinal { () throws(RegistryError) in
+                    try InitialMemberList.size(text)
+                }
+                let known = try registry.registrations()
+                if let found = known.first(where: { $0.id == own.id }), found.text != own.text {
+                    throw .final(.registeredOtherwise(found))
+                }
+                let list = try asFinal { () throws(RegistryError) in
+                    try InitialMemberList(known, size: size)
+                }
+                switch list {
+                case .complete(let members): return members
+                case .incomplete(let found):
+                    state = "\(found) of \(size) members have registered"
+                    // An answer that is older than the registration shows none.
+                    if !hasRegistered, !known.contains(where: { $0.id == own.id }) {
+                        try registry.register(id: own.id, text: own.text)
+                        hasRegistered = true
+                        continue
+                    }
+                    last = known.map(\.order).max()
+                }
+            } catch {
+                switch error {
+                case .final(let error): throw error
+                case .unreachable(let reason): state = reason
+                }
+            }
+            if MonotonicClock.nanoseconds >= nextReport {
+                nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+                logger.info(
+                    "waiting for the founders of the cluster",
+                    metadata: ["at": "\(registry.place)", "state": "\(state)"])
+            }
+            if let last { registry.awaitRegistration(after: last) }
+            _ = StopSignal().pause(until: asked + Self.pauseNanoseconds)
+        }
+    }
+
+    private func asFinal<Result>(
+        _ body: () throws(RegistryError) -> Result
+    ) throws(RegistryFault) -> Result {
+        do throws(RegistryError) {
+            return try body()
+        } catch {
+            throw .final(error)
+        }
+    }
+}

@@ -1,0 +1,165 @@
+// InitialMemberCheck.swift: a founder without data makes sure that the others are founding too.
+// Belongs here: asking until that is known. Never here: what answers mean (BootstrapVerdict.swift), what is held back
+// meanwhile (Replica).
+// Why: a member whose disk was lost, started by its old command while the others are down, would vote as if
+// it had never acknowledged anything, and what was committed could be lost.
+
+internal import Etcd
+internal import Glibc
+internal import Logging
+internal import Machine
+internal import Member
+internal import Settings
+internal import Storage
+
+/// Asks the other founders; the thread ends when this one may vote, or the node stops.
+final class InitialMemberCheck: @unchecked Sendable {
+    // @unchecked Sendable: `thread` belongs to the owner; `client` is set once.
+    private let stored: StoredIdentity
+    private var client: BootstrapClient
+    /// Whether no founder may be missing, as those of "martlet found".
+    private let needsAll: Bool
+    private let directory: DataDirectory
+    private let logger: Logger
+    private let stopping = StopSignal()
+    /// The fault that was told last; belongs to the thread.
+    private var noted: BootstrapError?
+    /// Where the member that was asked last still runs etcd; belongs to the thread.
+    private var etcdURL: EndpointURL?
+    private var thread: SystemThread?
+
+    /// The pause after a round: short while founders start together, long once somebody has to come first.
+    ///
+    /// Each question costs both sides a handshake of TLS.
+    static func pauseNanoseconds(after elapsed: UInt64) -> UInt64 {
+        elapsed < quickNanoseconds ? 50_000_000 : 1_000_000_000
+    }
+    private static let quickNanoseconds: UInt64 = 10_000_000_000
+    /// Between two lines that tell whom this member waits for.
+    private static let reportNanoseconds: UInt64 = 5_000_000_000
+
+    init(
+        _ stored: StoredIdentity, client: BootstrapClient, needsAll: Bool = false,
+        directory: DataDirectory, logger: Logger
+    ) {
+        self.stored = stored
+        self.needsAll = needsAll
+        self.client = client
+        // It asks all the time: what it waits for is told now and then.
+        self.client.failureLevel = .debug
+        self.client.stopping = stopping
+        self.directory = directory
+        self.logger = logger
+    }
+
+    func start(confirmed: @escaping @Sendable () -> Void, failed: @escaping @Sendable () -> Void) {
+        thread = SystemThread { [self] in
+            do throws(BootstrapError) {
+                if try run() { confirmed() }
+            } catch {
+                logger.critical("\(error)")
+                directory.disown(after: error, logger: logger)
+                failed()
+            }
+        }
+    }
+
+    func stop() {
+        stopping.give()
+        thread?.join()
+    }
+
+    /// True once this member may vote; false when the node stops before.
+    private func run() throws(BootstrapError) -> Bool {
+        let others = stored.founders.filter { $0.id != stored.identity.memberID }
+        let began = MonotonicClock.nanoseconds
+        var reported = began
+        while true {
+            var answers: [BootstrapVerdict] = []
+            for other in others {
+                let answer = ask(other)
+                if let refusal = BootstrapError(answer, to: stored.identity.memberID) {
+                    throw refusal
+                }
+                answers.append(answer)
+            }
+            if BootstrapVerdict.isEnough(answers, needsAll: needsAll) { return true }
+            let now = MonotonicClock.nanoseconds
+            if now - reported >= Self.reportNanoseconds {
+                reported = now
+                tellWhatIsMissing(answers)
+            }
+            guard stopping.pause(until: now + Self.pauseNanoseconds(after: now - began)) else {
+                return false
+            }
+        }
+    }
+
+    private func tellWhatIsMissing(_ answers: [BootstrapVerdict]) {
+        if answers.contains(.runs) {
+            return logger.warning(
+                "waiting for the other founders: the cluster runs, but has no leader to let this member in"
+            )
+        }
+        let agreeing = answers.count { $0 == .agrees }
+        guard !needsAll else {
+            return logger.warning(
+                """
+                waiting for the other founders: all of them must run; "martlet found" tells those that were started \
+                anew meanwhile
+                """,
+                metadata: ["found": "\(agreeing)", "needed": "\(answers.count)"])
+        }
+        logger.warning(
+            "waiting for the other founders: a quorum of them must run without data too",
+            metadata: ["found": "\(agreeing)", "needed": "\(stored.founders.count / 2)"])
+    }
+
+    private func ask(_ other: MemberRow) -> BootstrapVerdict {
+        let own = stored.identity
+        let question = BootstrapRequest.with { $0.memberID = own.memberID }.encoded()
+        var client = client
+        client.notGreeted = { [self] url in
+            if self.client.findsEtcd(at: url) { etcdURL = url }
+        }
+        etcdURL = nil
+        for text in other.peerURLs {
+            guard let url = EndpointURL(valid: text),
+                let bytes = client.ask(url, .bootstrapQuestion, question),
+                let response = BootstrapResponse(valid: bytes)
+            else { continue }
+            let answer = BootstrapVerdict(response, to: own)
+            if case .none = answer {
+                // Somebody else's member at that place: it says nothing of this cluster.
+                note(.otherCluster(running: response.clusterID, own: own.clusterID))
+            }
+            return answer
+        }
+        guard let etcdURL else { return .none }
+        note(.etcdRuns(url: "\(etcdURL)"))
+        return .runs
+    }
+
+    /// Tells of a fault once for as long as it stays the same.
+    private func note(_ error: BootstrapError) {
+        guard error != noted else { return }
+        noted = error
+        logger.warning("\(error)")
+    }
+}
+
+extension DataDirectory {
+    /// Gives the directory of a refused founder back: it holds nothing, and the next start may rejoin with it.
+    ///
+    /// The refusal stays in it. By the next start whoever gave it may be down, and two that lost their disks would
+    /// found an empty cluster.
+    func disown(after refusal: BootstrapError, logger: Logger) {
+        do throws(StorageError) {
+            try disown(because: "\(refusal)")
+        } catch {
+            logger.error(
+                "the refusal can't be written down: do not start this member again while the others are down",
+                metadata: ["error": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,114 @@
+// EtcdMigration.swift: the first start on the data directory of an etcd member.
+// Belongs here: when data is taken over, the order of steps. Never here: whose data counts (MigrationVote.swift), files.
+
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Offline
+internal import Settings
+internal import Storage
+
+/// Makes an etcd member's data directory Martlet's, together with the other members.
+struct EtcdMigration {
+    let configuration: Configuration
+    let directory: DataDirectory
+    let logger: Logger
+    private let etcd: EtcdFiles
+    private let files: MigrationFiles
+
+    /// Bytes of etcd's database that are taken over in a second, about, for people who wait.
+    private static let bytesPerSecond: UInt64 = 60 << 20
+
+    init(
+        _ configuration: Configuration, _ directory: DataDirectory, _ etcd: EtcdFiles,
+        _ logger: Logger
+    ) {
+        self.configuration = configuration
+        self.directory = directory
+        self.etcd = etcd
+        self.logger = logger
+        files = MigrationFiles(directory)
+    }
+
+    /// Migrates etcd's data; blocks until a majority takes part and the directory is a member's.
+    func migrate() throws(NodeError) {
+        do throws(OfflineError) {
+            try takeOver()
+        } catch {
+            throw .takeover(error)
+        }
+    }
+
+    /// Keeps etcd from starting in this directory, and removes what a migration no longer needs.
+    func keepEtcdOut() throws(NodeError) {
+        guard directory.path != directory.root else { return }
+        do throws(DiskError) {
+            if let command = try etcd.putAside(on: directory.disk) {
+                logger.info(
+                    "moved etcd's database aside; this command rolls back to it, without the writes made from now on",
+                    metadata: ["command": "\(command)"])
+            }
+        } catch .full(let path) {
+            // A member on a full disk has to start, so that space can be reclaimed.
+            logger.warning(
+                "no space for \(path): until the next start, nothing keeps etcd from starting here")
+        } catch {
+            throw .storage(.disk(error), directory: directory.root)
+        }
+        try ServerNode.storing(in: directory) { () throws(StorageError) in try files.dropImages() }
+    }
+
+    /// Adds the keys of API v2 that a takeover by an earlier release left out, if they are to be served.
+    func addRest() throws(NodeError) {
+        guard configuration.enableV2 else { return }
+        do throws(OfflineError) {
+            let rest = EtcdV2Backfill(directory, logFolder: configuration.walDirectory)
+            if let remark = try rest.add() { logger.warning("\(remark)") }
+        } catch {
+            throw .takeover(error)
+        }
+    }
+
+    private func takeOver() throws(OfflineError) {
+        let agreement = MigrationAgreement(configuration, directory, from: .etcd, logger)
+        let member = try etcd.open()
+        let stored = try agreement.earlierState(member.outline)
+        guard member.members.rows.contains(where: { $0.id == member.identity.memberID }) else {
+            throw .refused(
+                "member \(member.identity.memberID.idText) was removed from etcd's cluster: its data is not taken "
+                    + "over. To have it join anew, add it (etcdctl member add) and start it with an empty --data-dir"
+            )
+        }
+        let seconds = member.byteCount / Self.bytesPerSecond + 1
+        logger.info(
+            "taking over the data of an etcd member",
+            metadata: [
+                "member": "\(member.identity.memberID.idText)",
+                "cluster": "\(member.identity.clusterID.idText)",
+                "members": "\(member.members.rows.count)", "last entry": "\(member.outline.last)",
+                "bytes": "\(member.byteCount)", "takes about": "\(seconds) s",
+            ])
+        let took = try agreement.run(
+            member.identity, members: member.members.rows,
+            from: stored ?? MigrationState(member.outline)
+        ) { () throws(OfflineError) in
+            let image = try files.makeImage(of: member)
+            try report(member.oldKeys)
+            return image
+        }
+        // Else the next start would look for keys that were left out.
+        try storing(in: directory.path) { () throws(StorageError) in try files.noteKeysSeen() }
+        logger.info("took over the data of an etcd member", metadata: ["took": "\(took)"])
+    }
+
+    /// Says what became of the keys of API v2, and ends the start that wants them if they can't be read.
+    private func report(_ keys: EtcdV2Outcome) throws(OfflineError) {
+        guard let remark = keys.remark else { return }
+        guard case .unreadable = keys else { return logger.info("\(remark)") }
+        guard !configuration.enableV2 else {
+            throw .refused("\(remark). To go on without them, start once without --enable-v2")
+        }
+        logger.warning("\(remark)")
+    }
+}

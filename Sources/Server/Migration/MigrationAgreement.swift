@@ -1,0 +1,129 @@
+// MigrationAgreement.swift: members of another server's cluster find out whose data they go on with, and do.
+// Belongs here: the ports and clients that it takes, what follows for this member. Never here: the vote
+// (MigrationVote.swift), where the data comes from (EtcdMigration.swift, K8sDqliteStart.swift).
+
+internal import Calls
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import NIOCore
+internal import NIOPosix
+internal import Offline
+internal import Settings
+internal import Storage
+internal import Transport
+
+/// What a member does to agree with the others before it has a store.
+struct MigrationAgreement {
+    let configuration: Configuration
+    let directory: DataDirectory
+    let origin: MigrationOrigin
+    let logger: Logger
+    private let began = MonotonicClock.nanoseconds
+
+    init(
+        _ configuration: Configuration, _ directory: DataDirectory, from origin: MigrationOrigin,
+        _ logger: Logger
+    ) {
+        self.configuration = configuration
+        self.directory = directory
+        self.origin = origin
+        self.logger = logger
+    }
+
+    private var files: MigrationFiles { MigrationFiles(directory) }
+
+    /// What this member has promised at an earlier start; nil if that is nothing.
+    ///
+    /// - Parameter outline: of the data that the old server left.
+    /// - Throws: `refused` if that server has run since.
+    func earlierState(_ outline: EtcdLogOutline) throws(OfflineError) -> MigrationState? {
+        let stored = try storing(in: directory.path) { () throws(StorageError) in
+            try files.state()
+        }
+        guard stored?.outline.isAlike(outline) != false else {
+            throw .refused(origin.hasRun(since: directory.path))
+        }
+        return stored
+    }
+
+    /// Agrees with the other members on the data to go on with, and makes the directory that of one of them; blocks
+    /// until a majority takes part.
+    ///
+    /// - Parameters:
+    ///   - state: what this member has promised already.
+    ///   - make: makes the pages of a new store out of this member's data.
+    ///   - founded: called once the cluster is founded, while the directory is nobody's yet.
+    /// - Returns: how long it took, for the log.
+    func run(
+        _ identity: Identity, members: [MemberRow], from state: MigrationState,
+        make: () throws(OfflineError) -> MigrationImage,
+        founded: () throws(OfflineError) -> Void = {}
+    ) throws(OfflineError) -> String {
+        let agreed = try reach(identity, members: members, from: state, make: make)
+        try founded()
+        try carryOut(agreed, for: identity, members: members)
+        return "\((MonotonicClock.nanoseconds - began) / 1_000_000)ms"
+    }
+
+    /// Finds out which pages the cluster goes on with.
+    private func reach(
+        _ identity: Identity, members: [MemberRow], from state: MigrationState,
+        make: () throws(OfflineError) -> MigrationImage
+    ) throws(OfflineError) -> MigrationState {
+        var generator = SystemRandomNumberGenerator()
+        let vote = MigrationVote(
+            identity: identity, voters: members.filter { $0.role == .voter }.map(\.id),
+            state: state, seed: generator.next(),
+            now: MonotonicClock.now)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        defer {
+            group.shutdownGracefully { [logger] error in
+                if let error { logger.warning("an event loop did not end: \(error)") }
+            }
+        }
+        let tls = try loadedTLS()
+        var known = members
+        if let image = state.image {
+            // They may have founded the cluster since, and then ask nobody any more.
+            known += try files.members(of: image).filter { row in
+                !members.contains { $0.id == row.id }
+            }
+        }
+        let session = MigrationSession(
+            vote, members: known, files: files,
+            client: BootstrapClient(
+                name: configuration.name, group: group, tls: tls, logger: logger),
+            origin: origin, logger: logger)
+        let ports = EarlyPeerPorts(
+            configuration,
+            identity: PeerIdentity(
+                clusterID: identity.clusterID, memberID: identity.memberID,
+                name: configuration.name),
+            group: group, tls: tls, logger: logger, answer: session.answer)
+        defer { ports.close() }
+        return try session.run(make: make)
+    }
+
+    /// Makes the directory that of a member of the cluster that was founded.
+    private func carryOut(
+        _ state: MigrationState, for identity: Identity, members: [MemberRow]
+    ) throws(OfflineError) {
+        var generator = SystemRandomNumberGenerator()
+        if let image = state.image, image.digest == state.founded {
+            try files.install(image, identity: identity, seed: generator.next())
+        } else {
+            // The others went on without this member, and with everything that it had agreed to.
+            try files.join(identity, members: members)
+        }
+    }
+
+    private func loadedTLS() throws(OfflineError) -> PeerTLS? {
+        do throws(TransportError) {
+            return try configuration.loadedPeerTLS { [logger] in logger.warning("\($0)") }
+        } catch {
+            throw .refused(configuration.explain(error))
+        }
+    }
+}

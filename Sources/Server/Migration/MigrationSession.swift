@@ -1,0 +1,291 @@
+// MigrationSession.swift: asks the other members that come from etcd, and answers them, until a cluster is founded.
+// Belongs here: threads, saving before speaking. Never here: what is asked and answered (MigrationVote.swift), files.
+
+internal import Calls
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Offline
+internal import Storage
+internal import Transport
+
+/// The vote of this member while it can be spoken with.
+final class MigrationSession: @unchecked Sendable {
+    // @unchecked Sendable: `monitor` guards the variables; the rest never changes.
+    private let monitor = Monitor()
+    private var vote: MigrationVote
+    /// Why nothing can be promised any more.
+    private var failure: StorageError?
+    /// Members that know that the cluster is founded.
+    private var told: Set<UInt64> = []
+    /// Members in whose place the old server still runs.
+    private var unreplaced: Set<UInt64> = []
+    /// Those that this member's log and pages name, and those that showed that they were added later.
+    private var members: [MemberRow]
+    private let identity: Identity
+    /// Where this member is reached.
+    private let peerURLs: [String]
+    private let files: MigrationFiles
+    private let client: BootstrapClient
+    private let origin: MigrationOrigin
+    private let logger: Logger
+    private let stopping = StopSignal()
+
+    /// Between two looks at what is to be done: most of a takeover is waiting for answers.
+    private static let pauseNanoseconds: UInt64 = 10_000_000
+    /// How long the others are told that the cluster is founded before this member begins; who does not hear it asks.
+    private static let farewellNanoseconds: UInt64 = 500_000_000
+    private static let reportNanoseconds: UInt64 = 5_000_000_000
+
+    init(
+        _ vote: MigrationVote, members: [MemberRow], files: MigrationFiles, client: BootstrapClient,
+        origin: MigrationOrigin, logger: Logger
+    ) {
+        self.origin = origin
+        self.vote = vote
+        identity = vote.identity
+        self.members = members
+        peerURLs = members.first { [identity] in $0.id == identity.memberID }?.peerURLs ?? []
+        self.files = files
+        // It asks all the time: what this member waits for is told now and then.
+        var quiet = client
+        quiet.failureLevel = .debug
+        quiet.stopping = stopping
+        self.client = quiet
+        self.logger = logger
+    }
+
+    private var others: [MemberRow] {
+        monitor.lock()
+        defer { monitor.unlock() }
+        return members.filter { $0.id != identity.memberID }
+    }
+
+    /// Takes part until a cluster is founded; returns what this member promised.
+    ///
+    /// - Parameter make: makes the pages of a new store out of this member's data.
+    func run(
+        make: () throws(OfflineError) -> MigrationImage
+    ) throws(OfflineError) -> MigrationState {
+        var askers: [UInt64: SystemThread] = [:]
+        defer {
+            stopping.give()
+            for asker in askers.values { asker.join() }
+        }
+        var nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+        while true {
+            for row in others where askers[row.id] == nil {
+                askers[row.id] = SystemThread { [self] in ask(row) }
+            }
+            let (duty, isOver) = try look()
+            if isOver { break }
+            switch duty {
+            case .make:
+                let image = try make()
+                _ = change { $0.made(image, at: MonotonicClock.now) }
+            case .fetch(let image, from: let member):
+                if try fetch(image, from: member) { _ = change { $0.fetched(image) } }
+            case nil: break
+            }
+            if MonotonicClock.nanoseconds > nextReport {
+                report()
+                nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+            }
+            _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
+        }
+        sayFarewell()
+        monitor.lock()
+        defer { monitor.unlock() }
+        return vote.state
+    }
+
+    private func look() throws(OfflineError) -> (MigrationVote.Duty?, isOver: Bool) {
+        monitor.lock()
+        defer { monitor.unlock() }
+        if let failure { throw .store(failure, directory: files.path) }
+        return (vote.duty, vote.isOver)
+    }
+
+    /// Changes the vote, and writes down what it promises by that; nil if that fails, and then nothing may be said.
+    private func change<Result>(_ body: (inout MigrationVote) -> Result) -> Result? {
+        monitor.lock()
+        defer { monitor.unlock() }
+        guard failure == nil else { return nil }
+        let before = vote.state
+        let result = body(&vote)
+        guard vote.state != before else { return result }
+        do throws(StorageError) {
+            try files.save(vote.state)
+            return result
+        } catch {
+            failure = error
+            return nil
+        }
+    }
+
+    // MARK: asking
+
+    /// Asks one member again and again: seldom, once it has said nothing useful for a while.
+    private func ask(_ row: MemberRow) {
+        var heard = MonotonicClock.nanoseconds
+        while stopping.pause(
+            until: MonotonicClock.nanoseconds
+                + InitialMemberCheck.pauseNanoseconds(after: MonotonicClock.nanoseconds - heard))
+        {
+            guard var question = change({ $0.question(at: MonotonicClock.now) }) ?? nil else {
+                continue
+            }
+            question.peerURLs = peerURLs
+            guard let bytes = ask(row, .takeoverQuestion, question.encoded()),
+                var answer = MigrationResponse(valid: bytes),
+                answer.from == row.id || answer.objection == .otherCluster
+            else {
+                // To look takes seconds at a host that is off, and most members are there soon.
+                let isLate = MonotonicClock.nanoseconds - heard > Self.reportNanoseconds
+                note(row.id, isUnreplaced: isLate && origin.isServed(at: row))
+                continue
+            }
+            note(row.id, isUnreplaced: false)
+            // In another cluster whoever is at that place has another id.
+            answer.from = row.id
+            if origin.reason(answer) == nil { heard = MonotonicClock.nanoseconds }
+            _ = change { $0.take(answer, to: question, at: MonotonicClock.now) }
+            if question.kind == .founded { hasTold(row.id) }
+        }
+    }
+
+    private func note(_ member: UInt64, isUnreplaced: Bool) {
+        monitor.lock()
+        defer { monitor.unlock() }
+        if isUnreplaced { unreplaced.insert(member) } else { unreplaced.remove(member) }
+    }
+
+    private func ask(_ row: MemberRow, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
+        for text in row.peerURLs {
+            guard let url = EndpointURL(valid: text) else { continue }
+            if let answer = client.ask(url, kind, bytes) { return answer }
+        }
+        return nil
+    }
+
+    private func fetch(
+        _ image: MigrationImage, from member: UInt64
+    ) throws(OfflineError) -> Bool {
+        guard let row = others.first(where: { $0.id == member }) else { return false }
+        logger.info(
+            "fetching the pages that the cluster goes on with",
+            metadata: ["from": "\(member.idText)", "bytes": "\(image.byteCount)"])
+        return try files.fetch(image) { offset in
+            let question = MigrationChunkRequest.with {
+                ($0.from, $0.digest, $0.offset) = (identity.memberID, image.digest, offset)
+            }
+            return ask(row, .takeoverPiece, question.encoded())
+        }
+    }
+
+    private func hasTold(_ member: UInt64) {
+        monitor.lock()
+        told.insert(member)
+        monitor.unlock()
+    }
+
+    /// Gives the others the chance to hear that the cluster is founded: else they ask in vain for a moment.
+    private func sayFarewell() {
+        let end = MonotonicClock.nanoseconds + Self.farewellNanoseconds
+        while MonotonicClock.nanoseconds < end {
+            let others = others
+            monitor.lock()
+            let isDone = others.allSatisfy { told.contains($0.id) }
+            monitor.unlock()
+            guard !isDone else { return }
+            _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
+        }
+    }
+
+    // MARK: answering
+
+    /// Answers another member; nil for who is none of this cluster's, or while nothing can be promised.
+    func answer(_ kind: PeerFrame, _ bytes: [UInt8], over connection: PeerConnection) -> [UInt8]? {
+        switch kind {
+        case .takeoverQuestion:
+            // One of another cluster is told so, for its log; nothing is promised to it.
+            guard let question = MigrationRequest(valid: bytes),
+                question.clusterID != identity.clusterID || isMember(question.from, connection)
+                    || meets(question, connection)
+            else { return nil }
+            return change { $0.answer(to: question, at: MonotonicClock.now) }?.encoded()
+        case .takeoverPiece:
+            guard let question = MigrationChunkRequest(valid: bytes),
+                MigrationImage.isDigest(question.digest), isMember(question.from, connection)
+            else { return nil }
+            return files.piece(
+                of: .with { $0.digest = question.digest }, at: question.offset)
+        case .bootstrapQuestion, .seatQuestion:
+            // Nodes of k8s-dqlite never bootstrap a cluster together.
+            guard case .etcd = origin else { return nil }
+            monitor.lock()
+            let waiting = MigratingMember(identity: identity, members: members)
+            monitor.unlock()
+            return kind == .seatQuestion ? waiting.seat.encoded() : waiting.response.encoded()
+        default: return nil
+        }
+    }
+
+    /// Whether a member asks, as far as certificates tell members apart.
+    private func isMember(_ id: UInt64, _ connection: PeerConnection) -> Bool {
+        guard let row = others.first(where: { $0.id == id }) else { return false }
+        return connection.certificate?.isForMember(at: row.peerURLs) ?? true
+    }
+
+    /// Whether a member asks that this one's log does not name, as it was added later (`MigrationVote.isContinued`);
+    /// from then on it is one of the others, whom its certificate has to fit as theirs do.
+    private func meets(_ question: MigrationRequest, _ connection: PeerConnection) -> Bool {
+        guard !question.peerURLs.isEmpty,
+            connection.certificate?.isForMember(at: question.peerURLs) ?? true
+        else { return false }
+        monitor.lock()
+        defer { monitor.unlock() }
+        guard !members.contains(where: { $0.id == question.from }),
+            vote.isContinued(by: question)
+        else { return false }
+        members.append(
+            MemberRow(
+                id: question.from, name: connection.hello?.name ?? "",
+                peerURLs: question.peerURLs, clientURLs: [], role: .voter))
+        return true
+    }
+
+    // MARK: the log
+
+    /// Says what is missing.
+    private func report() {
+        monitor.lock()
+        let (found, needed) = (vote.supporterCount, vote.majority)
+        let objections = vote.objections.sorted { $0.key < $1.key }
+        let unreplaced = unreplaced.sorted()
+        monitor.unlock()
+        for member in unreplaced {
+            logger.warning(
+                "a member still runs the old server: stop it there, and start Martlet",
+                metadata: ["member": "\(member.idText)", "name": "\(name(of: member))"])
+        }
+        for (member, answer) in objections {
+            guard let reason = origin.reason(answer) else { continue }
+            logger.warning(
+                "\(reason)",
+                metadata: ["member": "\(member.idText)", "name": "\(name(of: member))"]
+            )
+        }
+        logger.warning(
+            """
+            waiting for a majority of \(origin.members) to run Martlet: start it on the others too. If they are lost, \
+            see "martlet recover"; --force-new-cluster does not end this wait
+            """,
+            metadata: ["found": "\(found)", "needed": "\(needed)"])
+    }
+
+    private func name(of member: UInt64) -> String {
+        others.first { $0.id == member }?.name ?? ""
+    }
+}

@@ -1,0 +1,58 @@
+// HeartbeatRoute.swift: when a heartbeat also takes the other connection to a member.
+// Belongs here: the estimate. Never here: sending (PeerNetwork.swift).
+// Why: on a slow way an entry of some 100 KiB takes longer than a leader may be silent. Heartbeats that wait behind it
+// on the log's connection come too late, and a leader that is well is replaced.
+
+internal import Machine
+internal import Member
+internal import Raft
+internal import Storage
+
+/// What the log's connection to one member may still be busy with.
+struct HeartbeatRoute {
+    /// As much even a slow way takes that members share: 400 kbit/s.
+    private static let bytesPerMillisecond: UInt64 = 50
+    /// Bytes that delay nothing for long: 160 ms on such a way.
+    private static let bytesIgnored: UInt64 = 8 << 10
+    /// The window of a leader: no more is on its way to a member.
+    private static let bytesUnderWayMax: UInt64 = 16 << 20
+    /// Between two heartbeats on the other connection, for each wakes the member.
+    private static let pauseMilliseconds: UInt64 = 50
+
+    private var bytes: UInt64 = 0
+    private var countedAt: UInt64 = 0
+    private var usedAt: UInt64 = 0
+
+    /// Counts frames that go to the log's connection; the place of the heartbeat that is to take the other one, too.
+    mutating func takesOther(_ messages: [Message], _ frames: [PeerFrame.Content]) -> Int? {
+        let added = frames.reduce(0) { $0 + UInt64($1.payload.count) }
+        guard bytes + added > Self.bytesIgnored else {
+            bytes += added
+            return nil
+        }
+        let place = messages.lastIndex { $0.body.isHeartbeat }
+        let isWanted = takesOther(
+            adding: added, withHeartbeat: place != nil, at: MonotonicClock.now.milliseconds)
+        return isWanted ? place : nil
+    }
+
+    /// Whether a heartbeat at this moment is to take the other connection.
+    mutating func takesOther(
+        adding added: UInt64, withHeartbeat: Bool, at milliseconds: UInt64
+    ) -> Bool {
+        let gone = (milliseconds - countedAt) * Self.bytesPerMillisecond
+        countedAt = milliseconds
+        bytes = min((bytes > gone ? bytes - gone : 0) + added, Self.bytesUnderWayMax)
+        guard withHeartbeat, bytes > Self.bytesIgnored,
+            milliseconds - usedAt >= Self.pauseMilliseconds
+        else { return false }
+        usedAt = milliseconds
+        return true
+    }
+}
+
+extension Message.Body {
+    fileprivate var isHeartbeat: Bool {
+        if case .heartbeat = self { true } else { false }
+    }
+}

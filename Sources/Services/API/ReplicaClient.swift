@@ -1,0 +1,263 @@
+// ReplicaClient.swift: where the calls of one event loop wait for the replica, and how they end.
+// Belongs here: tickets, read indexes, time limits. Never here: what is asked for (the services), or who may (Auth/).
+// Source: Architecture.md, "A write", "The read index"; Rules.md G7, G8, G12, G20.
+
+internal import Calls
+internal import Etcd
+internal import Member
+
+/// The way of a loop's calls to the replica and back; confined to the loop.
+package final class ReplicaClient {
+    private let context: LoopContext
+    private let auth: LoopAuth
+    /// Told of each call that ended with an error, and of what it was doing: the carrier tells only of calls that the
+    /// client ended.
+    var failed: (any ServiceCall, CallWork) -> Void = { _, _ in }
+    private var table: CallTable
+    private var reads: ReadBatcher
+    private var isSweeping = false
+    /// When the newest question for a read index was asked.
+    private var askedReadIndex = Tick(milliseconds: 0)
+    /// Bytes of all whole answers so far.
+    private var answeredBytes = 0
+
+    private static let sweepMilliseconds: UInt64 = 500
+    private static let answeredBytesPerStep = 16 << 20
+
+    init(_ context: LoopContext, _ auth: LoopAuth) {
+        self.context = context
+        self.auth = auth
+        table = CallTable(loop: context.loop)
+        reads = ReadBatcher(loop: context.loop)
+    }
+
+    /// Forgets what waits, without a word to anybody: the loop has ended.
+    func abandon() {
+        table = CallTable(loop: context.loop)
+        reads = ReadBatcher(loop: context.loop)
+    }
+
+    // MARK: the end of a call
+
+    func answer(_ call: any ServiceCall, _ message: [UInt8]) {
+        answeredBytes += message.count
+        call.send(message)
+        if case .change(let note) = call.work, call.isOpen { note.leave(message) }
+        call.finish(.ok)
+    }
+
+    /// Ends a call with an error, and what the services keep for it.
+    func end(_ call: any ServiceCall, _ status: RPCStatus) {
+        var work = CallWork.none
+        if call.isOpen {
+            work = call.work
+            call.finish(status)
+            call.work = .none
+        }
+        failed(call, work)
+    }
+
+    /// Does something for a call, whose error ends it.
+    func attempt(_ call: any ServiceCall, _ body: () throws(CallFailure) -> Void) {
+        do throws(CallFailure) {
+            try body()
+        } catch {
+            end(call, error.status)
+        }
+    }
+
+    // MARK: requests
+
+    /// Sends a request to the replica, whose answer ends the call.
+    ///
+    /// - Parameter message: the same in the bytes of its client, which go on to the leader as they are.
+    func submit(
+        _ call: any ServiceCall, _ body: ReplicaRequest.Body, _ message: [UInt8],
+        purpose: CallTable.Purpose = .unary
+    ) throws(CallFailure) {
+        try submit(call, body, message.count, encoded: message, purpose: purpose)
+    }
+
+    /// The same for a request that this member made, or changed.
+    func submit(
+        _ call: any ServiceCall, _ body: ReplicaRequest.Body, _ byteCount: Int,
+        encoded: [UInt8] = [], purpose: CallTable.Purpose = .unary
+    ) throws(CallFailure) {
+        try refuseAtStandstill(call, body)
+        guard byteCount + RouterLimits.proposalOverheadBytes <= context.limits.requestBytesMax
+        else {
+            throw CallFailure(.requestTooLarge)
+        }
+        // A login proves itself by its password: the token that Go's client sends along may have ended.
+        var authority = Authority.nobody
+        if case .login = purpose {} else { authority = try auth.authority(of: call.credentials) }
+        // What is vital has places of its own.
+        let kind = body.kind
+        let load = kind.isVital ? nil : call.load
+        let isModest = load?.isModest ?? false
+        let ticket = table.insert(
+            call, purpose, deadline: requestDeadline, interregnum: context.status.interregnum,
+            isProposal: kind.isLogged && !kind.changesMembers, load: load, byteCount: byteCount)
+        var request = ReplicaRequest(
+            origin: .call(ticket), body: body, byteCount: byteCount, authority: authority,
+            encoded: encoded)
+        request.isModest = isModest
+        // Before the call ends, by more than a turn of the replica takes: nothing may come of a request whose client
+        // was told that it can be sent again.
+        let expires = context.environment.now.advanced(
+            milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
+        request.expires = min(expires, call.expires ?? expires)
+        context.environment.submit(request)
+        sweepLater()
+    }
+
+    /// Refuses what the leader would carry out, and this member could not answer: its own state has to have come as
+    /// far.
+    ///
+    /// That a lease lives can be told at once, and what nobody waits for needs no answer.
+    private func refuseAtStandstill(
+        _ call: any ServiceCall, _ body: ReplicaRequest.Body
+    ) throws(CallFailure) {
+        guard context.status.standsStill, !body.isKeepAlive,
+            (call as? InnerCall)?.isAwaited ?? true
+        else { return }
+        throw CallFailure(.noLeader)
+    }
+
+    /// The call that an answer is for, which then waits no more; nil if it timed out.
+    func take(_ ticket: CallTicket) -> (call: any ServiceCall, purpose: CallTable.Purpose)? {
+        guard let (call, purpose, _) = table.take(ticket) else { return nil }
+        return (call, purpose)
+    }
+
+    /// A request of a call, or a question for a read index, has failed.
+    func refused(_ ticket: CallTicket, _ status: RPCStatus) {
+        if ReadBatcher.owns(ticket) {
+            context.status.counts.failedReadIndexes.add(1)
+            for read in takeReads(ticket) { end(read.call, status) }
+            return
+        }
+        guard let (call, _, isProposal) = table.take(ticket) else { return }
+        if isProposal, status.code == .unavailable { context.status.countFailedProposals(1) }
+        end(call, status)
+    }
+
+    // MARK: linearizable reads
+
+    /// Runs `read` when the published state is known to include every write acknowledged before now (G7).
+    package func whenLinearizable(
+        _ call: any ServiceCall, _ read: @escaping () throws(CallFailure) -> Void
+    ) throws(CallFailure) {
+        #if SIMULATION
+            if ServerBug.localRead.isPlanted { return try read() }
+        #endif
+        if context.status.readsLocally { return try read() }
+        guard !context.status.standsStill else { throw CallFailure(.noLeader) }
+        let waiting = ReadBatcher.Read(
+            call: call,
+            run: { [self] in
+                // Nobody else may learn that its client has left.
+                guard call.isOpen else { return failed(call, .none) }
+                attempt(call, read)
+            }, deadline: requestDeadline)
+        context.status.countRead()
+        if let ticket = reads.add(waiting, turn: context.environment.turn) { ask(ticket) }
+        sweepLater()
+    }
+
+    private func ask(_ ticket: CallTicket) {
+        askedReadIndex = context.environment.now
+        context.environment.submit(
+            ReplicaRequest(ticket: ticket, body: .readIndex, byteCount: 0))
+    }
+
+    /// The reads of a question may run.
+    func readable(_ ticket: CallTicket) {
+        let waited = context.environment.now.since(askedReadIndex)
+        if waited >= LoopCounts.slowReadIndexMilliseconds {
+            context.status.counts.slowReadIndexes.add(1)
+        }
+        run(takeReads(ticket)[...])
+    }
+
+    /// The reads of a question that was answered, or refused; others may be asked for now.
+    private func takeReads(_ ticket: CallTicket) -> [ReadBatcher.Read] {
+        let taken = reads.take(ticket)
+        if let next = reads.next(turn: context.environment.turn) { ask(next) }
+        return taken
+    }
+
+    /// Runs reads that waited together, however many.
+    ///
+    /// After so many bytes of answers their clients are written to, and what they leave unread is bounded, before
+    /// the next are read.
+    private func run(_ reads: ArraySlice<ReadBatcher.Read>) {
+        var rest = reads
+        let end = answeredBytes + Self.answeredBytesPerStep
+        while answeredBytes < end, let read = rest.popFirst() { read.run() }
+        guard !rest.isEmpty else { return }
+        context.environment.step { [self] in run(rest) }
+    }
+
+    // MARK: work on other threads
+
+    /// Does work away from this loop and goes on with what came of it, if the call still is.
+    ///
+    /// - Parameter place: where a password is hashed; nil for other work.
+    func compute(
+        _ call: any ServiceCall, in place: HashingSlot? = nil,
+        _ work: @escaping @Sendable () -> [UInt8]?,
+        then next: @escaping ([UInt8]?) throws(CallFailure) -> Void
+    ) throws(CallFailure) {
+        // So the place hears of the call's end.
+        place?.join(call)
+        let wanted: @Sendable () -> [UInt8]? = {
+            guard let place else { return work() }
+            return place.use(work)
+        }
+        let isTaken = context.environment.compute(wanted) { [self] result in
+            guard call.isOpen else { return }
+            call.work = .none
+            attempt(call) { () throws(CallFailure) in try next(result) }
+        }
+        guard isTaken else {
+            place?.giveBack()
+            throw CallFailure(.tooManyPasswords)
+        }
+    }
+
+    // MARK: time
+
+    private var requestDeadline: Tick {
+        context.environment.now.advanced(milliseconds: context.limits.requestTimeoutMilliseconds)
+    }
+
+    // Looks for calls that have waited too long, as long as any wait.
+    private func sweepLater() {
+        guard !isSweeping else { return }
+        isSweeping = true
+        context.environment.after(milliseconds: Self.sweepMilliseconds) { [self] in
+            isSweeping = false
+            let now = context.environment.now
+            for (call, purpose, interregnum, isProposal) in table.takeOverdue(now: now) {
+                if isProposal { context.status.countFailedProposals(1) }
+                end(call, overdueError(purpose, interregnum).status)
+            }
+            let lateReads = reads.takeOverdue(now: now)
+            if !lateReads.isEmpty { context.status.counts.addMissedReadIndex() }
+            for read in lateReads { end(read.call, EtcdError.timeout.status) }
+            if table.count + reads.count > 0 { sweepLater() }
+        }
+    }
+
+    // What etcd says depends on whether anybody leads (G8). Go's client repeats a request whose deadline was exceeded
+    // here and not there, writes too: that is said only of what nobody can have carried out.
+    private func overdueError(_ purpose: CallTable.Purpose, _ interregnum: Int?) -> EtcdError {
+        switch purpose {
+        case .unary, .login, .compaction:
+            interregnum != nil && interregnum == context.status.interregnum
+                ? .contextDeadlineExceeded : .timeout
+        case .stream: context.status.leader == 0 ? .noLeader : .timeout
+        }
+    }
+}

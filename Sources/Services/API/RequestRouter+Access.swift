@@ -1,0 +1,132 @@
+// RequestRouter+Access.swift: calls that come, held against what their methods need, and those that wait for their token.
+// Belongs here: when a call is checked, and which calls wait. Never here: the table (AccessTable.swift), who calls
+// (Auth/LoopAuth.swift). Source: Rules.md A4-A9, W20; Architecture.md, "A caller".
+//
+//   call --(token of a login not here yet)--> waits for a read index, in order --> again
+//     \--> onArrival: checked here    onReading: by the read itself    onExecution: by the leader
+
+internal import Etcd
+internal import Member
+
+/// Calls whose token is not known here yet, with the messages that came meanwhile.
+struct WaitingCalls {
+    private struct Waiting {
+        let call: any ServiceCall
+        let method: Method
+        var messages: [[UInt8]]
+    }
+
+    private var calls: [Waiting] = []
+    /// What their messages take of `AuthLimits.waitingBytesMax`.
+    private var byteCount = 0
+
+    var isEmpty: Bool { calls.isEmpty }
+    var count: Int { calls.count }
+
+    func contains(_ call: any ServiceCall) -> Bool {
+        calls.contains { $0.call === call }
+    }
+
+    /// Keeps a message of a call, behind those that it has here already.
+    ///
+    /// - Throws: if there is no room for it: whoever makes a token up gets here as well.
+    mutating func add(
+        _ message: [UInt8], of call: any ServiceCall, _ method: Method
+    ) throws(CallFailure) {
+        let place = calls.firstIndex { $0.call === call }
+        if place == nil {
+            // Nobody tells of a unary call whose client has left.
+            for gone in calls where !gone.call.isOpen { forget(gone.call) }
+        }
+        let count = place.map { calls[$0].messages.count } ?? calls.count
+        let cost = Self.cost(of: message)
+        guard count < AuthLimits.waitingMessagesMax,
+            byteCount + cost <= AuthLimits.waitingBytesMax
+        else { throw CallFailure(.tooManyRequests) }
+        byteCount += cost
+        if let place {
+            calls[place].messages.append(message)
+        } else {
+            calls.append(Waiting(call: call, method: method, messages: [message]))
+        }
+    }
+
+    /// The messages of a call, which then waits no more.
+    mutating func take(_ call: any ServiceCall) -> (method: Method, messages: [[UInt8]])? {
+        guard let place = calls.firstIndex(where: { $0.call === call }) else { return nil }
+        let found = calls.remove(at: place)
+        byteCount -= found.messages.reduce(0) { $0 + Self.cost(of: $1) }
+        return (found.method, found.messages)
+    }
+
+    /// Drops the messages of a call that is gone.
+    mutating func forget(_ call: any ServiceCall) {
+        if !calls.isEmpty { _ = take(call) }
+    }
+
+    /// Traps if bytes are counted that nobody keeps.
+    func checkInvariants() {
+        precondition(!calls.isEmpty || byteCount == 0, "\(byteCount) bytes of no call wait")
+    }
+
+    private static func cost(of message: [UInt8]) -> Int {
+        message.count + AuthLimits.waitingMessageCost
+    }
+}
+
+extension RequestRouter {
+    /// Whether a message may be dispatched now, where calls are checked; one that may not yet comes again.
+    func admit(
+        _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool
+    ) throws(CallFailure) -> Bool {
+        let rule = method.access
+        guard rule.need != .nothing else { return true }
+        if !waiting.isEmpty, waiting.contains(call) {
+            try waiting.add(message, of: call, method)
+            return false
+        }
+        let caller: Caller?
+        switch try proof(of: call, method) {
+        case .nobody: caller = nil
+        case .caller(let known): caller = known
+        case .notYet where !mayWait:
+            guard method == .watch else { throw CallFailure(.invalidAuthToken) }
+            caller = nil
+        case .notYet:
+            // Told of no leader, as all others are, a client would give the watch up.
+            if method == .watch, context.status.standsStill { throw CallFailure(.stopped) }
+            try waiting.add(message, of: call, method)
+            call.pauseReceiving()
+            try desk.whenLinearizable(call) { () throws(CallFailure) in try self.resume(call) }
+            return false
+        }
+        if rule.place == .onArrival || rule.place == .onArrivalAndReading {
+            try auth.check(method, caller)
+        }
+        return true
+    }
+
+    // A watch with a bad token is refused in its own way, and the stream goes on (W20).
+    private func proof(
+        of call: any ServiceCall, _ method: Method
+    ) throws(CallFailure) -> LoopAuth.Proof {
+        do throws(CallFailure) {
+            return try auth.proof(call.credentials)
+        } catch {
+            guard method == .watch else { throw error }
+            return .nobody
+        }
+    }
+
+    /// Dispatches what waited for a token: by now it is known, or it is none.
+    private func resume(_ call: any ServiceCall) throws(CallFailure) {
+        guard let (method, messages) = waiting.take(call) else { return }
+        call.resumeReceiving()
+        for message in messages where call.isOpen {
+            try dispatch(call, method, message, mayWait: false)
+            if !call.isOpen { call.work = .none }
+        }
+        // It may have been all that the end of the stream waited for.
+        finishIfDone(call.work)
+    }
+}

@@ -1,0 +1,212 @@
+// RequestRouter.swift: the services of one event loop, and which of them a call, or an answer of the replica, is for.
+// Belongs here: dispatch. Never here: what a method does (the services), waiting for the replica (ReplicaClient.swift).
+// Source: Architecture.md, "Threads and owners".
+
+internal import Calls
+package import Etcd
+package import Member
+
+/// The calls of one event loop; confined to it.
+package final class RequestRouter {
+    package let context: LoopContext
+    let auth: LoopAuth
+    package let desk: ReplicaClient
+    package let reads: LongReads
+    private let keys: KVService
+    private let watches: WatchService
+    private let leases: LeaseService
+    let logins: LoginService
+    let users: AuthService
+    private let queries: QueryService
+    private let leaderWatch: LeaderWatch
+    /// Calls whose token is not known here yet.
+    var waiting = WaitingCalls()
+    /// What answers each method.
+    private lazy var table = ServiceTable([
+        keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
+        queries.handlers, ClusterService(context, desk, auth).handlers,
+        MaintenanceService(context, desk, auth, reads).handlers, HealthService(desk).handlers,
+        CoordinationService(self).handlers,
+    ])
+    /// Watches of API v2.
+    package private(set) lazy var v2 = V2Watches(front: self)
+
+    package init(context: LoopContext, watches hub: WatchHub) {
+        self.context = context
+        auth = LoopAuth(
+            settings: context.limits.auth, status: context.status, store: context.store,
+            environment: context.environment)
+        auth.settings.passwords.begin(key: auth.randomBytes(SecretDigest.byteCount))
+        desk = ReplicaClient(context, auth)
+        reads = LongReads(context, desk, auth)
+        leaderWatch = LeaderWatch(context, desk, hub)
+        keys = KVService(context, desk, auth, reads, leaderWatch)
+        watches = WatchService(context, desk, auth, hub)
+        leases = LeaseService(context, desk, auth, reads)
+        logins = LoginService(context, desk, auth)
+        users = AuthService(context, desk, auth)
+        queries = QueryService(context, desk, auth)
+        desk.failed = { [weak self] call, work in
+            self?.waiting.forget(call)
+            self?.cancel(work)
+        }
+    }
+
+    /// Lets go of what waits, without a word to anybody: the loop has ended.
+    ///
+    /// What waits holds the services, which hold it.
+    package func abandon() {
+        desk.abandon()
+        reads.abandon()
+        keys.abandon()
+        logins.abandon()
+        leaderWatch.abandon()
+        waiting = WaitingCalls()
+    }
+
+    // MARK: calls
+
+    /// A call arrived.
+    ///
+    /// - Parameter needsLeader: the client sent `hasleader: true` (G9).
+    package func start(_ call: any ServiceCall, _ method: Method, needsLeader: Bool = false) {
+        if needsLeader {
+            guard leaderWatch.hasLeaderOrWill(for: method) else {
+                return call.finish(EtcdError.noLeader.status)
+            }
+            if method.kind != .unary { leaderWatch.add(call) }
+        }
+        switch method {
+        case .watch: call.work = .watch(WatchStream(call: call))
+        case .leaseKeepAlive: call.work = .keepAlive(KeepAliveStream(call: call))
+        default: break
+        }
+    }
+
+    /// A message arrived; for unary methods the only one.
+    package func receive(_ call: any ServiceCall, _ method: Method, _ message: [UInt8]) {
+        do throws(CallFailure) {
+            try dispatch(call, method, message)
+        } catch {
+            desk.end(call, error.status)
+        }
+        // What the services keep holds the call: it must not outlive it.
+        if !call.isOpen { call.work = .none }
+    }
+
+    /// Hands a message to its service, once what can be checked now is.
+    ///
+    /// - Parameter mayWait: whether it may wait for its token, which it does once.
+    func dispatch(
+        _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
+    ) throws(CallFailure) {
+        if context.status.refusesAsLearner { try refuseOnLearner(method, message) }
+        if try auth.isEnabled() {
+            guard try admit(call, method, message, mayWait: mayWait) else { return }
+        }
+        try table[method].receive(call, message)
+    }
+
+    /// A learner answers for itself and reads what it has; for all else there are voters (K8).
+    private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {
+        switch method {
+        // Not for health: balancers that ask for it have to leave a learner out.
+        case .status, .snapshot: return
+        case .query:
+            let request: QueryRequest = try MethodHandler.decode(message)
+            guard request.isLocal else { throw CallFailure(.notSupportedForLearner) }
+        case .range:
+            let request: RangeRequest = try MethodHandler.decode(message)
+            guard request.serializable else { throw CallFailure(.notSupportedForLearner) }
+        default: throw CallFailure(.notSupportedForLearner)
+        }
+    }
+
+    /// The client will send no more.
+    package func halfClose(_ work: CallWork) {
+        switch work {
+        case .watch(let stream): stream.isHalfClosed = true
+        case .keepAlive(let stream): stream.isHalfClosed = true
+        case .none, .read, .query, .queue, .observation, .hashing, .change: return
+        }
+        finishIfDone(work)
+    }
+
+    /// Ends a stream whose client is done, unless messages of it wait for their token.
+    func finishIfDone(_ work: CallWork) {
+        switch work {
+        case .watch(let stream) where !waiting.contains(stream.call): watches.finishIfLeft(stream)
+        case .keepAlive(let stream) where !waiting.contains(stream.call):
+            leases.finishIfAnswered(stream)
+        default: break
+        }
+    }
+
+    /// The call is gone.
+    package func cancel(_ work: CallWork) {
+        switch work {
+        case .watch(let stream):
+            watches.hub.close(stream)
+            waiting.forget(stream.call)
+        case .keepAlive(let stream): waiting.forget(stream.call)
+        case .read(let read): reads.end(read)
+        case .query(let operation): queries.cancel(operation)
+        case .queue(let queue): queue.cancel()
+        case .observation(let observation): observation.cancel()
+        case .hashing(let place): place.abandon()
+        case .none, .change: break
+        }
+    }
+
+    /// The client has taken most of what was sent.
+    package func drained(_ work: CallWork) {
+        switch work {
+        case .watch(let stream): watches.hub.drained(stream)
+        // Not at once: a client that reads as fast as this is produced would keep the loop to itself.
+        case .read(let read): reads.schedule(read)
+        case .query(let operation): queries.advance(operation)
+        case .observation(let observation): observation.drained()
+        case .none, .keepAlive, .queue, .hashing, .change: break
+        }
+    }
+
+    /// The user who makes a call, as the audit log tells it; nil where there is none, or no good token.
+    package func userName(of call: any ServiceCall) -> String? {
+        auth.userName(of: call.credentials)
+    }
+
+    // MARK: the replica
+
+    /// Takes one message of the replica.
+    package func take(_ message: LoopMessage) {
+        switch message {
+        case .events(let batch): watches.reviewedHub().deliver(batch)
+        case .skipped(let revision): watches.reviewedHub().skipped(through: revision)
+        case .subscribed(let revision): watches.reviewedHub().subscribed(at: revision)
+        case .standsStill:
+            leaderWatch.endWatches()
+            v2.endAll()
+        case .published: v2.published()
+        case .answer(let ticket, let bytes):
+            guard let (call, purpose) = desk.take(ticket) else { return }
+            take(bytes, for: call, purpose)
+        case .failure(let ticket, _) where WatchHub.owns(ticket):
+            watches.hub.subscriptionRefused(ticket)
+        case .failure(let ticket, let status): desk.refused(ticket, status)
+        case .readable(let ticket): desk.readable(ticket)
+        }
+    }
+
+    private func take(
+        _ bytes: [UInt8], for call: any ServiceCall, _ purpose: CallTable.Purpose
+    ) {
+        switch purpose {
+        case .unary: desk.answer(call, bytes)
+        case .stream(let stream, let question):
+            leases.keptAlive(stream, bytes, to: question)
+            finishIfDone(.keepAlive(stream))
+        case .login(let secret): logins.loggedIn(call, secret: secret, bytes)
+        case .compaction(let revision): keys.answerOnceRemoved(call, revision: revision, bytes)
+        }
+    }
+}

@@ -1,0 +1,94 @@
+// HashingSlots.swift: whose passwords are being hashed: no host may have all the places.
+// Belongs here: counting them by host. Never here: the threads and their queue (ComputePool.swift).
+// Whoever knows no password can have as many hashed as he likes: without this, nobody else could log in meanwhile.
+
+internal import Member
+internal import Synchronization
+
+/// The passwords of each host that are being hashed, or wait for it; one for all event loops.
+final class HashingSlots: Sendable {
+    /// What whoever asks for a place gets.
+    enum Answer: Sendable {
+        case place(HashingSlot)
+        /// The same password has one already, which another event loop took.
+        case sameElsewhere
+        /// All are taken; or half of them, and the host has its share.
+        case full
+    }
+
+    private struct Taken {
+        // Looked up by host, never iterated. Hosts without any are not in it.
+        var byHost: [String: Int] = [:]
+        /// Digests of the passwords that are compared with a stored hash.
+        var compared: Set<[UInt8]> = []
+        var count = 0
+    }
+
+    private let taken = Mutex(Taken())
+
+    /// Takes a place, which is given back by the work that is done in it.
+    ///
+    /// - Parameter password: the digest of one that is compared (`PasswordCache.digest`); nil for one that is set.
+    func take(for host: String, comparing password: [UInt8]? = nil) -> Answer {
+        taken.withLock { taken -> Answer in
+            if let password, taken.compared.contains(password) { return .sameElsewhere }
+            let count = taken.byHost[host, default: 0]
+            // Many users may come by one address, as behind a proxy.
+            guard taken.count < AuthLimits.hashesWaitingMax,
+                count < AuthLimits.hashesPerHostMax || taken.count < AuthLimits.hashesFreeMax
+            else { return .full }
+            taken.byHost[host] = count + 1
+            taken.count += 1
+            if let password { taken.compared.insert(password) }
+            return .place(HashingSlot(of: host, comparing: password, in: self))
+        }
+    }
+
+    fileprivate func giveBack(_ host: String, _ password: [UInt8]?) {
+        taken.withLock { taken in
+            let count = taken.byHost[host, default: 0]
+            precondition(count > 0, "\(host) has no place")
+            taken.byHost[host] = count == 1 ? nil : count - 1
+            taken.count -= 1
+            if let password { taken.compared.remove(password) }
+        }
+    }
+}
+
+/// The place of one piece of work; calls keep it until the work is done, and so tell when nobody waits any more.
+package final class HashingSlot: Sendable {
+    private let host: String
+    private let password: [UInt8]?
+    private let places: HashingSlots
+    /// Calls that wait for the work.
+    private let callers = Atomic(0)
+
+    fileprivate init(of host: String, comparing password: [UInt8]?, in places: HashingSlots) {
+        self.host = host
+        self.password = password
+        self.places = places
+    }
+
+    /// Whether any call still waits.
+    var isWanted: Bool { callers.load(ordering: .relaxed) > 0 }
+
+    /// Lets a call wait for the work, before or after it has begun.
+    func join(_ call: any ServiceCall) {
+        callers.wrappingAdd(1, ordering: .relaxed)
+        call.work = .hashing(self)
+    }
+
+    /// A call has ended: work that has not begun, and that nobody waits for, is not done any more.
+    ///
+    /// Its place in the queue stays taken until it is its turn: else one host could fill the queue after all.
+    func abandon() { callers.wrappingSubtract(1, ordering: .relaxed) }
+
+    /// Does the work, if anybody waits for it, and gives the place back; on any thread, once.
+    func use(_ work: () -> [UInt8]?) -> [UInt8]? {
+        defer { giveBack() }
+        return isWanted ? work() : nil
+    }
+
+    /// Gives the place back; to be called only if `use` never is.
+    func giveBack() { places.giveBack(host, password) }
+}

@@ -1,0 +1,238 @@
+// RequestRouter+V2.swift: API v2 on one event loop: changes go to the leader, this member reads for itself.
+// Belongs here: who may ask, and the way of a request. Never here: the tree (Member/V2), forms (Server/HTTP).
+
+package import Calls
+package import Etcd
+package import Member
+internal import Storage
+
+/// Who asks something over API v2.
+package struct V2Client {
+    let credentials: Credentials
+    let load: ConnectionLoad?
+    let remoteAddress: String?
+    /// Who it is among the users of API v2; nil if it did not say.
+    let login: V2Login?
+    /// What it knows of a discovery service; nil for nothing.
+    private(set) var token: V2Token?
+
+    package init(
+        credentials: Credentials, load: ConnectionLoad?, remoteAddress: String? = nil,
+        login: V2Login? = nil
+    ) {
+        (self.credentials, self.load) = (credentials, load)
+        (self.remoteAddress, self.login) = (remoteAddress, login)
+    }
+
+    /// Somebody who knows a token, and is nobody else.
+    package init(knowing token: V2Token, load: ConnectionLoad?) {
+        self.init(credentials: Credentials(), load: load)
+        self.token = token
+    }
+}
+
+extension RequestRouter {
+    /// Refuses whoever is not "root" where the calls of v3 are checked: API v2 is no way around its users.
+    ///
+    /// - Parameter view: a state that was read, and whose users count; nil for what is published now.
+    /// - Returns: whether they are: then those of API v2 have no say.
+    @discardableResult
+    func admitV2(
+        _ client: V2Client, reading view: StoreView? = nil
+    ) throws(CallFailure) -> Bool {
+        let isEnabled =
+            if let view { try auth.isEnabled(reading: view) } else { try auth.isEnabled() }
+        guard isEnabled else { return false }
+        let caller = try auth.caller(client.credentials)
+        do throws(EtcdError) {
+            try auth.state.checkRoot(caller)
+        } catch {
+            throw CallFailure(error)
+        }
+        return true
+    }
+
+    /// The user who asks, as the audit log tells it; nil where there is none.
+    package func userName(of client: V2Client) -> String? {
+        if let login = client.login { return String(decoding: login.name.array, as: UTF8.self) }
+        return userName(of: callV2(client) { (_: Result<V2Answer, RPCStatus>) in })
+    }
+
+    /// A call of API v2.
+    ///
+    /// - Parameter report: gets the answer, once.
+    func callV2<Answer: WireDecodable>(
+        _ client: V2Client, _ report: @escaping (Result<Answer, RPCStatus>) -> Void
+    ) -> InnerCall {
+        InnerCall(
+            with: client.credentials, load: client.load, remoteAddress: client.remoteAddress,
+            expires: nil, isAwaited: true
+        ) {
+            report($0.flatMap(RequestRouter.read))
+        }
+    }
+
+    /// Has the leader carry out a command.
+    package func changeV2(
+        _ command: V2Command, by client: V2Client,
+        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+    ) -> any ServiceCall {
+        let call = callV2(client) { (result: Result<V2Answer, RPCStatus>) in
+            // An older release that leads all the same takes it for the end of a lease.
+            let isUnknown = result == .failure(EtcdError.leaseNotFound.status)
+            report(isUnknown ? .failure(Self.unknownToMember) : result)
+        }
+        do throws(CallFailure) {
+            if context.status.hasMemberWithoutV2Users {
+                // That may lead, and checks nobody.
+                let right = try rightV2(V2Need(of: command), by: client)
+                guard right == .empty else {
+                    desk.answer(call, right.encoded())
+                    return call
+                }
+            }
+            try submit(command, for: call, by: client)
+        } catch {
+            call.finish(error.status)
+        }
+        return call
+    }
+
+    /// Hands a command to the leader, whose answer ends the call.
+    func submit(
+        _ command: V2Command, for call: InnerCall, by client: V2Client
+    ) throws(CallFailure) {
+        var command = command
+        command.time = context.environment.wallClockNanoseconds
+        command.login = client.login
+        command.isByToken = client.token != nil
+        guard !context.status.hasMemberWithoutV2 else { throw CallFailure(Self.unknownToMember) }
+        let byteCount = command.path.count + command.value.count + command.previousValue.count
+        try desk.submit(call, .v2(command), byteCount)
+    }
+
+    private static let unknownToMember = RPCStatus(
+        .unimplemented, "a member is of a release without API v2: upgrade all of them")
+
+    /// Reads a key or a directory.
+    ///
+    /// - Parameters:
+    ///   - need: what its client has to be allowed.
+    ///   - isLinearizable: whether it has to show every change that was acknowledged before.
+    package func readV2(
+        _ path: V2Path, _ need: V2Need, isRecursive: Bool, isLinearizable: Bool,
+        by client: V2Client, _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+    ) -> (any ServiceCall)? {
+        answerV2(isLinearizable: isLinearizable, by: client, report) {
+            [self] () throws(CallFailure) in
+            if let answer = try readKeyV2(path, by: client) { return answer }
+            let now = context.environment.wallClockNanoseconds
+            return try readingV2(need, by: client) { (reader) throws(V2Failure) in
+                try reader.answer(at: path, isRecursive: isRecursive, now: now)
+            }
+        }
+    }
+
+    /// Answers the commonest request, for a key that is just there; nil if it is not that.
+    private func readKeyV2(
+        _ path: V2Path, by client: V2Client
+    ) throws(CallFailure) -> V2Answer? {
+        guard client.login == nil, context.status.totalBytes > 0, try !auth.isEnabled() else {
+            return nil
+        }
+        do throws(StorageError) {
+            return try context.store.once { (keys, view) throws(StorageError) in
+                // Users of v3 that came just now are looked at by the longer way.
+                try V2Reader(keys.tree).plainAnswer(at: path) { auth.isCurrent(view()) }
+            }
+        } catch {
+            context.store.report(error)
+            throw CallFailure(error)
+        }
+    }
+
+    /// Tells whether a client may have what it needs, by the users as every change before has left them.
+    package func checkV2(
+        _ need: V2Need, by client: V2Client,
+        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+    ) -> (any ServiceCall)? {
+        answerV2(isLinearizable: true, by: client, report) { [self] () throws(CallFailure) in
+            try rightV2(need, by: client)
+        }
+    }
+
+    /// Why a client may not have what it needs, by the users as they are here; empty if it may.
+    func rightV2(_ need: V2Need, by client: V2Client) throws(CallFailure) -> V2Answer {
+        try readingV2(need, by: client) { _ throws(V2Failure) in .empty }
+    }
+
+    /// - Returns: the call that waits for what has to be known first; nil if the answer is given.
+    private func answerV2(
+        isLinearizable: Bool, by client: V2Client,
+        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void,
+        _ body: @escaping () throws(CallFailure) -> V2Answer
+    ) -> (any ServiceCall)? {
+        guard isLinearizable, !context.status.readsLocally else {
+            report(Result(catching: body).mapError(\.status))
+            return nil
+        }
+        let call = callV2(client, report)
+        do throws(CallFailure) {
+            try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+                desk.answer(call, try body().encoded())
+            }
+        } catch {
+            call.finish(error.status)
+        }
+        return call
+    }
+
+    /// Makes a call of API v3 for a client of API v2.
+    package func askV3<Answer: WireDecodable>(
+        _ method: Method, _ request: some WireMessage, by client: V2Client,
+        _ report: @escaping (Result<Answer, RPCStatus>) -> Void
+    ) -> any ServiceCall {
+        let call = callV2(client, report)
+        receive(call, method, request.encoded())
+        return call
+    }
+
+    /// How many keys have ended because their time was over.
+    package func expiredV2() throws(CallFailure) -> Int64 {
+        guard context.status.totalBytes > 0 else { return 0 }
+        return try context.reading { (keys, _) throws(StorageError) in
+            try V2Reader(keys.tree).expired()
+        }
+    }
+
+    /// Reads the tree for a client that may have what it needs, in the state that is read.
+    package func readingV2(
+        _ need: V2Need, by client: V2Client, _ body: (V2Reader) throws(V2Failure) -> V2Answer
+    ) throws(CallFailure) -> V2Answer {
+        if let token = client.token, token.opens(need) { return try readingV2(body) }
+        let isAdministrator = try admitV2(client)
+        let (answer, view) = try viewingV2 { (reader) throws(V2Failure) in
+            if !isAdministrator { try reader.check(need, client.login) }
+            return try body(reader)
+        }
+        // What was read may be newer than the users that were asked.
+        try admitV2(client, reading: view)
+        return answer
+    }
+
+    /// Reads the tree as it is here; a refusal becomes its answer.
+    func readingV2(
+        _ body: (V2Reader) throws(V2Failure) -> V2Answer
+    ) throws(CallFailure) -> V2Answer {
+        try viewingV2(body).answer
+    }
+
+    private func viewingV2(
+        _ body: (V2Reader) throws(V2Failure) -> V2Answer
+    ) throws(CallFailure) -> (answer: V2Answer, view: StoreView) {
+        guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
+        return try context.reading { (keys, view) throws(StorageError) in
+            (try answeringV2 { () throws(V2Failure) in try body(V2Reader(keys.tree)) }, view)
+        }
+    }
+}

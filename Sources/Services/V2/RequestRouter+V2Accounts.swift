@@ -1,0 +1,125 @@
+// RequestRouter+V2Accounts.swift: users and roles of API v2 on one event loop.
+// Belongs here: reading requests, hashing before anything is passed on. Never here: what may be changed (Member/V2).
+// A password goes no further than this member: the log, and other members, see its hash alone.
+
+package import Calls
+internal import Etcd
+package import Member
+internal import Storage
+
+extension RequestRouter {
+    /// What a user of API v2 has to prove; nil where requests are not checked.
+    ///
+    /// - Returns: without a hash if there is no such user.
+    func userV2(_ name: [UInt8]) throws(CallFailure) -> V2Login? {
+        guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
+        return try context.reading { (keys, _) throws(StorageError) in
+            let reader = V2Reader(keys.tree)
+            do throws(V2Failure) {
+                guard try reader.checksUsers() else { return nil }
+                return V2Login(name: name, hash: try reader.passwordHash(of: name) ?? [])
+            } catch .store(let failure) {
+                throw failure
+            } catch {
+                // What can't be read is nobody.
+                return V2Login(name: name, hash: [])
+            }
+        }
+    }
+
+    /// Answers a question about users, roles, or whether requests are checked; anybody may ask for the last.
+    package func readV2(
+        _ account: V2Account, by client: V2Client
+    ) -> Result<V2Answer, RPCStatus> {
+        let answer = { (reader: V2Reader) throws(V2Failure) in try reader.answer(about: account) }
+        do throws(CallFailure) {
+            return .success(
+                account == .checks
+                    ? try readingV2(answer) : try readingV2(.root, by: client, answer))
+        } catch {
+            return .failure(error.status)
+        }
+    }
+
+    /// Has the leader change a user, a role, or whether requests are checked.
+    ///
+    /// - Parameter body: what is to become of it, as JSON; nil if it goes.
+    package func changeV2(
+        _ account: V2Account, _ body: [UInt8]?, by client: V2Client,
+        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+    ) -> any ServiceCall {
+        let call = callV2(client, report)
+        do throws(CallFailure) {
+            guard !context.status.hasMemberWithoutV2Users else {
+                throw CallFailure(Self.usersUnknownToMember)
+            }
+            // Nothing is read, and no password hashed, for just anybody.
+            let right = try rightV2(.root, by: client)
+            let change = right.refusal.map { .failure($0) } ?? Self.change(account, body)
+            switch change {
+            case .failure(let refusal): desk.answer(call, V2Answer(refusal).encoded())
+            case .success(let change):
+                guard let user = change.user, !user.password.isEmpty else {
+                    try submit(change.command, for: call, by: client)
+                    return call
+                }
+                try submit(user, change.command, for: call, by: client)
+            }
+        } catch {
+            call.finish(error.status)
+        }
+        return call
+    }
+
+    /// Hands a user to the leader, with the hash of its password in the place of that.
+    private func submit(
+        _ user: V2User, _ command: V2Command, for call: InnerCall, by client: V2Client
+    ) throws(CallFailure) {
+        try users.hash(call, user.password, for: .userAdd) { (hash) throws(CallFailure) in
+            var (user, command) = (user, command)
+            user.password = hash
+            command.value = Bytes(user.json)
+            try self.submit(command, for: call, by: client)
+        }
+    }
+
+    /// What a body asks for, checked in etcd's order; of a user also the user, whose password is still one.
+    private static func change(
+        _ account: V2Account, _ body: [UInt8]?
+    ) -> Result<(command: V2Command, user: V2User?), V2AccountRefusal> {
+        var command = V2Command(body == nil ? .delete : .put, account)
+        guard let body, account != .checks else { return .success((command, nil)) }
+        func refusal(_ text: String) -> Result<
+            (command: V2Command, user: V2User?), V2AccountRefusal
+        > {
+            .failure(V2AccountRefusal(400, text))
+        }
+        do throws(JSONError) {
+            if case .user(let name) = account {
+                let user = try V2User(json: body)
+                guard user.name.utf8.elementsEqual(name.utf8) else {
+                    return refusal("User JSON name does not match the name in the URL")
+                }
+                guard !user.isUpdate || (user.roles ?? []).isEmpty else {
+                    return refusal("User JSON contains both roles and grant/revoke")
+                }
+                command.value = Bytes(user.json)
+                return .success((command, user))
+            }
+            let role = try V2Role(json: body)
+            guard case .role(let name) = account, role.name.utf8.elementsEqual(name.utf8) else {
+                return refusal("Role JSON name does not match the name in the URL")
+            }
+            guard !role.isUpdate || role.permissions.isEmpty else {
+                return refusal("Role JSON contains both permissions and grant/revoke")
+            }
+            command.value = Bytes(role.json)
+            return .success((command, nil))
+        } catch {
+            return refusal("Invalid JSON in request body.")
+        }
+    }
+
+    private static let usersUnknownToMember = RPCStatus(
+        .unimplemented, "a member is of a release without users of API v2: upgrade all of them")
+}

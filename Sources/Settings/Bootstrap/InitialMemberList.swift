@@ -1,0 +1,111 @@
+// InitialMemberList.swift: who founds a cluster, by what members have registered at a discovery service.
+// Belongs here: the decision, from size and registrations. Never here: asking for them (Server/Bootstrap).
+// Source: etcd's server/etcdserver/api/v2discovery and v3discovery, with its texts.
+//
+// Registrations are never changed, and their order is that in which the service took them. So whatever moment of it
+// somebody sees, the first ones are the same: all founders come to the same list, however old their answers are.
+
+internal import Etcd
+
+/// One member at a discovery service.
+package struct Registration: Equatable, Sendable {
+    /// The member's id, as etcd writes it.
+    package let id: String
+    /// "name=url,name=url".
+    package let text: String
+    /// Later ones have greater numbers.
+    package let order: Int64
+
+    package init(id: String, text: String, order: Int64) {
+        (self.id, self.text, self.order) = (id, text, order)
+    }
+}
+
+/// Why a discovery service does not lead to a cluster.
+package enum RegistryError: Error, Equatable, CustomStringConvertible {
+    /// There is no such token, or its time is over.
+    case unknownToken(String)
+    case badSize(String)
+    /// The cluster has its founders without this member.
+    case full
+    /// What a member registered can't be read.
+    case malformed(Registration)
+    /// Two members have one name, or one URL.
+    case duplicate(name: String)
+    /// The same id with other names or URLs.
+    case registeredOtherwise(Registration)
+    /// What answers is no such service.
+    case foreign(String)
+    /// It refuses.
+    case refused(String)
+
+    package var description: String {
+        switch self {
+        case .unknownToken(let place):
+            "discovery: size key not found: \(place) does not know the token, or its time is over: ask for a new one"
+        case .badSize(let text): "discovery: size key is bad: \"\(text)\""
+        case .full:
+            "discovery: cluster is full: it has its founders without this member. To have it join them, start it "
+                + "with --discovery-fallback=join"
+        case .malformed(let found): "discovery: invalid peer URL: \"\(found.text)\" of \(found.id)"
+        case .duplicate(let name):
+            "discovery: found duplicate name: \(name), or its URL, is registered twice: give each member --name and "
+                + "--initial-advertise-peer-urls of its own, and use a new token"
+        case .registeredOtherwise(let found):
+            "discovery: found duplicate id: a member with these URLs is registered as \"\(found.text)\""
+        case .foreign(let reason): "discovery: bad discovery endpoint: \(reason)"
+        case .refused(let reason): "discovery: \(reason)"
+        }
+    }
+}
+
+/// What the registrations of a moment come to.
+package enum InitialMemberList: Equatable, Sendable {
+    /// Others have to register first.
+    case incomplete(found: Int)
+    /// These found the cluster.
+    case complete([InitialMember])
+
+    /// Finds the founders: the first ones that registered.
+    package init(_ registrations: [Registration], size: Int) throws(RegistryError) {
+        let first = registrations.sorted { ($0.order, $0.id) < ($1.order, $1.id) }.prefix(size)
+        guard first.count == size else {
+            self = .incomplete(found: first.count)
+            return
+        }
+        var members: [InitialMember] = []
+        for registration in first {
+            let found: [InitialMember]
+            do throws(ValueProblem) {
+                found = try InitialMember.list(registration.text)
+            } catch {
+                throw .malformed(registration)
+            }
+            guard found.count == 1, let member = found.first, !member.name.isEmpty else {
+                throw .malformed(registration)
+            }
+            let urls = members.flatMap(\.peerURLs)
+            guard !members.contains(where: { $0.name == member.name }),
+                !member.peerURLs.contains(where: urls.contains)
+            else { throw .duplicate(name: member.name) }
+            members.append(member)
+        }
+        self = .complete(members)
+    }
+
+    /// Reads how many found the cluster.
+    package static func size(_ text: String) throws(RegistryError) -> Int {
+        guard let size = Int(text), size > 0 else { throw .badSize(text) }
+        return size
+    }
+}
+
+extension Configuration {
+    /// What this member registers: its id, and name and URLs.
+    package var ownRegistration: (id: String, text: String) {
+        let id = ClusterIdentity.memberID(
+            peerURLs: initialAdvertisePeerURLs, token: initialClusterToken)
+        let text = initialAdvertisePeerURLs.map { "\(name)=\($0)" }.joined(separator: ",")
+        return (id.idText, text)
+    }
+}

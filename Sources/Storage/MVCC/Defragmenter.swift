@@ -1,0 +1,245 @@
+// Defragmenter.swift: putting together rows whose pages have become half empty, in small steps.
+// Belongs here: which rows move. Never here: when a pass begins, and its pace (Member/Background).
+// Source: sqlite.org/fileformat2.html, 1.6 (what of a row is on its table's own page). Measured with rows deleted at
+// random: of 256 bytes and two fifths gone, 97 % of the pages were still in use, and 62 % after a pass; ideal are 59 %.
+
+/// Takes rows out of the key tables and puts them in again unchanged, inside the writer's open transaction; confined to
+/// the replica loop.
+///
+/// SQLite merges a page with its neighbours only once two thirds of it are free, and between old revisions nothing is
+/// ever added: what compaction removes of small values may free hardly a page. Where rows are put in anew, SQLite fills
+/// a page before it takes the next one. Full pages are only read.
+public final class Defragmenter {
+    /// One way through the key tables, of which each step takes a part.
+    public struct Pass {
+        /// Rows that were met so far.
+        public fileprivate(set) var rowCount = 0
+        fileprivate var table = 0
+        /// Where it goes on in the table; nil at its beginning.
+        fileprivate var place: Value?
+
+        /// A pass that begins.
+        public init() {}
+    }
+
+    /// A column as it is stored.
+    fileprivate enum Value {
+        case integer(Int64)
+        case bytes([UInt8])
+        case null
+    }
+
+    private struct Table {
+        /// What comes before all keys.
+        let start: Value
+        /// The most bytes that a row may take of a page and have nothing elsewhere.
+        let wholeRowBytesMax: Int
+        /// Whether `sizes` has to read the other pages of a long row, too.
+        let readsLongRows: Bool
+        let columnCount: Int32
+        /// From a key on: each key, and what its row takes with all that SQLite adds.
+        ///
+        /// Behind a long key the numbers may be on another page: they are not looked at there.
+        let sizes: Statement
+        let select: Statement
+        let delete: Statement
+        let insert: Statement
+    }
+
+    /// Pages that are neighbours in a table.
+    private struct Run {
+        /// The rows that may move.
+        var keys: [Value] = []
+        /// The first key behind them; nil at the end of the table.
+        var next: Value?
+        var rowCount = 0
+        var pageCount = 0
+        /// All pages that were come to.
+        var visitCount = 0
+        /// Pages that the rows would fill one after the other.
+        private var neededCount = 0
+        private var filledBytes = 0
+
+        mutating func add(rowBytes: Int) {
+            rowCount += 1
+            filledBytes += rowBytes
+            guard neededCount == 0 || filledBytes > Defragmenter.pageBytes else { return }
+            neededCount += 1
+            filledBytes = rowBytes
+        }
+
+        /// Whether enough pages would become free.
+        var isLoose: Bool {
+            neededCount < pageCount
+                && (pageCount - neededCount) * Defragmenter.leastGainDivisor >= pageCount
+        }
+    }
+
+    /// Rows are moved where that frees one in so many pages: each byte freed costs some two to six of log.
+    public static let leastGainDivisor = 8
+    /// Pages that are looked at, and packed, together.
+    private static let pagesPerRun = 16
+    /// What rows can take of a page.
+    private static let pageBytes = PageLimits.pageBytes - 8
+    /// What is at least on the table's page of a row that is continued elsewhere, and what each further page has of it.
+    private static let longRowBytesMin = 489
+    private static let furtherPageBytes = PageLimits.pageBytes - 4
+    /// By so much the size of a row may be wrong.
+    private static let sizeTolerance = 32
+    /// Rows that are read in the time of a change, and changes that take as long as writing down a page.
+    private static let rowsPerChange = 4
+    private static let changesPerPage = 16
+
+    private let connection: Connection
+    private let tables: [Table]
+
+    /// The statements on a connection.
+    init(connection: Connection) {
+        self.connection = connection
+        let changes = Table(
+            start: .integer(0), wholeRowBytesMax: 4061, readsLongRows: false, columnCount: 7,
+            sizes: connection.statement(
+                """
+                SELECT rev, length(key) + ifnull(length(val), 0) + CASE WHEN length(key) < 400 \
+                THEN 29 + (prev <> 0) * 8 + (lease <> 0) * 8 ELSE 41 END \
+                FROM log WHERE rev >= ? ORDER BY rev
+                """),
+            select: connection.statement("SELECT * FROM log WHERE rev = ?"),
+            delete: connection.statement("DELETE FROM log WHERE rev = ?"),
+            insert: connection.statement("INSERT INTO log VALUES(?, ?, ?, ?, ?, ?, ?)"))
+        let keys = Table(
+            start: .bytes([]), wholeRowBytesMax: 1002, readsLongRows: true, columnCount: 5,
+            sizes: connection.statement(
+                """
+                SELECT key, length(key) + CASE WHEN length(key) < 400 \
+                THEN 26 + (lease <> 0) * 8 ELSE 34 END \
+                FROM cur WHERE key >= ? ORDER BY key
+                """),
+            select: connection.statement("SELECT * FROM cur WHERE key = ?"),
+            delete: connection.statement("DELETE FROM cur WHERE key = ?"),
+            insert: connection.statement("INSERT INTO cur VALUES(?, ?, ?, ?, ?)"))
+        tables = [changes, keys]
+    }
+
+    /// Goes on with a pass that has not ended; returns whether there is more of it.
+    ///
+    /// - Parameters:
+    ///   - limit: the step takes about as long as so many changes of keys, and up to 16 pages more.
+    ///   - pageLoadsMax: pages to read from the database file, and as many more.
+    public func step(
+        _ pass: inout Pass, limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
+    ) throws(StorageError) -> Bool {
+        let loads = connection.pageLoads
+        var work = 0
+        repeat {
+            let table = tables[pass.table]
+            let run = try measure(table, from: pass.place ?? table.start)
+            pass.rowCount += run.rowCount
+            var next = run.next
+            if run.isLoose {
+                let moved = try move(run, in: table) {
+                    connection.pageLoads - loads < pageLoadsMax
+                }
+                if moved < run.keys.count {
+                    next = run.keys[moved]
+                    pass.rowCount -= run.keys.count - moved
+                }
+                work += max(2 * run.rowCount, run.pageCount * Self.changesPerPage)
+            } else {
+                work += max(run.rowCount, run.visitCount) / Self.rowsPerChange
+            }
+            pass.place = next
+            if next == nil {
+                pass.table += 1
+                guard pass.table < tables.count else { return false }
+            }
+        } while work < limit && connection.pageLoads - loads < pageLoadsMax
+        return true
+    }
+
+    /// Reads keys and sizes of the rows on the next pages.
+    private func measure(_ table: Table, from start: Value) throws(StorageError) -> Run {
+        var run = Run()
+        defer { table.sizes.reset() }
+        table.sizes.bind(1, start)
+        _ = connection.takePageVisits()
+        while try table.sizes.step() {
+            let key = table.sizes.value(0)
+            let rowBytes = Int(table.sizes.integer(1))
+            let isWhole = rowBytes <= table.wholeRowBytesMax
+            let visits = connection.takePageVisits()
+            if visits > 0 {
+                guard run.pageCount < Self.pagesPerRun, run.visitCount < 2 * Self.pagesPerRun else {
+                    run.next = key
+                    break
+                }
+                run.visitCount += visits
+                // To the first row there are several.
+                if isWhole || !table.readsLongRows { run.pageCount += 1 }
+            }
+            run.add(rowBytes: Self.bytesOnPage(rowBytes, wholeRowMax: table.wholeRowBytesMax))
+            // To write the other pages of a long row anew would cost more than it frees.
+            if isWhole { run.keys.append(key) }
+        }
+        return run
+    }
+
+    /// How much of a row is on its table's own page.
+    private static func bytesOnPage(_ rowBytes: Int, wholeRowMax: Int) -> Int {
+        guard rowBytes > longRowBytesMin else { return rowBytes }
+        let rest = (rowBytes - longRowBytesMin) % furtherPageBytes
+        let bytes = longRowBytesMin + rest
+        return bytes > wholeRowMax + sizeTolerance ? longRowBytesMin : bytes
+    }
+
+    /// Takes out what a page and a quarter of it have, puts that in again, and so on.
+    ///
+    /// With less at a time SQLite does not merge pages, with more it fills them less. Where keys have leases each row
+    /// may need a page of their index, too: so it goes on only while it may, and says how many rows it has moved.
+    private func move(
+        _ run: Run, in table: Table, while mayGoOn: () -> Bool
+    ) throws(StorageError) -> Int {
+        let divisor = 4 * run.pageCount
+        let together = (5 * run.keys.count + divisor - 1) / divisor
+        var rest = run.keys[...]
+        while !rest.isEmpty {
+            var rows: [[Value]] = []
+            for key in rest.prefix(together) {
+                rows.append(try columns(of: key, in: table))
+                table.delete.bind(1, key)
+                try table.delete.run()
+            }
+            rest = rest.dropFirst(together)
+            for row in rows {
+                for (index, value) in row.enumerated() {
+                    table.insert.bind(Int32(index) + 1, value)
+                }
+                try table.insert.run()
+            }
+            guard mayGoOn() else { break }
+        }
+        return run.keys.count - rest.count
+    }
+
+    private func columns(of key: Value, in table: Table) throws(StorageError) -> [Value] {
+        defer { table.select.reset() }
+        table.select.bind(1, key)
+        guard try table.select.step() else { throw KeyReader.lostPlace }
+        return (0..<table.columnCount).map { table.select.value($0) }
+    }
+}
+
+extension Statement {
+    fileprivate func bind(_ index: Int32, _ value: Defragmenter.Value) {
+        switch value {
+        case .integer(let number): bind(index, number)
+        case .bytes(let bytes): bytes.withUnsafeBytes { bind(index, copying: $0) }
+        case .null: bindNull(index)
+        }
+    }
+
+    fileprivate func value(_ column: Int32) -> Defragmenter.Value {
+        if isNull(column) { return .null }
+        return isBytes(column) ? .bytes(Array(bytes(column))) : .integer(integer(column))
+    }
+}

@@ -1,0 +1,193 @@
+// MigrationVoteTests.swift: members that come from etcd agree on one of them, and lose nothing that was acknowledged.
+// Belongs here: the decision under loss, crashes and late members. Never here: files and processes.
+
+import Raft
+import Testing
+
+@testable import Etcd
+@testable import Member
+
+@Suite("Takeover: whose data counts")
+struct MigrationVoteTests {
+    @Test("a single member goes on with its own data at once")
+    func single() throws {
+        var vote = MigrationVote.sample(id: 1, voters: [1], last: 9)
+        #expect(vote.duty == .make)
+        vote.made(.sample(1), at: Tick(milliseconds: 5))
+        #expect(vote.state.founded == MigrationImage.sample(1).digest)
+    }
+
+    @Test("a member votes once a ballot, and never for one whose log ends before its own")
+    func rules() throws {
+        let now = Tick(milliseconds: 0)
+        var voter = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
+        var question = MigrationRequest.sample(from: 2, .vote, ballot: 1, last: 20)
+        #expect(voter.answer(to: question, at: now).isYes)
+        question.from = 3
+        #expect(voter.answer(to: question, at: now).objection == .promised)
+        var late = MigrationRequest.sample(from: 3, .vote, ballot: 2, last: 19)
+        #expect(voter.answer(to: late, at: now).objection == .ahead)
+        #expect(voter.state.ballot == 1)
+        late = .sample(from: 3, .vote, ballot: 2, last: 21)
+        #expect(voter.answer(to: late, at: now).isYes)
+        #expect(voter.state.ballot == 2)
+        #expect(voter.state.vote == 3)
+    }
+
+    @Test("pages that a member holds count as more than any log")
+    func held() throws {
+        let now = Tick(milliseconds: 0)
+        var holder = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
+        let hold = MigrationRequest.sample(from: 2, .hold, ballot: 4, last: 20, image: .sample(2))
+        #expect(!holder.answer(to: hold, at: now).isYes)
+        #expect(holder.duty == .fetch(.sample(2), from: 2))
+        holder.fetched(.sample(2))
+        #expect(holder.answer(to: hold, at: now).isYes)
+        let longer = MigrationRequest.sample(from: 3, .vote, ballot: 9, last: 30)
+        #expect(holder.answer(to: longer, at: now).objection == .ahead)
+    }
+
+    // Without this, a minority with a removed member founds a second cluster, where its log is two changes behind.
+    @Test("who holds pages asks for the votes of those that they were made with")
+    func voters() throws {
+        var now = Tick(milliseconds: 0)
+        var member = MigrationVote.sample(id: 3, voters: [1, 2, 3, 4, 5], last: 20)
+        var hold = MigrationRequest.sample(from: 4, .hold, ballot: 1, last: 21, image: .sample(4))
+        hold.voters = ([1, 2, 3, 4] as [UInt64]).map(\.idText)
+        _ = member.answer(to: hold, at: now)
+        member.fetched(.sample(4))
+        // The one that it followed falls silent, and it campaigns itself.
+        now = Tick(milliseconds: 10_000)
+        let text = member.state.text
+        #expect(MigrationState(text: text) == member.state)
+        let asked = member.question(at: now)
+        let question = try #require(asked)
+        for (other, isEnough) in [(2, false), (5, false), (1, true)] as [(UInt64, Bool)] {
+            let answer = MigrationResponse.with {
+                ($0.clusterID, $0.from, $0.isYes) = (7, other, true)
+            }
+            member.take(answer, to: question, at: now)
+            #expect((member.state.vote == 3) == isEnough)
+        }
+    }
+
+    @Test("a canvass promises nothing")
+    func canvass() throws {
+        var voter = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
+        let before = voter.state
+        let question = MigrationRequest.sample(from: 2, .canvass, ballot: 7, last: 20)
+        #expect(voter.answer(to: question, at: Tick(milliseconds: 0)).isYes)
+        #expect(voter.state == before)
+    }
+
+    @Test("members of other pasts are told apart, and wait")
+    func foreign() throws {
+        let now = Tick(milliseconds: 0)
+        var member = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
+        var question = MigrationRequest.sample(from: 2, .vote, ballot: 1, last: 40, first: 30)
+        #expect(member.answer(to: question, at: now).objection == .apart)
+        question = .sample(from: 2, .vote, ballot: 1, last: 40, term: 5)
+        #expect(member.answer(to: question, at: now).objection == .diverged)
+        // Another cluster that got just as far: only what the entries hold differs.
+        question = .sample(from: 2, .vote, ballot: 1, last: 40, content: 99)
+        #expect(member.answer(to: question, at: now).objection == .diverged)
+        question = .sample(from: 2, .vote, ballot: 1, last: 40)
+        question.clusterID = 8
+        #expect(member.answer(to: question, at: now).objection == .otherCluster)
+        #expect(member.state.vote == 0)
+    }
+
+    @Test("who was added later shows it by having all that is agreed here, and by its content")
+    func added() throws {
+        let member = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
+        func isContinued(_ question: MigrationRequest) -> Bool {
+            member.isContinued(by: question)
+        }
+        let question = MigrationRequest.sample(from: 4, .canvass, ballot: 1, last: 40)
+        #expect(isContinued(question))
+        #expect(isContinued(.sample(from: 4, .canvass, ballot: 1, last: 20)))
+        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 19)))
+        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 40, first: 21)))
+        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 40, term: 3)))
+        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 40, content: 99)))
+        // Terms alone show nothing.
+        var guess = question
+        guess.outline = EtcdLogOutline()
+        for index in 1...40 as ClosedRange<UInt64> {
+            guess.outline.append(index: index, term: 2, checksum: nil)
+        }
+        #expect(!isContinued(guess))
+        var other = question
+        other.clusterID = 8
+        #expect(!isContinued(other))
+        other = question
+        other.from = 1
+        #expect(!isContinued(other))
+    }
+
+    @Test("what was promised is read back as it was written")
+    func text() throws {
+        var state = MigrationState(.sample(last: 3000))
+        #expect(MigrationState(text: state.text) == state)
+        (state.ballot, state.vote) = (7, .max)
+        (state.image, state.imageBallot) = (.sample(3), 6)
+        state.founded = MigrationImage.sample(3).digest
+        #expect(MigrationState(text: state.text) == state)
+        #expect(MigrationState(text: "martlet takeover 2\n") == nil)
+        #expect(MigrationState(text: state.text + "something else\n") == nil)
+        #expect(MigrationState(text: "") == nil)
+    }
+
+    @Test(
+        "whatever is lost, late or restarted, one member's pages win, and nothing agreed is missing",
+        arguments: 0..<200)
+    func random(seed: Int) throws {
+        var town = MigrationCluster(seed: UInt64(seed))
+        try town.run()
+    }
+}
+
+extension MigrationImage {
+    /// Pages that a member made; each member's are others.
+    static func sample(_ maker: UInt64, ballot: UInt64 = 0) -> MigrationImage {
+        let text = String(maker &* 1_000_003 &+ ballot, radix: 16)
+        return MigrationImage(
+            digest: String(repeating: "0", count: 64 - text.count) + text, byteCount: 4096)
+    }
+}
+
+extension EtcdLogOutline {
+    /// A log in which all entries are known to be committed.
+    static func sample(
+        last: UInt64, first: UInt64 = 1, term: UInt64 = 2, content: UInt32 = 0
+    ) -> EtcdLogOutline {
+        var outline = EtcdLogOutline()
+        for index in first...max(first, last) {
+            outline.append(index: index, term: term, checksum: UInt32(index) ^ content)
+        }
+        outline.committed = last
+        return outline
+    }
+}
+
+extension MigrationVote {
+    static func sample(id: UInt64, voters: [UInt64], last: UInt64) -> MigrationVote {
+        MigrationVote(
+            identity: Identity(clusterID: 7, memberID: id), voters: voters,
+            state: MigrationState(.sample(last: last)), seed: id, now: Tick(milliseconds: 0))
+    }
+}
+
+extension MigrationRequest {
+    static func sample(
+        from: UInt64, _ kind: Kind, ballot: UInt64, last: UInt64, first: UInt64 = 1,
+        term: UInt64 = 2, content: UInt32 = 0, image: MigrationImage? = nil
+    ) -> MigrationRequest {
+        var question = MigrationRequest()
+        (question.clusterID, question.from, question.ballot) = (7, from, ballot)
+        question.kindNumber = kind.rawValue
+        question.image = image
+        question.outline = .sample(last: last, first: first, term: term, content: content)
+        return question
+    }
+}

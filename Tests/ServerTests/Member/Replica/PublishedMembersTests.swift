@@ -1,0 +1,67 @@
+// PublishedMembersTests.swift: what a member keeps of the others, and of its own line in their table.
+// Belongs here: the book alone. Never here: changes of the members (ReplicaMembersTests.swift).
+
+import Raft
+import Storage
+import Testing
+
+@testable import Member
+
+@Suite struct PublishedMembersTests {
+    private static let own = MemberRow(
+        id: 1, name: "one", peerURLs: ["http://a:1"], clientURLs: ["http://a:2"],
+        role: .voter)
+
+    private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
+
+    @Test("K9: a member writes itself down once, if the table can be read and has it otherwise")
+    func publish() {
+        var book = PublishedMembers(of: 1, publishing: Self.own)
+        var old = Self.own
+        old.name = ""
+        func begins() -> Bool { book.beginPublishing() }
+        #expect(!begins())
+        _ = book.take([old], removed: [], declared: .anyNumber)
+        #expect(begins() && !begins())
+        // Nothing came of it
+        book.published()
+        #expect(begins())
+        book.published()
+        book.lose()
+        #expect(!book.isKnown && !begins())
+        _ = book.take([Self.own], removed: [], declared: .anyNumber)
+        #expect(book.isKnown && !begins())
+    }
+
+    @Test("K5: a member hears once that it was removed")
+    func removed() {
+        var book = PublishedMembers(of: 1, publishing: Self.own)
+        let hears = [[2], [1, 2], [1, 2]].map { book.take([], removed: $0, declared: .anyNumber) }
+        #expect(hears == [false, true, false])
+    }
+
+    @Test("K6: a contact is steady some time after the last connection broke")
+    func contacts() {
+        var book = PublishedMembers(of: 1, publishing: Self.own)
+        let steady = ClusterView.steadyMilliseconds
+        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(0)) == .none)
+        book.connected(2, now: Self.tick(0))
+        book.connected(2, now: Self.tick(100))
+        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(steady - 1)) == .recent)
+        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(steady)) == .steady)
+        #expect(book.contact(with: 2, isHeard: false, now: Self.tick(steady)) == .silent)
+        book.disconnected(2, now: Self.tick(steady))
+        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(steady)) == .recent)
+        book.disconnected(2, now: Self.tick(steady))
+        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(3 * steady)) == .none)
+    }
+
+    @Test("K6: a learner is measured by what was agreed a while ago")
+    func promotion() {
+        var book = PublishedMembers(of: 1, publishing: Self.own)
+        func mark(_ commit: UInt64, at time: UInt64) -> UInt64 {
+            book.promotionMark(commit: LogIndex(commit), now: Self.tick(time), age: 1000).rawValue
+        }
+        #expect([mark(5, at: 1000), mark(9, at: 1999), mark(9, at: 2000)] == [5, 5, 9])
+    }
+}

@@ -1,0 +1,64 @@
+// AlarmRegistryTests.swift: which alarms end with their cause, and which only an operator ends.
+// Belongs here: the rules alone. Never here: what alarms forbid (ExecutorTests.swift), when a leader looks
+// (ReplicaBackgroundTests.swift).
+// Source: Rules.md M2-M4.
+
+import Storage
+import Testing
+
+@testable import Etcd
+@testable import Member
+
+@Suite struct AlarmRegistryTests {
+    private static let own: UInt64 = 7
+    private static let ownRow = AlarmRow(member: own, kind: 1)
+
+    private static func store() throws -> Connection {
+        let connection = try Connection(path: ":memory:")
+        try Schema.create(on: connection)
+        return connection
+    }
+
+    @Test("alarms: one that the store raised for two causes ends with the second, under any leader")
+    func causes() throws {
+        let connection = try Self.store()
+        var book = try AlarmRegistry(connection: connection, own: Self.own)
+        try book.raiseNoSpace(.disk)
+        #expect(book.rows == [Self.ownRow] && !book.isRaisedByQuota)
+        try book.raiseNoSpace(.quota)
+        // When another member leads
+        var next = try AlarmRegistry(connection: connection, own: 8)
+        #expect(next.isRaisedByQuota && next.isRaised(.noSpace) && next.kinds == 1 << 1)
+        try next.clearNoSpace(.quota)
+        #expect(next.rows == [Self.ownRow] && !next.isRaisedByQuota)
+        try next.clearNoSpace(.disk)
+        #expect(next.rows.isEmpty && next.kinds == 0)
+    }
+
+    @Test("alarms: one that an operator raised, too, is theirs to clear")
+    func operators() throws {
+        let connection = try Self.store()
+        var book = try AlarmRegistry(connection: connection, own: Self.own)
+        try book.raiseNoSpace(.quota)
+        try book.disownNoSpace(of: Self.own)
+        try book.raise(Self.ownRow)
+        #expect(!book.isRaisedByQuota)
+        // Then the store does not make it its own again
+        try book.raiseNoSpace(.quota)
+        #expect(!book.isRaisedByQuota)
+        try book.clearNoSpace(.quota)
+        #expect(book.rows == [Self.ownRow])
+        try book.clear(Self.ownRow)
+        #expect(book.rows.isEmpty)
+    }
+
+    @Test("alarms: what a leader raised that fails is the next one's from then on")
+    func leaders() throws {
+        let connection = try Self.store()
+        var book = try AlarmRegistry(connection: connection, own: Self.own)
+        try book.raiseNoSpace(.disk)
+        var next = try AlarmRegistry(connection: connection, own: 8)
+        try next.raiseNoSpace(.disk)
+        #expect(next.rows == [AlarmRow(member: 8, kind: 1)])
+    }
+}

@@ -1,0 +1,62 @@
+// AuthRegistryTests.swift: what was found out about the keys of leases, and when it is void.
+// Belongs here: the rules alone. Never here: who may do what (AuthTests.swift, AuthRandomTests.swift).
+// Source: Rules.md A2, A8.
+
+import Storage
+import Testing
+
+@testable import Etcd
+@testable import Member
+
+@Suite struct AuthRegistryTests {
+    private static let user = Array("u".utf8)
+    private static let role = Array("r".utf8)
+
+    /// A book with a user who may write all keys from "a" to "b".
+    private static func book() throws -> AuthRegistry {
+        let connection = try Connection(path: ":memory:")
+        try Schema.create(on: connection)
+        var book = try AuthRegistry(connection: connection)
+        try book.write { (table) throws(StorageError) in
+            try table.addRole(role)
+            try table.setPermission(
+                AuthPermissionRow(key: Array("a".utf8), rangeEnd: Array("b".utf8), kind: .write),
+                of: role)
+            try table.setUser(AuthUserRow(name: user, hash: [], roles: [role]))
+        }
+        return book
+    }
+
+    @Test("auth: a change is read back, and counted unless it only switches checks on")
+    func changes() throws {
+        var book = try Self.book()
+        #expect(book.state.revision == 2 && book.state.user(Self.user)?.roles == [Self.role])
+        try book.write(raisesRevision: false) { (table) throws(StorageError) in
+            try table.setEnabled(true)
+        }
+        #expect(book.state.revision == 2 && book.state.isEnabled)
+    }
+
+    @Test("auth: a grant covers a lease until a key of others hangs on it, or it ends")
+    func keys() throws {
+        var book = try Self.book()
+        let grant = try #require(book.state.grant(of: Self.user))
+        #expect(!book.covers(7, grant))
+        for lease in [7, 8] as [Int64] { book.note(grant, covering: lease) }
+        book.attached("a1", to: 7)
+        #expect(book.covers(7, grant))
+        book.attached("b1", to: 7)
+        #expect(!book.covers(7, grant) && book.covers(8, grant))
+        book.ended(8)
+        #expect(!book.covers(8, grant))
+    }
+
+    @Test("auth: what was found out about leases is void with the users it is of")
+    func users() throws {
+        var book = try Self.book()
+        let grant = try #require(book.state.grant(of: Self.user))
+        book.note(grant, covering: 7)
+        try book.write { (table) throws(StorageError) in try table.removeRole(Self.role) }
+        #expect(!book.covers(7, grant))
+    }
+}

@@ -1,0 +1,44 @@
+// LoginRegistryTests.swift: a login ends in the table and on the clock at once.
+// Belongs here: the rule alone. Never here: deadlines (LoginClockTests.swift), tokens (AuthTests.swift).
+// Source: Rules.md A4.
+
+import Storage
+import Testing
+
+@testable import Member
+
+@Suite struct LoginRegistryTests {
+    private static func row(_ digest: UInt8, of user: UInt8) -> AuthTokenRow {
+        AuthTokenRow(digest: [digest], user: [user], index: 0)
+    }
+
+    private static func book(on connection: Connection, at time: UInt64) throws -> LoginRegistry {
+        try LoginRegistry(
+            connection: connection, lifetimeMilliseconds: 100, now: Tick(milliseconds: time))
+    }
+
+    @Test("logins: the rows are those that have time left, also for the next leader")
+    func rows() throws {
+        let connection = try Connection(path: ":memory:")
+        try Schema.create(on: connection)
+        func digests() throws -> [[UInt8]] {
+            try AuthTokenTable(connection: connection).all().map(\.digest)
+        }
+        var book = try Self.book(on: connection, at: 0)
+        for (digest, user) in [(1, 7), (2, 7), (3, 8), (4, 8)] as [(UInt8, UInt8)] {
+            try book.add(Self.row(digest, of: user), now: Tick(milliseconds: 0))
+        }
+        try book.endAll(of: [7])
+        try book.end([[3], [9]])
+        #expect(try digests() == [[4]])
+        #expect(book.clock.count == 1)
+        // When another leads, which does not know when it was used
+        var next = try Self.book(on: connection, at: 50)
+        #expect(next.clock.nextDeadline == Tick(milliseconds: 150))
+        next.keepDeadlines(of: book.clock)
+        #expect(next.clock.nextDeadline == Tick(milliseconds: 100))
+        try next.endAll()
+        #expect(try digests().isEmpty)
+        #expect(next.clock.count == 0)
+    }
+}
