@@ -156,9 +156,8 @@ enum Rules {
                         "Sources/Member", "Sources/Services",
                     ])
                 case _ where module.hasPrefix("NIO"):
-                    !file.isBelow([
-                        "Sources/Transport", "Sources/Server/Runtime", "Sources/Server/Main",
-                    ])
+                    !file.isBelow(["Sources/Transport", "Sources/Server"])
+                        || file.isBelow(deterministicFolders)
                 default: false
                 }
             if isWrong { complaints.append("\(file.place(index)): must not import \(module)") }

@@ -15,7 +15,6 @@ import Testing
     /// Files that may switch off the compiler's check of sharing; each names the owner that guards
     /// it.
     private static let uncheckedAllowed: Set<String> = [
-        "Sources/Transport/TLS/PeerCertificate.swift",
         "Simulation/Disk/SimulatedDisk.swift",
         "Simulation/Node/MemberProcess.swift",
         "Simulation/Run/System.swift",
@@ -26,26 +25,26 @@ import Testing
         "Sources/Member/Auth/JWTMethod.swift",
         "Sources/Member/Host/HostedMember.swift",
         "Sources/Member/Lease/SharedLeases.swift",
-        "Sources/Member/Replica/ReplicaInbox.swift",
+        "Sources/Member/Requests/ReplicaInbox.swift",
         "Sources/Member/Store/CheckpointWork.swift",
         "Sources/Query/Query.swift",
         "Sources/Query/ViewModule.swift",
         "Sources/Raft/RaftBug.swift",
+        "Sources/Server/Backup/BackupScheduler.swift",
+        "Sources/Server/Bootstrap/InitialMemberCheck.swift",
+        "Sources/Server/K8sDqlite/ClusterFiles.swift",
         "Sources/Server/Logging/LineWriter.swift",
-        "Sources/Server/Runtime/BackupScheduler.swift",
-        "Sources/Server/Runtime/Checkpointer.swift",
-        "Sources/Server/Runtime/ClientPorts.swift",
-        "Sources/Server/Runtime/ClusterFiles.swift",
-        "Sources/Server/Runtime/EarlyPeerPorts.swift",
-        "Sources/Server/Runtime/InitialMemberCheck.swift",
-        "Sources/Server/Runtime/LoopDispatcher.swift",
-        "Sources/Server/Runtime/PeerNetwork.swift",
-        "Sources/Server/Runtime/Process.swift",
-        "Sources/Server/Runtime/ReplicaLoop.swift",
-        "Sources/Server/Runtime/SnapshotExchange.swift",
-        "Sources/Server/Runtime/SnapshotReceiver.swift",
-        "Sources/Server/Runtime/SnapshotSender.swift",
-        "Sources/Server/Runtime/MigrationSession.swift",
+        "Sources/Server/Loops/ClientPorts.swift",
+        "Sources/Server/Loops/LoopDispatcher.swift",
+        "Sources/Server/Loops/ReplicaLoop.swift",
+        "Sources/Server/Migration/MigrationSession.swift",
+        "Sources/Server/Node/Checkpointer.swift",
+        "Sources/Server/Peers/EarlyPeerPorts.swift",
+        "Sources/Server/Peers/PeerNetwork.swift",
+        "Sources/Server/Peers/SnapshotExchange.swift",
+        "Sources/Server/Peers/SnapshotReceiver.swift",
+        "Sources/Server/Peers/SnapshotSender.swift",
+        "Sources/Server/Process/Process.swift",
         "Sources/Storage/Disk/Monitor.swift",
         "Sources/Storage/Pages/MetaFile.swift",
         "Sources/Storage/Pages/PageStore.swift",
@@ -64,6 +63,7 @@ import Testing
         "Sources/Transport/Peer/PeerHandshake.swift",
         "Sources/Transport/Peer/PeerSession.swift",
         "Sources/Transport/TLS/ByteBufferBIO.swift",
+        "Sources/Transport/TLS/PeerCertificate.swift",
         "Sources/Transport/TLS/TLSContext.swift",
         "Sources/Transport/TLS/TLSHandler.swift",
         "Tests/StorageTests/PageConcurrencyTests.swift",
@@ -220,11 +220,12 @@ import Testing
         #expect(complaints(Rules.imports, "Sources/Member/A.swift", "import Transport") == 1)
         #expect(complaints(Rules.imports, "Sources/Services/A.swift", "import Machine") == 1)
         #expect(complaints(Rules.imports, "Sources/Offline/A.swift", "import Machine") == 0)
-        #expect(complaints(Rules.imports, "Sources/Server/HTTP/A.swift", "import NIOCore") == 1)
+        #expect(complaints(Rules.imports, "Sources/Server/Gateway/A.swift", "import NIOCore") == 1)
         #expect(
-            complaints(Rules.imports, "Sources/Server/HTTP/A.swift", "import struct NIOCore.B") == 1
+            complaints(Rules.imports, "Sources/Server/Gateway/A.swift", "import struct NIOCore.B")
+                == 1
         )
-        #expect(complaints(Rules.imports, "Sources/Server/Runtime/A.swift", "import NIOCore") == 0)
+        #expect(complaints(Rules.imports, "Sources/Server/Loops/A.swift", "import NIOCore") == 0)
     }
 
     @Test("rule: paths of a machine are found, parts of other paths are not")
