@@ -10,6 +10,13 @@ enum CodeText {
         return scanner.run()
     }
 
+    /// The string literals alone, each in one pair of quotes and on its own lines.
+    static func strings(_ text: String) -> String {
+        var scanner = Scanner(Array(text.utf8))
+        _ = scanner.run()
+        return String(decoding: scanner.strings, as: UTF8.self)
+    }
+
     private struct Scanner {
         private static let newline = UInt8(ascii: "\n")
         private static let quote = UInt8(ascii: "\"")
@@ -22,6 +29,7 @@ enum CodeText {
         private var place = 0
         private var output: [UInt8] = []
         private var comments: [UInt8] = []
+        private(set) var strings: [UInt8] = []
 
         init(_ input: [UInt8]) {
             self.input = input
@@ -41,7 +49,10 @@ enum CodeText {
                     skipStringOrTake()
                 } else {
                     output.append(byte)
-                    if byte == Self.newline { comments.append(byte) }
+                    if byte == Self.newline {
+                        comments.append(byte)
+                        strings.append(byte)
+                    }
                     place += 1
                 }
             }
@@ -87,11 +98,13 @@ enum CodeText {
             let quotes = repeats(Self.quote, 3, at: place + pounds) ? 3 : 1
             place += pounds + quotes
             output += [Self.quote, Self.quote]
+            strings.append(Self.quote)
             while place < input.count {
                 if repeats(Self.quote, quotes, at: place),
                     repeats(Self.pound, pounds, at: place + quotes)
                 {
                     place += quotes + pounds
+                    strings.append(Self.quote)
                     return
                 }
                 // An escape hides the byte after it; with pounds only an escape that has them too.
@@ -99,6 +112,7 @@ enum CodeText {
                     place += pounds + 1
                 }
                 guard place < input.count else { return }
+                if input[place] != Self.newline { strings.append(input[place]) }
                 keepLineBreak()
                 place += 1
             }
@@ -108,6 +122,7 @@ enum CodeText {
             guard input[place] == Self.newline else { return }
             output.append(Self.newline)
             comments.append(Self.newline)
+            strings.append(Self.newline)
         }
     }
 }

@@ -9,7 +9,7 @@ import Testing
         ("header", Rules.header), ("size", Rules.size), ("function length", Rules.functionLength),
         ("forbidden words", Rules.forbiddenWords), ("determinism", Rules.determinism),
         ("imports", Rules.imports), ("machine paths", Rules.machinePaths),
-        ("unchecked owner", Rules.uncheckedOwner),
+        ("unchecked owner", Rules.uncheckedOwner), ("private words", Wording.privateWords),
     ]
 
     /// Files that may switch off the compiler's check of sharing; each names the owner that guards
@@ -80,6 +80,31 @@ import Testing
         for (name, rule) in Self.rules {
             let complaints = files.flatMap(rule)
             #expect(complaints.isEmpty, "\(name):\n\(complaints.joined(separator: "\n"))")
+        }
+    }
+
+    @Test("tree: no folder of Swift sources has more than 40 of them side by side")
+    func folderSizes() throws {
+        let sources = try SourceTree.files.get().filter { $0.path.hasSuffix(".swift") }
+        let folders = Dictionary(grouping: sources) { String($0.path.dropLast($0.name.count)) }
+        let crowded = folders.filter { $0.value.count > 40 }.keys.sorted()
+        #expect(crowded.isEmpty)
+    }
+
+    @Test("rule: private words are found in pages and strings, not in names or comments")
+    func privateWords() {
+        for text in ["It starts anew.", "The Founders vote", "`gone for good`", "it is mended"] {
+            #expect(complaints(Wording.privateWords, "A.md", text) == 1, "\(text)")
+        }
+        for text in ["`takeover`", "DIR/takeover", "founders.txt", "We recommend it", "not found"] {
+            #expect(complaints(Wording.privateWords, "A.md", text) == 0, "\(text)")
+        }
+        let logged = "// one\nlog(\"starting anew\")"
+        let found = Wording.privateWords(SourceFile(path: "Sources/A.swift", text: logged))
+        #expect(found == ["Sources/A.swift:2: \"anew\"; write again"])
+        #expect(complaints(Wording.privateWords, "Tests/A.swift", logged) == 0)
+        for code in ["let founders = 1 // anew", "open(\"takeover\")"] {
+            #expect(complaints(Wording.privateWords, "Sources/A.swift", code) == 0, "\(code)")
         }
     }
 
