@@ -116,7 +116,7 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     package static func advertisedList(_ text: String) throws(ValueProblem) -> [EndpointURL] {
         let urls = try list(text)
         guard urls.allSatisfy({ !$0.host.isEmpty }) else {
-            throw ValueProblem(expected: "a host in each URL, as others cannot connect to none")
+            throw ValueProblem(expected: "a host in each URL, so that others can connect to it")
         }
         return urls
     }

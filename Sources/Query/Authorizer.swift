@@ -6,7 +6,8 @@ internal import CSQLite
 
 /// Looks at one statement while it is compiled.
 final class Authorizer {
-    static let onlyReads = "SQL only reads here: change keys by the API of etcd, as etcdctl does"
+    static let onlyReads =
+        "SQL is read-only: change keys through the etcd API, for example with etcdctl"
 
     /// Sources without a column that is asked for: tables, or names that WITH gives.
     private(set) var sources: Set<String> = []
@@ -53,7 +54,7 @@ final class Authorizer {
     }
 
     func refuse(table name: String) {
-        refusal = refusal ?? "there is no table \(name) here: .help lists those that there are"
+        refusal = refusal ?? "there is no table \(name) here: .help lists the tables"
     }
 
     /// Functions that reach outside of the statement, or that take hours on long JSON.

@@ -32,13 +32,13 @@ extension MemberFigures {
     static let tables = [
         (
             name: "prefixes",
-            summary: "who fills the store: keys by the first two parts of their names",
+            summary: "space usage by key prefix (the first two path segments)",
             columns: ["prefix", "keys", "bytes", "writes_per_second"]
         ),
         (
             name: "clients",
             summary:
-                "who asks this member: requests and bytes a second, and how long a request takes",
+                "clients of this member: requests and bytes per second, and request latency",
             columns: ["address", "user", "requests", "received", "sent", "milliseconds"]
         ),
     ]

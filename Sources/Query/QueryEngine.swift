@@ -60,7 +60,7 @@ final class QueryEngine: QueryExecution {
                 for column in 0..<sqlite3_column_count(statement) {
                     write(column, &writer)
                     guard writer.count <= Query.partBytesMax else {
-                        throw .tooDear("a row of the answer is too long: ask for fewer columns")
+                        throw .tooDear("a result row is too long: select fewer columns")
                     }
                 }
                 continue
@@ -189,7 +189,7 @@ extension QueryEngine {
             if ["OpenRead", "OpenWrite", "ReopenIdx"].contains(step),
                 sqlite3_column_int(program, 4) == 0
             {
-                throw .refused("there is no such table here: .help lists those that there are")
+                throw .refused("there is no such table here: .help lists the tables")
             }
         }
         guard code == SQLITE_DONE else { throw failure(code) }
@@ -202,11 +202,11 @@ extension QueryEngine {
         case SQLITE_INTERRUPT: return .stopped
         case SQLITE_NOMEM:
             return .tooDear(
-                "the query needs more memory than it may have: sort and group fewer rows, or shorter ones"
+                "the query exceeds its memory limit: sort and group fewer rows, or shorter ones"
             )
         default:
             guard let connection, let message = sqlite3_errmsg(connection.handle) else {
-                return .refused("SQLite refuses it: result \(code)")
+                return .refused("SQLite rejected the statement: result code \(code)")
             }
             let bytes = UnsafeRawBufferPointer(start: message, count: strlen(message))
             return .refused(QueryFailure.reason(bytes))

@@ -11,7 +11,7 @@ extension View {
     private static let bias = Schema.versionBias
 
     private static let keys = View(
-        name: "keys", summary: "every key as it is",
+        name: "keys", summary: "the current state of every key",
         source: "cur c LEFT JOIN log l ON l.rev = c.rev", filter: "c.ver > \(bias)",
         rowID: "c.rev", order: "c.key",
         columns: [
@@ -66,7 +66,7 @@ extension View {
         ])
 
     static let kine = View(
-        name: "kine", summary: "the history as k8s-dqlite and kine have it",
+        name: "kine", summary: "the history in the schema of k8s-dqlite and kine",
         source: "log l", rowID: "l.rev", order: "l.rev", isHistory: true,
         columns: [
             Column("id", "INTEGER", main("l.rev"), by: .revision("l.rev")),

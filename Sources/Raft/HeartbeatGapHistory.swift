@@ -1,6 +1,6 @@
-// HeartbeatGapHistory.swift: how long others were silent lately, and lived.
-// Belongs here: the longest silence and when it is forgotten. Never here: what follows (RaftNode+Suspicion.swift).
-// Why: where packets are lost or processors are busy, silence means less than elsewhere.
+// HeartbeatGapHistory.swift: recent heartbeat gaps of members that turned out to be alive.
+// Belongs here: the longest gap and when it expires. Never here: the failure detector (RaftNode+Suspicion.swift).
+// Why: with packet loss or busy CPUs, missed heartbeats are weaker evidence of a failure.
 
 /// The longest silence of a leader, or of a quorum, that ended by itself.
 struct HeartbeatGapHistory: Sendable {

@@ -46,7 +46,7 @@ def test_a_leader_with_a_slow_disk_hands_over(slowable: Cluster) -> None:
         victim = slowable.members[slowable.leader()]
         victim.slow_disk(SLOW_MILLISECONDS)
         others = [member for member in slowable.members if member is not victim]
-        wait_until(lambda: "does not finish a write" in victim.log(), "the leader says why it goes")
+        wait_until(lambda: "a disk write on this member has stalled" in victim.log(), "the leader says why it goes")
         slowable.wait_agreed(others)
         assert slowable.members[slowable.leader()] is not victim
         load.recover(others)
@@ -115,7 +115,7 @@ def test_a_lone_member_whose_disk_hangs_is_not_ready(shim: Path) -> None:
         member.slow_disk(15_000)
         put = pool.submit(alone.client(member).put, b"k", b"after")
         wait_until(lambda: requests.get(ready, timeout=20).status_code == 503, "it says so", 20)
-        assert "the disk does not finish a write" in requests.get(ready, timeout=20).text
+        assert "a disk write has stalled" in requests.get(ready, timeout=20).text
         member.slow_disk(0)
         with rejected("UNAVAILABLE", "etcdserver: request timed out"):
             put.result()
@@ -304,6 +304,6 @@ def test_a_member_that_meets_another_history_stops(tmp_path: Path) -> None:
             client.put(b"k", b"second %d" % number)
         newest.start(wait=False)
         assert newest.wait_exit() != 0
-        assert "two histories met" in newest.log()
+        assert "log divergence" in newest.log()
         client.put(b"k", b"third")
         three.check_same()

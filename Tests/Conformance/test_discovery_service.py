@@ -198,7 +198,7 @@ def test_where_users_are_checked_a_url_takes_one_and_founders_none():
         users.make("ann", (READWRITE, b"\0", b"\0"))
         for headers in ({}, basic("ann", "ann-secret"), basic("root", "wrong")):
             refusal = V2(service.endpoint, headers)("GET", "/new?size=1")
-            assert refusal.status == 401 and "ask as root" in refusal.text
+            assert refusal.status == 401 and "send the request as root" in refusal.text
         url = V2(service.endpoint, basic("root", ROOT_PASSWORD))("GET", "/new?size=1").text
         token = "/" + url.rpartition("/")[2]
         ask = V2(service.endpoint)

@@ -148,7 +148,7 @@ def test_strangers_do_not_join(town, tmp_path):
     other.write_text("another secret, and long enough")
     town.members[1].flags = [town.flags[0], f"--martlet-join-token-file={other}"]
     town.start(1)
-    wait_until(lambda: "is not that of this member" in town.members[1].log(), "the stranger is told why")
+    wait_until(lambda: "does not match this member's" in town.members[1].log(), "the stranger is told why")
     assert town.roles() == voters(0)
     town.members[1].stop()
     town.members[1].flags = town.flags[:1]

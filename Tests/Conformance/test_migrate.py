@@ -287,7 +287,7 @@ def test_a_server_that_takes_connections_but_never_answers(tmp_path: Path) -> No
         done = subprocess.run([binary(), "snapshot", "save", tmp_path / "none.db",
                                f"--endpoints=127.0.0.1:{silent.getsockname()[1]}"],
                               capture_output=True, text=True, timeout=60)
-    assert done.returncode != 0 and "nothing answers" in done.stderr, done
+    assert done.returncode != 0 and "the server does not respond" in done.stderr, done
     assert not (tmp_path / "none.db").exists()
 
 

@@ -237,7 +237,7 @@ def test_a_member_that_kept_its_store_does_not_undo_a_restore_of_the_others(hist
         start_as(binary(), restored[1])
         cluster.wait_agreed(restored)
         assert [get(cluster, member, b"k") for member in restored] == [b"newer"] * 2
-        refusal = {"bootstrapped": "another beginning", "migrated": "different migrations",
+        refusal = {"bootstrapped": "another cluster incarnation", "migrated": "different migrations",
                    "etcd": "cluster that was restored"}[history]
         wait_until(lambda: refusal in stale.log(), "the stale member is refused")
 

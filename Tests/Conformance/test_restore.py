@@ -319,7 +319,7 @@ def test_a_killed_restore_leaves_nothing_that_serves(snapshots: Path, tmp_path: 
         if (server.data_dir / "member/martlet/UNFINISHED").exists() and not is_owned:
             outcomes.add("half")
             server.start(wait=False)
-            assert server.wait_exit() == 1 and "half of a store" in server.log()
+            assert server.wait_exit() == 1 and "is incomplete: a restore" in server.log()
             # The same command begins anew.
             subprocess.run(command, check=True, capture_output=True)
         elif not is_owned:
@@ -495,7 +495,7 @@ def test_recover_refuses_what_it_cannot_do(tmp_path: Path) -> None:
         bad = bytearray(good)
         bad[len(bad) // 2] ^= 1
         (server.data_dir / "db").write_bytes(bad)
-        refused("recover", f"--data-dir={server.data_dir}", "--yes", saying=r"page \d+ .* is damaged")
+        refused("recover", f"--data-dir={server.data_dir}", "--yes", saying=r"page \d+ .* is corrupt")
         (server.data_dir / "db").write_bytes(good)
         server.start()
         assert client.revision() > 1
@@ -530,7 +530,7 @@ def test_a_killed_recovery_is_done_again_or_had_not_begun(tmp_path: Path) -> Non
             outcomes.add("old" if is_old else "new")
         except AssertionError:
             # The pages are of the new cluster already, the identity is not: it says what to do.
-            assert "half of a store" in server.log(), server.log()
+            assert "is incomplete: a restore" in server.log(), server.log()
             outcomes.add("half")
             is_old = False
             if dice.random() < 0.5:

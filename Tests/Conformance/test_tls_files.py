@@ -107,7 +107,7 @@ def test_a_changed_ca_counts_without_a_restart_and_a_broken_one_does_not(
         assert server.keeps_out(foreign, ours)
         server.replace_ca(ours, theirs)
         wait_until(lambda: server.lets_in(foreign, ours), "the second CA counts", 15)
-        wait_until(lambda: "changed certificates are in use" in server.log(), "the log says so", 20)
+        wait_until(lambda: "reloaded certificates for new connections" in server.log(), "the log says so", 20)
         server.ca.write_text("no certificate\n")
         wait_until(lambda: not server.lets_in(foreign, ours) or
                    "changed certificates were not loaded" in server.log(), "it is told", 15)
@@ -162,7 +162,7 @@ def test_a_list_that_has_run_out_still_counts_and_is_told(ours, pairs, tmp_path,
     with Secured(tmp_path, f"--client-crl-file={crl}", ca=ours, pair=pairs["server"]) as server:
         assert server.lets_in(pairs["good"], ours)
         assert server.keeps_out(pairs["bad"], ours)
-        assert "has run out" in server.log()
+        assert "has expired" in server.log()
 
 
 @pytest.mark.martlet
@@ -170,7 +170,7 @@ def test_a_list_of_another_authority_is_told_and_refuses_nobody(ours, theirs, pa
     crl = shutil.copy(theirs.revoke(pairs["good"]), tmp_path / "list")
     with Secured(tmp_path, f"--client-crl-file={crl}", ca=ours, pair=pairs["server"]) as server:
         assert server.lets_in(pairs["good"], ours)
-        assert "issued by none of the authorities" in server.log()
+        assert "issued by none of the CAs" in server.log()
 
 
 @pytest.mark.martlet

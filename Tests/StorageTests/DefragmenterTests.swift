@@ -1,5 +1,5 @@
-// DefragmenterTests.swift: rows that move together once compaction has left their pages half empty.
-// Belongs here: how many pages that frees, and that no row changes. Never here: when it is done (DefragmentationTests.swift).
+// DefragmenterTests.swift: repacking rows after compaction has left their pages half empty.
+// Belongs here: the pages freed, and that no row changes. Never here: scheduling (DefragmentationTests.swift).
 // Why: if two fifths of all values of 256 bytes are deleted and compacted away, 97 % of the pages stay in use.
 
 import Storage

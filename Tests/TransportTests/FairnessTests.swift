@@ -108,7 +108,7 @@ struct FairnessTests {
 
         #expect(harness.connection.bufferedBytes == 2 * 600_005)
         #expect(calls[2].stream.grpcStatus == 8)
-        #expect(calls[2].stream.grpcMessage == "too many answers of this connection are unread")
+        #expect(calls[2].stream.grpcMessage == "too many responses on this connection are unread")
         try harness.close()
     }
 
@@ -172,7 +172,7 @@ struct FairnessTests {
         #expect(
             hog.log.all == [
                 .overloaded(
-                    peer: "10.0.0.1:1234", reason: "4399905 bytes of answers are unread")
+                    peer: "10.0.0.1:1234", reason: "4399905 bytes of responses are unread")
             ])
         try other.close()
         try hog.close()

@@ -98,7 +98,7 @@ struct KeepaliveTests {
         #expect(
             harness.log.all == [
                 .connectionTimedOut(
-                    peer: "10.0.0.1:1234", phase: "no answer to a keepalive ping")
+                    peer: "10.0.0.1:1234", phase: "no response to a keepalive ping")
             ])
         try harness.close()
     }

@@ -160,7 +160,7 @@ struct PeerConnectionTests {
         #expect(!link.isConnected)
         #expect(!link.send([(1, [1])]))
         #expect(one.events.has("is lost: the other side closed it"))
-        #expect(two.events.has("is lost: this member stops"))
+        #expect(two.events.has("is lost: this member is stopping"))
         #expect(one.events.has("Connection refused"))
 
         _ = try two.listen(port: url.port)
@@ -182,7 +182,7 @@ struct PeerConnectionTests {
         link.connection?.reset()
 
         #expect(eventually { one.handler.closed.count == 1 && two.handler.closed.count == 1 })
-        #expect(one.events.has("is lost: the other side was silent for too long"))
+        #expect(one.events.has("is lost: the other side was unresponsive for too long"))
         #expect(two.events.has("is lost: Connection reset by peer"))
         #expect(eventually { link.isConnected })
         try one.stop()
@@ -274,7 +274,7 @@ struct PeerConnectionTests {
         #expect(eventually { one.handler.closed.count == 1 && two.handler.closed.count == 1 })
         #expect(one.handler.closed.first?.channel == .log)
         #expect(newer.isOpen)
-        #expect(two.events.has("a newer connection of the same member took its place"))
+        #expect(two.events.has("a newer connection from the same member replaced it"))
         #expect(two.listener?.connectionCount == 2)
         try one.stop()
         try twin.stop()

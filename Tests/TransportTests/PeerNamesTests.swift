@@ -139,7 +139,7 @@ struct PeerNamesTests {
         hasty.limits.lookupNanoseconds = 50_000_000
         hasty.limits.lookupAgainNanoseconds = 50_000_000
         let early = try failure(dial(hasty, "two.example", port))
-        #expect(early.contains("DNS does not answer for two.example"))
+        #expect(early.contains("DNS does not respond for two.example"))
 
         dns.setSilent([])
         _ = try #require(dial(patient, "two.example", port)).get()

@@ -250,7 +250,7 @@ struct PeerRefusalTests {
 
         let heard = try raw.readToEnd()
 
-        #expect(two.events.has("nothing came for 500 ms"))
+        #expect(two.events.has("nothing received for 500 ms"))
         // Its answer, then pings: 9 bytes each.
         #expect(heard.count > 14 + 9)
         pass(milliseconds: 600)
@@ -271,7 +271,7 @@ struct PeerRefusalTests {
         try third.write(hello())
         #expect(try !third.read().isEmpty)
         #expect(try idle[0].readToEnd().isEmpty)
-        #expect(two.events.has("too many connections that say nothing"))
+        #expect(two.events.has("too many connections without a handshake"))
         // The other one may still say hello.
         try idle[1].write(hello { $0.from = 4 })
         #expect(try !idle[1].read().isEmpty)

@@ -312,7 +312,7 @@ struct TLSTests {
             error {
                 $0.minimumVersion = .tls13
                 $0.maximumVersion = .tls12
-            } == .tlsSetting("the newest TLS version allowed is older than the oldest"))
+            } == .tlsSetting("the maximum TLS version is lower than the minimum"))
         #expect(error { _ in } == nil)
     }
 
@@ -352,8 +352,8 @@ struct TLSTests {
             #expect(text?.contains("\(pair.certificateFile) (CN=\(name)) ") != false)
             return text
         }
-        #expect(try warning("over", -60)?.contains(" ran out on 20") == true)
-        #expect(try warning("soon", 600)?.contains(" runs out on 20") == true)
+        #expect(try warning("over", -60)?.contains(" expired on 20") == true)
+        #expect(try warning("soon", 600)?.contains(" expires on 20") == true)
         #expect(try warning("day", 86_400) == nil)
         #expect(try warning("year", 365 * 86_400) == nil)
         #expect(CertificateExpiry.warning(file: "/nowhere/cert.pem") == nil)
@@ -373,7 +373,7 @@ struct TLSTests {
             Issue.record("\(log.all)")
             return
         }
-        #expect(text.contains("(CN=ended-server-name) ran out on "))
+        #expect(text.contains("(CN=ended-server-name) expired on "))
     }
 
     @Test("expiry: the certificate in use is looked at, not a new one without its key")
@@ -395,7 +395,7 @@ struct TLSTests {
                 Issue.record("\(log.all)")
                 return
             }
-            #expect(text.contains("(CN=short-lived) runs out on "))
+            #expect(text.contains("(CN=short-lived) expires on "))
         }
     }
 

@@ -1,7 +1,7 @@
-// AutomaticMembershipMessages.swift: what is said at peer URLs to members that begin, or of how many members there are to be.
-// Belongs here: fields and their numbers. Never here: who may say it (JoinGate.swift), what follows.
+// AutomaticMembershipMessages.swift: peer messages for bootstrap and for the desired cluster size.
+// Belongs here: fields and their numbers. Never here: authorization (JoinGate.swift), handling the messages.
 
-/// Who is at a peer URL, and what to prove oneself with there.
+/// Identifies the member at a peer URL, and carries the challenge for authenticating to it.
 package struct ParticipantResponse: FieldMessage, Hashable {
     /// How far a member has come.
     package struct State: OpenEnum {
@@ -44,7 +44,7 @@ package struct ParticipantResponse: FieldMessage, Hashable {
     }
 }
 
-/// A question with a proof that whoever asks may do so.
+/// A request with proof that its sender is authorized.
 package struct AuthenticatedRequest: FieldMessage, Hashable {
     package var content = Bytes()
     /// What the asked member gave out.
@@ -62,7 +62,7 @@ package struct AuthenticatedRequest: FieldMessage, Hashable {
     }
 }
 
-/// Has a waiting member found a cluster with others.
+/// Asks a waiting member to bootstrap a cluster with others.
 package struct BootstrapProposal: FieldMessage, Hashable {
     /// The seat that is meant.
     package var seat: UInt64 = 0
@@ -78,7 +78,7 @@ package struct BootstrapProposal: FieldMessage, Hashable {
     }
 }
 
-/// What became of an order.
+/// The result of a bootstrap request.
 package struct BootstrapProposalResponse: FieldMessage, Hashable {
     /// Why it was refused; empty if it was not, and is on the disk.
     package var refusal = ""
@@ -91,7 +91,7 @@ package struct BootstrapProposalResponse: FieldMessage, Hashable {
     }
 }
 
-/// Says how many members there are to be.
+/// Sets the desired cluster size.
 package struct DeclareMembersRequest: FieldMessage, Hashable {
     /// 0 for any number.
     package var count: Int64 = 0
@@ -118,7 +118,7 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
     }
 }
 
-/// How many members there are to be, and who is one too many.
+/// The desired cluster size, and the members in excess of it.
 package struct DeclareMembersAnswer: FieldMessage, Hashable {
     /// 0 for any number.
     package var count: Int64 = 0

@@ -50,7 +50,7 @@ extension WireError: CustomStringConvertible {
         case .tooManyItems:
             "too many repeated messages, or parts of one"
         case .disordered(let field):
-            "field \(field) is not in its place"
+            "field \(field) is out of order"
         case .unknownKind(let kind):
             "unknown kind of request \(kind)"
         }

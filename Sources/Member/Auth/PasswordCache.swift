@@ -1,14 +1,14 @@
-// PasswordCache.swift: passwords that were found to be right a while ago, so that logging in again is cheap.
-// Belongs here: what is remembered, and for how long. Never here: comparing with a hash (PasswordHash.swift).
-// Clients that log in with every call, as etcdctl does, must not cost a hash each.
+// PasswordCache.swift: a cache of recently verified passwords, which makes repeated logins cheap.
+// Belongs here: what is cached, and for how long. Never here: checking a password hash (PasswordHash.swift).
+// Clients that log in on every call, as etcdctl does, must not cost one hash per call.
 //
-// What is kept is a digest under a key that this process drew and never shows, of user, stored hash and password:
-// it can't be looked up without the password, does not outlive the process, and means nothing once the stored hash
-// changes. Wrong passwords are never remembered: each costs whoever tries it the full time.
+// An entry is a digest of the user, the stored hash and the password, keyed with a random secret of this process. It
+// cannot be looked up without the password, does not outlive the process, and no longer matches once the stored hash
+// changes. Wrong passwords are never cached, so every wrong guess costs a full hash.
 
 internal import Synchronization
 
-/// The passwords of the last logins; one for all event loops.
+/// Recently verified passwords; shared by all event loops.
 package final class PasswordCache: Sendable {
     private struct Known {
         /// Empty before the first event loop gave one.

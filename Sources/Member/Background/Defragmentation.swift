@@ -1,7 +1,7 @@
-// Defragmentation.swift: when a leader refills pages that compaction has left half empty.
-// Belongs here: what begins a pass, and where it stands. Never here: moving rows (Storage's Defragmenter), the pauses
+// Defragmentation.swift: schedules the leader's online defragmentation of pages that compaction left half empty.
+// Belongs here: what starts a pass, and its progress. Never here: moving rows (Storage's Defragmenter), pacing
 // (BackgroundWork).
-// Why: the quota counts pages. Without this small values could be deleted in masses, and its alarm would stay.
+// Why: the quota counts pages, so deleting many small values would otherwise not clear the NOSPACE alarm.
 
 internal import Storage
 
@@ -31,7 +31,7 @@ struct Defragmentation {
     /// servers of Kubernetes have one or two removed every five minutes, under the alarm too.
     private static let leastLossDivisorUnderAlarm = 100
 
-    /// Takes a step of the pass that is under way, or of one for which there is a reason; bounds are those of `Defragmenter`.
+    /// Runs one step of the current pass, or starts a pass if one is due; the limits are those of `Defragmenter`.
     mutating func step(
         on executor: Executor, limit: Int, pageLoadsMax: Int
     ) throws(StorageError) -> Outcome {

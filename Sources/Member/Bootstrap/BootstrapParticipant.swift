@@ -1,10 +1,10 @@
-// BootstrapParticipant.swift: what a member without a cluster tells, and the one order to found that it takes.
-// Belongs here: the decision. Never here: files (ClusterSearch.swift), the order's proof (JoinGate.swift).
+// BootstrapParticipant.swift: what a member without a cluster reports, and the one bootstrap request it accepts.
+// Belongs here: the decision. Never here: files (ClusterSearch.swift), authenticating the request (JoinGate.swift).
 //
-// A member never founds by itself: it can't tell its first start from a lost disk. Two clusters can't arise from orders
-// either. A member takes one order in its life, which is on its disk before it says so; and the founders of an order
-// begin only once all of them have taken it (`InitialMemberCheck`). Of two orders that share a member one is never taken by
-// all.
+// A member never bootstraps on its own, because it cannot tell its first start from a lost disk. Bootstrap requests
+// cannot create two clusters either. A member accepts at most one and persists it before acknowledging, and the initial
+// members start only once all of them have accepted it (`InitialMemberCheck`). Of two requests that share a member, at
+// most one is accepted by all.
 
 package import Etcd
 
@@ -41,15 +41,15 @@ package struct BootstrapParticipant: Sendable {
     /// It must be on the disk before anybody hears that it was taken.
     package mutating func take(_ order: BootstrapProposal) -> String? {
         guard self.order == nil || self.order == order else {
-            return "\(name) founds another cluster already"
+            return "\(name) is already bootstrapping another cluster"
         }
         guard !isLost else { return "\(name) has lost its data: it can only join" }
         guard order.seat == number else {
-            return "\(name) was started anew meanwhile: ask it again"
+            return "\(name) has restarted in the meantime: try again"
         }
         guard
             order.members.contains(where: { $0.name == name && Set($0.peerURLs) == Set(peerURLs) })
-        else { return "\(name) at \(peerURLs.joined(separator: ",")) is not among the founders" }
+        else { return "\(name) at \(peerURLs.joined(separator: ",")) is not an initial member" }
         if let refusal = refusalBySight(of: order) { return refusal }
         self.order = order
         return nil
@@ -57,21 +57,23 @@ package struct BootstrapParticipant: Sendable {
 
     /// Refuses to found where others have a cluster: this member may have been one of theirs, and can't know it.
     private func refusalBySight(of order: BootstrapProposal) -> String? {
-        guard let others else { return "\(name) has just started, and looks for the others first" }
+        guard let others else {
+            return "\(name) has just started and is still looking for the other members"
+        }
         if let other = others.first(where: { $0.state == .running }) {
             return
-                "\(other.name) has the data of a cluster, which \(name) is to join: start its other members. Only if "
-                + "there is to be a new, empty one, empty the directory of \(other.name)"
+                "\(other.name) has the data of a cluster, which \(name) should join: start its other members. To "
+                + "bootstrap a new, empty cluster instead, empty the data directory of \(other.name)"
         }
         let cluster = ClusterIdentity.clusterID(memberIDs: order.members.map(\.id))
         let other = others.first { $0.state == .founding && $0.clusterID != cluster }
         return other.map {
-            "\($0.name) founds a cluster with others: empty its directory if that is to end"
+            "\($0.name) is bootstrapping a cluster with others: empty its data directory to cancel that"
         }
     }
 }
 
-/// What `martlet found` does next, by what the members said.
+/// The next step of `martlet bootstrap`, given the members' responses.
 package enum BootstrapStep: Equatable, Sendable {
     /// What is to be given to the member at one of the places.
     package struct Letter: Equatable, Sendable {
@@ -113,13 +115,13 @@ package enum BootstrapStep: Equatable, Sendable {
         }
         if let lost = known.first(where: { $0.state == .lost }) {
             self = .refuse(
-                "\(lost.name) has lost its data: there was a cluster. Start its other members, and it joins them. "
-                    + "Only if there is to be a new, empty one, empty its directory")
+                "\(lost.name) has lost its data: a cluster existed. Start its other members, and it will rejoin. "
+                    + "To bootstrap a new, empty cluster instead, empty its data directory")
             return
         }
         let silent = answers.filter { $0.answer == nil }.map(\.place)
         guard silent.isEmpty else {
-            self = .wait("no answer from \(silent.joined(separator: ", "))")
+            self = .wait("no response from \(silent.joined(separator: ", "))")
             return
         }
         for (place, answer) in known.enumerated() {
@@ -129,7 +131,7 @@ package enum BootstrapStep: Equatable, Sendable {
             }
             if let twin {
                 self = .refuse(
-                    "\(answers[place].place) leads to \(answer.name), and so does another place, or \(twin.name) has "
+                    "\(answers[place].place) and another address both reach \(answer.name), or \(twin.name) has "
                         + "the same --name or --initial-advertise-peer-urls")
                 return
             }
@@ -143,12 +145,12 @@ package enum BootstrapStep: Equatable, Sendable {
         }
         let id = ClusterIdentity.clusterID(memberIDs: founders.map(\.id))
         if let other = known.first(where: { $0.clusterID != 0 && $0.clusterID != id }) {
-            self = .refuse("\(other.name) founds a cluster with other members")
+            self = .refuse("\(other.name) is bootstrapping a cluster with other members")
             return
         }
         let waiting = known.indices.filter { known[$0].state == .waiting }
         guard !waiting.isEmpty else {
-            self = .wait("the founders begin")
+            self = .wait("the initial members are starting")
             return
         }
         self = .order(

@@ -1,10 +1,10 @@
-// BootstrapVerdict.swift: whether a founder without data may vote, by what the other founders say.
-// Belongs here: what an answer means, and which answers are enough. Never here: asking (InitialMemberCheck.swift), answering
-// (PeerDirectory.swift).
+// BootstrapVerdict.swift: whether an initial member without data may vote, given the other initial members' responses.
+// Belongs here: what a response means, and which responses suffice. Never here: sending the requests
+// (InitialMemberCheck.swift), responding (PeerDirectory.swift).
 
 package import Etcd
 
-/// What another founder's word means for one without data.
+/// What another initial member's response means for a member without data.
 package enum BootstrapVerdict: Equatable {
     /// Nothing: there is none, or it is of another cluster.
     case none

@@ -83,17 +83,18 @@ package struct ClusterSearch: Sendable {
         var others: [ParticipantResponse] = []
         for (index, (place, answer)) in found.enumerated() {
             guard let answer else {
-                sight.reasons.append("\(place) does not answer")
+                sight.reasons.append("\(place) does not respond")
                 continue
             }
             let isOther = answer.seat != seat.number || answer.state == .running
             if isOther { others.append(answer) }
             switch answer.state {
             case .running: sight.running.append(index)
-            case .founding: sight.reasons.append("\(answer.name) waits for the other founders")
+            case .founding:
+                sight.reasons.append("\(answer.name) is waiting for the other initial members")
             case .waiting, .lost:
-                if isOther { sight.reasons.append("\(answer.name) waits as well") }
-            default: sight.reasons.append("\(place) is of a newer release")
+                if isOther { sight.reasons.append("\(answer.name) is also waiting") }
+            default: sight.reasons.append("\(place) runs a newer release")
             }
         }
         seat.others = others
@@ -134,7 +135,7 @@ package struct ClusterSearch: Sendable {
                 return
             }
             guard let response = MemberAddResponse(valid: bytes) else {
-                self = .refused("the answer of \(member.name) can't be read")
+                self = .refused("the response of \(member.name) cannot be parsed")
                 return
             }
             let identity = Identity(clusterID: member.clusterID, memberID: response.added.id)

@@ -46,7 +46,7 @@ package struct JoinGate: Sendable {
         switch key {
         case .closed:
             return
-                "this cluster's members do not join by themselves: start them with --martlet-members"
+                "this cluster does not use automatic membership: start its members with --martlet-members"
         case .certificate: return nil
         case .secret(let secret):
             let challenge = question.challenge.array
@@ -56,7 +56,7 @@ package struct JoinGate: Sendable {
                 challenge.prefix(8).reduce(0, { $0 << 8 | UInt64($1) }) >= now.milliseconds,
                 Self.isSame(
                     Self.proof(of: question, kind, secret), question.proof.array[...])
-            else { return "the secret of --martlet-join-token-file is not that of this member" }
+            else { return "the secret in --martlet-join-token-file does not match this member's" }
             return nil
         }
     }

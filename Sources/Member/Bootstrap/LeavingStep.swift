@@ -1,5 +1,5 @@
 // LeavingStep.swift: what `martlet leave --if-beyond` does next.
-// Belongs here: the decision. Never here: asking (MembersCommand.swift), who is beyond the number (DesiredMembership.swift).
+// Belongs here: the decision. Never here: requests (MembersCommand.swift), surplus members (DesiredMembership.swift).
 
 package import Etcd
 internal import Storage
@@ -34,7 +34,7 @@ package enum LeavingStep: Equatable, Sendable {
         // The cluster has heard a later version: of a Kubernetes that was restored since.
         self =
             shape.isOf(statefulSet: request.statefulSet)
-            ? .wait("the leader has yet to read the number of replicas")
+            ? .wait("the leader has not read the replica count yet")
             : .stays("not all members are named as pods of \(request.statefulSet)")
     }
 }

@@ -1,13 +1,13 @@
-// DesiredMembership.swift: who is to vote, and who is to leave, where members organise themselves.
-// Belongs here: the two rules. Never here: whether a change can be made now (ReconfigurationRules.swift), making it
+// DesiredMembership.swift: which members should vote and which should leave under automatic membership.
+// Belongs here: the two rules. Never here: whether a change is safe now (ReconfigurationRules.swift), making it
 // (Replica+ScaleDown.swift).
 //
-// Nobody leaves for being silent, for a name that DNS lacks, or for a signal to stop: all of that happens in a
-// partition and in a rolling update too. Only who is beyond the declared number leaves.
+// A member is never removed for being unresponsive, missing from DNS or told to stop: all of these also happen in a
+// partition or a rolling update. Only members outside the desired cluster size are removed.
 
 package import Storage
 
-/// How many members there are to be.
+/// The desired cluster size.
 package struct DeclaredMembers: Equatable, Sendable {
     /// 0 for any number.
     package let count: Int
@@ -34,7 +34,7 @@ package struct DeclaredMembers: Equatable, Sendable {
     }
 }
 
-/// The members, and how many there are to be.
+/// The current members and the desired cluster size.
 package struct DesiredMembership: Sendable {
     package let members: [MemberRow]
     package let declared: DeclaredMembers

@@ -53,7 +53,7 @@ package enum ForwardFrames {
     /// What is told in place of an answer that too many others are before; a small one stays as it is.
     package static func shortened(_ answer: ForwardedAnswer) -> ForwardedAnswer {
         guard answer.byteCount > smallAnswerBytesMax else { return answer }
-        return unsent(answer, "is one of too many on their way to the member that was asked")
+        return unsent(answer, "is one of too many queued for the forwarding member")
     }
 
     private static func fitting(_ answer: ForwardedAnswer) -> ForwardedAnswer {
@@ -62,7 +62,8 @@ package enum ForwardFrames {
     }
 
     private static func unsent(_ answer: ForwardedAnswer, _ reason: String) -> ForwardedAnswer {
-        let text = "etcdserver: the request was carried out, but its answer \(reason): ask for less"
+        let text =
+            "etcdserver: the request was applied, but its response \(reason): request less data"
         return ForwardedAnswer(
             sequence: answer.sequence, index: answer.index,
             content: .failure(RPCStatus(.resourceExhausted, text)), sent: answer.sent)

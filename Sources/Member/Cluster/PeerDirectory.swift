@@ -252,8 +252,8 @@ package final class PeerDirectory {
         guard status.isOfOurs(hello.history.incarnation) else {
             return .refuse(
                 .wrongCluster,
-                "member \(id) has data of another beginning, though the cluster ID is the same: one of the two "
-                    + "clusters was begun anew; see \"Two clusters under one ID\" in Operations.md")
+                "member \(id) has data of another cluster incarnation with the same cluster ID: one of the two "
+                    + "clusters was bootstrapped again; see \"Split brain\" in Operations.md")
         }
         if let text = removalText(of: hello.from) { return .refuse(.removedMember, text) }
         let known = urls(of: hello.from)
@@ -287,7 +287,7 @@ package final class PeerDirectory {
 
     private func removalText(of member: UInt64) -> String? {
         removed.contains(member)
-            ? "member \(member.idText) was removed from the cluster; its id can't come back" : nil
+            ? "member \(member.idText) was removed from the cluster; its ID cannot be reused" : nil
     }
 
     /// Whether a machine that asks for a member's place showed that member's certificate.

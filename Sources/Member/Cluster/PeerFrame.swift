@@ -52,7 +52,7 @@ package enum PeerFrame: UInt8 {
     case takeoverPiece = 18
     /// Channel bootstrap: who is there; answered, as the next three are, by a `bootstrapAnswer` (ParticipantResponse).
     case seatQuestion = 19
-    /// Channel bootstrap: a member that waits is to found a cluster with others (`AuthenticatedRequest` of `BootstrapProposal`).
+    /// Channel bootstrap: asks a waiting member to bootstrap a cluster (`AuthenticatedRequest` of `BootstrapProposal`).
     case foundOrder = 20
     /// Channel bootstrap: a member without data wants to join (`AuthenticatedRequest` of `MemberReplaceRequest`).
     case joinQuestion = 21

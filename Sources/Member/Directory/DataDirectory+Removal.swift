@@ -23,7 +23,7 @@ extension DataDirectory {
             let file = try disk.open(removalMark, create: true)
             try file.write(
                 Array(
-                    "The cluster has removed this member. With --martlet-members it joins it anew.\n"
+                    "The cluster has removed this member. With --martlet-members it rejoins as a new member.\n"
                         .utf8),
                 at: 0)
             try file.sync()

@@ -229,9 +229,9 @@ package struct DataDirectory {
         let text = """
             \(reason).
 
-            While this file is here no cluster is founded in this directory, not even if no other member runs: it would
-            be empty, and clients would take it for the one that they know. The file goes once the member has rejoined.
-            For a new cluster empty the directory.
+            While this file exists, no cluster is bootstrapped in this directory, even if no other member is running:
+            it would be empty, and clients would mistake it for the old cluster. The file is removed when the member
+            has rejoined. To bootstrap a new cluster, empty the directory.
 
             """
         do throws(DiskError) {

@@ -192,9 +192,9 @@ package struct LogDirectory {
     }
 
     private static func advice(_ path: String, wanted: String) -> String {
-        "--wal-dir: the log stays in \(path), where this member has it. To have it on the other disk, stop the member, "
+        "--wal-dir: the log stays in \(path), its current location. To move it to the other disk, stop the member, "
             + "run mkdir -p \(DataDirectory.parent(of: wanted).shellWord) && mv \(path.shellWord) \(wanted.shellWord), "
-            + "and start it as now"
+            + "and start it with the same flags"
     }
 }
 
@@ -212,26 +212,26 @@ private enum LogMismatch {
     var error: StorageError { .apart(reason: text) }
 
     private static let rejoin =
-        "where there are other members, empty both and start with --initial-cluster-state=existing: the member "
-        + "rejoins; where this is the only one, restore a backup"
+        "in a multi-member cluster, empty both and start with --initial-cluster-state=existing: the member "
+        + "rejoins; in a single-node cluster, restore a backup"
 
     private var text: String {
         switch self {
         case .noLog(let log, let directory):
-            "the log of \(directory) should be in \(log), and is not there: is its disk mounted? Nothing was begun "
-                + "anew. If it was moved, give --wal-dir. If it is lost, \(Self.rejoin)"
+            "the log of \(directory) should be in \(log), but is missing: is its disk mounted? No new log was "
+                + "created. If the log was moved, set --wal-dir. If it is lost, \(Self.rejoin)"
         case .noData(let log, let directory):
-            "\(log) has the log of a member, but \(directory) has nothing of one: is its disk mounted? Nothing was "
-                + "begun anew. If that member's data is lost, remove its log too, and let it rejoin, or restore a "
+            "\(log) has the log of a member, but \(directory) has no member data: is its disk mounted? Nothing was "
+                + "initialized. If that member's data is lost, remove its log too, and let it rejoin, or restore a "
                 + "backup. If it is another member, give this one a --wal-dir of its own"
         case .twoLogs(let own, let other, let directory):
-            "\(directory) has its log in \(own), but there is one in \(other) too: nothing was changed. Give another "
+            "\(directory) has its log in \(own), but there is one in \(other) too: nothing was changed. Set another "
                 + "--wal-dir, or move away the log that is not this member's"
         case .strangers(let log, let directory, let used):
-            "the log in \(log) does not belong to \(directory) as it is: it was last used with "
+            "the log in \(log) does not belong to \(directory) in its current state: it was last used with "
                 + (used == directory ? "a newer state of it" : used)
-                + ". One of them is another member's, or an older copy, and to go on with that would lose what was "
-                + "acknowledged. Start with the two that were last used together; if they are lost, \(Self.rejoin)"
+                + ". One of them is another member's, or an older copy, and continuing would lose acknowledged "
+                + "writes. Start with the two that were last used together; if they are lost, \(Self.rejoin)"
         }
     }
 }

@@ -11,17 +11,17 @@ extension StorageError {
             "another process uses this data directory (\(path) is locked): stop it, or give this "
                 + "one a --data-dir of its own"
         case .disk(let error) where error.isOfMedium:
-            "\(error). Look at the disk, as by dmesg and smartctl; if it has recovered, start again. Else, where "
-                + "there are other members, put \(directory) on another disk, empty, and start with "
-                + "--initial-cluster-state=existing: the member rejoins. Where this is the only one, restore a backup"
+            "\(error). Check the disk with dmesg and smartctl; if it has recovered, restart. Otherwise, in a "
+                + "multi-member cluster, create an empty \(directory) on another disk and start with "
+                + "--initial-cluster-state=existing: the member rejoins. In a single-node cluster, restore a backup"
         case .disk(let error) where error.isOfFileSystem:
             "\(error): this file system lacks what a data directory needs: use a local disk"
         case .disk(.denied), .disk(.readOnly), .disk(.full):
-            "\(self): make the data directory writable for this user, with space left in it"
+            "\(self): make the data directory writable for this user, and check that it has free space"
         case .corrupt, .corruptPage:
-            "\(self). Nothing was changed in \(directory). Where there are other members, "
+            "\(self). Nothing was changed in \(directory). In a multi-member cluster, "
                 + "move it away and start with --initial-cluster-state=existing: the member "
-                + "rejoins. Where this is the only one, restore a backup"
+                + "rejoins. In a single-node cluster, restore a backup"
         default: "\(self)"
         }
     }

@@ -1,16 +1,16 @@
-// SharedLeases.swift: leases that event loops may renew themselves, without asking the replica.
-// Belongs here: renewing. Never here: expiry, and when a deadline counts (LeaseClock.swift).
-// Source: Rules.md L3. Only for a sole voter that leads: nobody else can end a lease meanwhile.
+// SharedLeases.swift: leases that event loops may renew directly, without a request to the replica.
+// Belongs here: renewal. Never here: expiry, and when a deadline applies (LeaseClock.swift).
+// Source: Rules.md L3. Only for a leader that is the sole voter: no other member can revoke a lease meanwhile.
 //
-//   kept alive through the replica --> on the board --(revoked, expired, written down, leadership lost)--> off
+//   renewed through the replica --> shared ("on the board") --(revoked, expired, persisted, leadership lost)--> removed
 //
-// Invariants: a lease on the board is committed and not revoked; taking it off and learning its deadline are one
-// step, so that no lease whose renewal was answered expires. Past its deadline only the replica can say what
-// becomes of it.
+// Invariants: a shared lease is committed and not revoked. Removing it and reading its deadline are one atomic step, so
+// a lease whose renewal was acknowledged does not expire early. After its deadline, only the replica decides what
+// happens to it.
 
 internal import Storage
 
-/// What loops and the replica share about leases; at most one entry for each lease.
+/// Lease state shared by the event loops and the replica; at most one entry per lease.
 package final class SharedLeases: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `entries`.
     private struct Entry {

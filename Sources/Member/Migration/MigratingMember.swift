@@ -1,5 +1,5 @@
 // MigratingMember.swift: what a member with etcd's data tells members that have none, while it waits for a majority.
-// Belongs here: the two responses. Never here: what the asker concludes (BootstrapVerdict.swift, BootstrapParticipant.swift).
+// Belongs here: the two responses. Never here: interpreting them (BootstrapVerdict.swift, BootstrapParticipant.swift).
 // They are those of a member without a leader, so that earlier releases bootstrap no cluster beside it either.
 
 package import Etcd

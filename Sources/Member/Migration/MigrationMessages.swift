@@ -1,9 +1,9 @@
-// MigrationMessages.swift: what members that come from etcd ask each other before there is a cluster, and the answers.
-// Belongs here: fields. Never here: what follows from them (MigrationVote.swift).
+// MigrationMessages.swift: the requests and responses that members exchange during an in-place migration from etcd.
+// Belongs here: fields. Never here: handling the messages (MigrationVote.swift).
 
 internal import Etcd
 
-/// What a member wants of another one.
+/// A request from one migrating member to another.
 package struct MigrationRequest: FieldMessage, Hashable {
     /// The kinds of questions.
     package enum Kind: Int32 {
@@ -53,7 +53,7 @@ package struct MigrationRequest: FieldMessage, Hashable {
     }
 }
 
-/// What a member says to that.
+/// The response to a `MigrationRequest`.
 package struct MigrationResponse: FieldMessage, Hashable {
     /// Why a member does not do what it was asked.
     package enum Objection: Int32 {
@@ -104,7 +104,7 @@ package struct MigrationResponse: FieldMessage, Hashable {
     }
 }
 
-/// Asks for a part of the pages that a member holds; the answer is the bytes.
+/// Requests a chunk of the pages that a member holds; the response is the raw bytes.
 package struct MigrationChunkRequest: FieldMessage, Hashable {
     /// Who asks.
     package var from: UInt64 = 0

@@ -1,5 +1,5 @@
-// MigrationState.swift: what a member that comes from etcd has promised to the others, as text.
-// Belongs here: the file `takeover` of the data directory. Never here: what may be promised (MigrationVote.swift).
+// MigrationState.swift: the persistent state of a member that migrates from etcd, and its text format.
+// Belongs here: the file `takeover` of the data directory. Never here: the voting rules (MigrationVote.swift).
 //
 //   martlet takeover 1
 //   etcd CAT...                       which entries etcd's log has (EtcdLogOutline), in base64; the same
@@ -11,7 +11,7 @@
 
 internal import Etcd
 
-/// The database that a cluster goes on with.
+/// The database that the migrated cluster starts from.
 package struct MigrationImage: FieldMessage, Hashable {
     /// Its SHA-256, in hexadecimal; empty for none.
     package var digest = ""
@@ -77,7 +77,7 @@ private struct OutlineSuffix: FieldMessage, Hashable {
     }
 }
 
-/// What has to outlive a crash; written down before anybody hears of it.
+/// The state that must survive a crash; persisted before any message that depends on it is sent.
 package struct MigrationState: Equatable, Sendable {
     /// How far etcd's log went when this member promised something.
     package var outline = EtcdLogOutline()

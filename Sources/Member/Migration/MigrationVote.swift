@@ -1,6 +1,6 @@
-// MigrationVote.swift: which etcd member's data a cluster goes on with, so that nothing acknowledged is lost.
-// Belongs here: one member's part in the decision, as a value without clock, disk or network. Never here: who asks and
-// answers (MigrationSession.swift), the pages (MigrationFiles.swift).
+// MigrationVote.swift: elects the etcd member whose data the cluster migrates, so that no acknowledged write is lost.
+// Belongs here: one member's state machine, without clock, disk or network. Never here: sending and receiving
+// (MigrationSession.swift), the pages (MigrationFiles.swift).
 // Source: Raft §5.2 to §5.4, with a log that ends with etcd's last entry, and one more entry to commit: the pages
 // of a new store.
 //
@@ -26,7 +26,7 @@
 package import Etcd
 internal import Raft
 
-/// One member's part in the founding of a cluster that etcd's members had.
+/// One member's state in the election that migrates an etcd cluster.
 package struct MigrationVote: Sendable {
     /// What the caller has to do, and to report.
     package enum Duty: Equatable, Sendable {

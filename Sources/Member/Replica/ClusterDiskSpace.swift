@@ -1,6 +1,6 @@
-// ClusterDiskSpace.swift: whether the disks that entries need have room: the one place where "the disk is full" is decided.
-// Belongs here: that decision. Never here: looking at this disk (SpaceGuard.swift), what is refused then (Executor),
-// the alarm (BackgroundWork). Others are told: event loops and members by `SharedStatus`, batches as they begin.
+// ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space; no other code does.
+// Belongs here: that decision. Never here: measuring this disk (SpaceGuard.swift), refusing requests (Executor), the
+// alarm (BackgroundWork). Event loops and members learn the result from `SharedStatus`, batches when they begin.
 // Source: Operations.md, "The disk is full".
 
 internal import Raft

@@ -1,6 +1,6 @@
-// DeferredEntryReads.swift: entries that other members lack, and that could not be read for them at once.
-// Belongs here: whose turn it is. Never here: reading them (Replica+Effects.swift).
-// Why: one read is enough for a turn, for heartbeats wait meanwhile.
+// DeferredEntryReads.swift: postponed reads of log entries that lagging members need.
+// Belongs here: which member is served next. Never here: reading the entries (Replica+Effects.swift).
+// Why: a turn does at most one read, because reads delay heartbeats.
 
 internal import Raft
 

@@ -1,5 +1,5 @@
-// FollowerState.swift: what a follower could not take of what its leader has sent.
-// Belongs here: what it lacks. Never here: what there is room for (Replica+Space.swift), how long that may last
+// FollowerState.swift: tracks what a follower could not accept from its leader.
+// Belongs here: what it is missing. Never here: capacity limits (Replica+Space.swift), how long that may last
 // (StallDetector.swift).
 
 internal import Raft

@@ -1,5 +1,5 @@
-// LeadershipTransfers.swift: leadership that is handed over on purpose.
-// Belongs here: who waits for it, and whose turn it is. Never here: reasons (Replica+Transfer.swift), how it is done
+// LeadershipTransfers.swift: pending leadership transfers.
+// Belongs here: the waiting callers and their order. Never here: reasons (Replica+Transfer.swift), the protocol
 // (Raft). Source: thesis §3.10; Rules.md M9.
 
 internal import Raft

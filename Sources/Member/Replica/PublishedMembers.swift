@@ -1,5 +1,5 @@
-// PublishedMembers.swift: who the members are by the published table, and what this one knows of the others.
-// Belongs here: keeping that. Never here: what follows from it (Replica+Membership.swift), who votes (Raft).
+// PublishedMembers.swift: the members in the published table, and what this member knows about the others.
+// Belongs here: storing that. Never here: acting on it (Replica+Membership.swift), the set of voters (Raft).
 // Source: Rules.md K5, K6, K9.
 
 internal import Raft

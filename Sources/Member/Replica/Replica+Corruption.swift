@@ -1,18 +1,18 @@
-// Replica+Corruption.swift: pages that are not what they should be, and the way back.
-// Belongs here: what a member does about damage to its own database. Never here: finding it (Storage,
-// CheckpointWork.swift), fetching (SnapshotExchange.swift).
+// Replica+Corruption.swift: handles and repairs corrupt pages.
+// Belongs here: how a member reacts to corruption of its own database. Never here: detecting it (Storage,
+// CheckpointWork.swift), fetching pages (SnapshotExchange.swift).
 // Source: Replication.md, "Damage and repair".
 //
-//   found --(leads)--> hands leadership over
-//   found --> fetches these pages --> goes on, or starts anew if it was stalled
-//         --(nobody has them as they were)--> fetches a snapshot with them --> starts anew
-//         (the one asked can't)--> asks the next member
-//   found --(nobody else has the data)--> alarm CORRUPT
-//         (a committed entry can't be applied for it)--> ends: it would serve what was true once
+//   detected --(leader)--> transfers leadership
+//   detected --> fetches these pages --> continues, or restarts if it was stalled
+//            --(no member has that version)--> fetches a snapshot with them --> restarts
+//            (the chosen member cannot serve them)--> tries the next member
+//   detected --(no other member has the data)--> alarm CORRUPT
+//            (a committed entry cannot be applied)--> exits, because it would serve stale data
 //
-// The alarm CORRUPT ends all writes of the whole cluster (Rules.md M4). Where others have the data, one damaged
-// page of one member must not: there the damage is an alarm of this member alone: /readyz fails, a metric and the log
-// say so, and it serves nothing of what is damaged. All of that ends with the repair.
+// The alarm CORRUPT blocks all writes in the cluster (Rules.md M4). One corrupt page on one member must not do that if
+// others have the data. In that case the alarm is local to this member: /readyz fails, a metric and the log report it,
+// and the member serves no corrupt data. The repair clears all of these.
 //
 // Every entry carries the hash of the whole database after it, so that each member compares itself with the
 // leader at every entry it applies.
@@ -43,7 +43,7 @@ extension Replica {
         guard let damage = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
         else { return }
         guard !isOnlyMember else { return background.raiseCorrupt() }
-        if node.role == .leader { handOverToBest(reason: "this member's database is damaged") }
+        if node.role == .leader { handOverToBest(reason: "this member's database is corrupt") }
         // Also while it leads: who takes over may be damaged as well, and hand leadership back.
         guard let other = repair.source(among: repairSources) else { return }
         if output.repair(damage, from: other) { repair.noteAttempt() }
@@ -107,8 +107,8 @@ extension StorageError {
     /// Damage, with what is left to do about it where there is no other copy.
     fileprivate var ofOnlyCopy: StorageError {
         let advice =
-            ". What was acknowledged since the last checkpoint needs it, and no other member has a copy: restore a "
-            + "backup; see \"Damage\" in Operations.md"
+            ". Writes acknowledged since the last checkpoint need it, and no other member has a copy: restore a "
+            + "backup; see \"Corruption\" in Operations.md"
         return switch self {
         case .corruptPage(let page, let reason): .corruptPage(page: page, reason: reason + advice)
         case .corrupt(let file, let offset, let reason):

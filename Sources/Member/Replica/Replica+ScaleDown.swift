@@ -1,5 +1,5 @@
-// Replica+ScaleDown.swift: the leader removes members beyond the declared number.
-// Belongs here: when that can be done. Never here: who is beyond it (DesiredMembership.swift), the change
+// Replica+ScaleDown.swift: the leader removes members outside the desired cluster size.
+// Belongs here: when a removal is possible. Never here: choosing the members (DesiredMembership.swift), the change
 // (Executor+Cluster).
 
 internal import Etcd
@@ -35,7 +35,8 @@ extension Replica {
             let successor = staying.first { view.contact(with: $0.id) == .steady }
             guard let successor, !handovers.isUnderWay else { return }
             return beginHandover(
-                to: successor.id, for: [], reason: "this member is beyond the declared number")
+                to: successor.id, for: [], reason: "this member is outside the desired cluster size"
+            )
         }
         do throws(EtcdError) {
             try ReconfigurationRules(members: memberBook.rows, view: view, ownID: own)

@@ -1,6 +1,6 @@
-// Replica+Transfer.swift: handing leadership over, because a client asks for it or another member would lead better.
-// Belongs here: the reasons, and what callers are told. Never here: whose turn it is (LeadershipTransfers.swift), how it is done
-// (Raft).
+// Replica+Transfer.swift: transfers leadership when a client requests it or another member is better suited.
+// Belongs here: the reasons, and the responses to callers. Never here: the queue (LeadershipTransfers.swift), the
+// protocol (Raft).
 // Source: thesis §3.10; Rules.md M9.
 
 internal import Etcd
@@ -22,7 +22,7 @@ extension Replica {
             if !handovers.join((origin, target)) { fail(origin, .tooManyRequests) }
             return
         }
-        beginHandover(to: target, for: [(origin, target)], reason: "a client asked for it")
+        beginHandover(to: target, for: [(origin, target)], reason: "a client requested it")
     }
 
     /// Hands leadership to whoever is best prepared, if there is somebody.
@@ -90,11 +90,11 @@ extension Replica {
             handovers.isDue(now: now, pause: settings.heartbeatMilliseconds)
         else { return }
         if isDiskBehind() {
-            handOverToBest(reason: "this member's disk does not finish a write")
+            handOverToBest(reason: "a disk write on this member has stalled")
         } else if let since = part.leadership?.heldUpSince,
             now.since(since) > settings.electionTimeoutMilliseconds
         {
-            handOverToBest(reason: "a read on this member does not get on")
+            handOverToBest(reason: "a read on this member has stalled")
         } else if diskRoom.isShort, diskRoom.canCommit {
             // Under a leader that has space all may write.
             handOverToBest(reason: "this member's disk is full")

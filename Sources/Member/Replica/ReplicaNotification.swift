@@ -1,10 +1,10 @@
-// ReplicaNotification.swift: what the replica is told by those around it.
-// Belongs here: the kinds, and which part of the replica takes which. Never here: waiting in line (ReplicaInbox.swift).
+// ReplicaNotification.swift: notifications that other components send to the replica.
+// Belongs here: the kinds, and their dispatch within the replica. Never here: queueing (ReplicaInbox.swift).
 
 package import Raft
 package import Storage
 
-/// What reaches the replica from other threads than the event loops.
+/// A notification to the replica from a thread other than the event loops.
 package enum ReplicaNotification: Sendable {
     case saved(LogTicket)
     /// The log waits for space.

@@ -1,5 +1,5 @@
-// ReplicaRole.swift: the part that a member has in its cluster: it follows, or it leads.
-// Belongs here: the two, with what each keeps for itself alone. Never here: who leads (Raft).
+// ReplicaRole.swift: a member's role in its cluster, follower or leader.
+// Belongs here: the two roles and the state of each. Never here: leader election (Raft).
 
 /// What a member does, with what it needs for that alone.
 enum ReplicaRole {

@@ -1,5 +1,5 @@
-// StallDetector.swift: whether a member has long not got on.
-// Belongs here: the rule. Never here: what keeps it (FollowerState.swift, Repair.swift), what becomes of clients
+// StallDetector.swift: detects that a member has made no progress for too long.
+// Belongs here: the rule. Never here: the causes of a stall (FollowerState.swift, Repair.swift), the effect on clients
 // (LeaderWatch.swift).
 
 /// Since when a member has been where it is, though it lacks what is committed.

@@ -1,7 +1,7 @@
-// Coalescer.swift: when what comes next is better sent together, and for how long it may wait for that.
+// Coalescer.swift: decides when requests are coalesced into one message, and how long they may wait for that.
 // Belongs here: the rule. Never here: what is sent (Replica+Reads.swift).
-// Why: a message between members costs as much as twenty of the requests in it. When an answer comes, those it
-// was for are about to ask again; who sends at once what is there splits them into ever smaller groups.
+// Why: a peer message costs as much as twenty of the requests in it. When a response arrives, its clients are about to
+// send their next requests; sending immediately would split them into ever smaller groups.
 
 /// Whether requests should wait for those that are about to come.
 ///

@@ -1,7 +1,7 @@
-// AlarmRegistry.swift: the alarms that are raised, and why the store raised NOSPACE by itself.
-// Belongs here: who may end an alarm. Never here: what an alarm forbids and when space is short (Executor+Space.swift).
-// Source: Rules.md M2-M4. An alarm that the store raised goes when its cause is gone; that of an operator is theirs to
-// clear.
+// AlarmRegistry.swift: the active alarms, and why the store raised NOSPACE automatically.
+// Belongs here: who may clear an alarm. Never here: what an alarm forbids and when space is low (Executor+Space.swift).
+// Source: Rules.md M2-M4. An alarm that the store raised clears when its cause is gone; one that an operator raised
+// must be cleared by an operator.
 
 internal import Etcd
 internal import Storage

@@ -1,6 +1,6 @@
-// AuthRegistry.swift: users, roles and permissions on the tip, and what was found out by them about leases.
-// Belongs here: that tables and memory agree. Never here: what each change checks (Executor+Auth.swift), who may do
-// what (AuthState.swift).
+// AuthRegistry.swift: users, roles and permissions on the tip, with cached permission checks for leases.
+// Belongs here: keeping tables and memory consistent. Never here: validating changes (Executor+Auth.swift),
+// authorization (AuthState.swift).
 // Source: Rules.md A1, A2, A8.
 
 internal import Etcd

@@ -1,6 +1,6 @@
-// LoginRegistry.swift: logins on the tip, as rows of the table `auth_token`, with the time that each has.
-// Belongs here: that rows and deadlines agree. Never here: the deadlines alone (LoginClock.swift), who may log in
-// (Executor+Auth.swift).
+// LoginRegistry.swift: logins on the tip, as rows of the table `auth_token`, with their deadlines.
+// Belongs here: keeping rows and deadlines consistent. Never here: the deadlines alone (LoginClock.swift),
+// authentication (Executor+Auth.swift).
 // Source: Rules.md A4.
 
 internal import Etcd

@@ -1,6 +1,6 @@
 // MemberRegistry.swift: the members on the tip, as rows of the tables `member` and `removed_member`.
-// Belongs here: that rows and tables agree. Never here: which changes are allowed (Executor+Cluster.swift), the members
-// as published (PublishedMembers.swift).
+// Belongs here: keeping memory and tables consistent. Never here: which changes are allowed (Executor+Cluster.swift),
+// the published members (PublishedMembers.swift).
 // Source: Rules.md K1, K5.
 
 internal import Storage

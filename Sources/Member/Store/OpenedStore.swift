@@ -65,13 +65,13 @@ package struct OpenedStore {
             throw .corrupt(
                 file: directory.logPath, offset: 0,
                 reason: "it begins at entry \(recovered.firstIndex), "
-                    + "but the database stands at entry \(checkpoint)")
+                    + "but the database is at entry \(checkpoint)")
         }
         guard recovered.lastIndex >= checkpoint else {
             let end = recovered.lastIndex == 0 ? "is empty" : "ends at entry \(recovered.lastIndex)"
             throw .corrupt(
                 file: directory.logPath, offset: 0,
-                reason: "it \(end), but the database stands at entry \(checkpoint) "
+                reason: "it \(end), but the database is at entry \(checkpoint) "
                     + "(is its disk mounted?)")
         }
         let committed = max(

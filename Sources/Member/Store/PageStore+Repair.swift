@@ -1,5 +1,5 @@
-// PageStore+Repair.swift: bad pages of the database file that memory still has as they were.
-// Belongs here: one's own copies. Never here: other members' (PageRepair+Log.swift), finding bad pages (Storage/Pages).
+// PageStore+Repair.swift: repairs corrupt pages of the database file from intact copies in memory.
+// Belongs here: local copies. Never here: other members' copies (PageRepair+Log.swift), detection (Storage/Pages).
 
 internal import Storage
 

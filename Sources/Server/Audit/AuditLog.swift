@@ -59,7 +59,7 @@ final class AuditLog: Sendable {
     /// Opens the file anew, after it was moved away.
     func reopen() {
         writer.reopen { [failed] reason in
-            failed("the audit log cannot be opened anew, and goes on in the old file: \(reason)")
+            failed("the audit log cannot be reopened; still writing to the old file: \(reason)")
         }
     }
 
@@ -68,6 +68,6 @@ final class AuditLog: Sendable {
         writer.finish()
         let end = MonotonicClock.nanoseconds + nanoseconds
         guard !writer.waitForEnd(until: end) else { return }
-        failed("the audit log's last lines are lost: its output did not take them in time")
+        failed("the audit log's last lines are lost: its output did not accept them in time")
     }
 }

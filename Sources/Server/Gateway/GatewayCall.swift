@@ -119,7 +119,7 @@ final class GatewayCall: ClientCall {
     }
 
     private static func unwritable(_ error: WireError) -> RPCStatus {
-        RPCStatus(.internal, "the answer cannot be written as JSON: \(error)")
+        RPCStatus(.internal, "the response cannot be encoded as JSON: \(error)")
     }
 
     func finish(_ status: RPCStatus) {

@@ -100,10 +100,10 @@ final class DiscoveryEndpoints {
     }
 
     private static let needsUser =
-        "users are checked here: ask as root, as by curl -u root:PASSWORD. The URL then needs no user"
+        "authentication is enabled: send the request as root (curl -u root:PASSWORD). The URL then needs no user"
 
     private static let tooManyTokens =
-        "there are \(tokensMax) tokens: try again once some have ended"
+        "there are \(tokensMax) tokens: try again once some have expired"
     private static let tooManyMembers = "too many members have registered"
 
     private func make(_ exchange: V2Exchange, _ client: V2Client) {
@@ -112,7 +112,7 @@ final class DiscoveryEndpoints {
         guard let size = Int(text), Self.sizes.contains(size) else {
             return exchange.respond(
                 400,
-                text: "size is the number of founders, \(Self.sizes.lowerBound) to "
+                text: "size is the number of initial members, \(Self.sizes.lowerBound) to "
                     + "\(Self.sizes.upperBound)")
         }
         list(exchange, V2Token.registry, client) { [self] directory in

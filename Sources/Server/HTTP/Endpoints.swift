@@ -268,7 +268,7 @@ final class Endpoints {
             report(
                 isCorrupt
                     ? "alarm activated: CORRUPT"
-                    : isDamaged ? "the database is damaged: it is being repaired" : nil)
+                    : isDamaged ? "the database is corrupt: it is being repaired" : nil)
         case "linearizable_read": front.probeRead(linearizable: true, report)
         case "serializable_read": front.probeRead(linearizable: false, report)
         case "non_learner":
@@ -384,13 +384,13 @@ extension RequestRouter {
     func probeRead(linearizable: Bool, _ report: @escaping (String?) -> Void) {
         // This loop could read all the same, but whoever needs the other one waits in vain.
         if let loop = context.status.hungLoop {
-            return report("\(Watchdog.name(of: loop)) does not react")
+            return report("\(Watchdog.name(of: loop)) is unresponsive")
         }
         // A member that is alone reads without its disk, but writes nothing: its clients wait in vain by now.
         if linearizable, let oldest = context.status.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds
         {
-            return report("the disk does not finish a write")
+            return report("a disk write has stalled")
         }
         let call = ProbeCall(report)
         do throws(CallFailure) {

@@ -39,11 +39,11 @@ struct V2RequestTimes: Sendable {
                 name: "etcd_http_received_total", help: "Requests for keys of API v2.",
                 kind: .counter, series: zip(labels, received).map { ($0, .counter($1)) }))
         registry.add(
-            "etcd_http_failed_total", "Those of them that were refused, by HTTP's status.", failed)
+            "etcd_http_failed_total", "Failed requests for keys of API v2, by HTTP status.", failed)
         registry.add(
             MetricFamily(
                 name: "etcd_http_successful_duration_seconds",
-                help: "Time of those of them that were not refused.", kind: .histogram,
+                help: "Latency of successful requests for keys of API v2.", kind: .histogram,
                 hidesUnused: true, series: zip(labels, seconds).map { ($0, .histogram($1)) }))
     }
 }

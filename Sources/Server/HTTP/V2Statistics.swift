@@ -65,13 +65,13 @@ final class V2Statistics: Sendable {
                 (MetricLabels([("action", $0.rawValue)]), .counter($1.successes))
             })
         add(
-            "expires_total", "Keys of API v2 whose time was over.", .counter,
+            "expires_total", "Keys of API v2 that expired.", .counter,
             [(.none, .counter(expired))])
         add(
-            "watch_requests_total", "Waits over API v2 that have begun.", .counter,
+            "watch_requests_total", "Watches started over API v2.", .counter,
             [(.none, .counter(watchRequests))])
         add(
-            "watchers", "Waits over API v2 that are under way.", .gauge, [(.none, .gauge(watches))])
+            "watchers", "Active watches over API v2.", .gauge, [(.none, .gauge(watches))])
     }
 
     /// Takes how many keys have ended, as the tree knows it, for the next scrape.

@@ -93,7 +93,7 @@ extension MetricRegistry {
         _ methods: [MetricMethod], measuresTime: Bool
     ) -> [GRPCMethodMetrics] {
         let all = methods.map { GRPCMethodMetrics($0, measuresTime: measuresTime) }
-        addCounts("grpc_server_started_total", "Calls that began.", all) { $0.started.value }
+        addCounts("grpc_server_started_total", "RPCs started.", all) { $0.started.value }
         addCounts("grpc_server_msg_received_total", "Messages that clients sent.", all) {
             $0.receivedCount
         }
@@ -107,7 +107,7 @@ extension MetricRegistry {
         }
         add(
             MetricFamily(
-                name: "grpc_server_handled_total", help: "Calls that ended, by status code.",
+                name: "grpc_server_handled_total", help: "RPCs completed, by status code.",
                 kind: .counter, series: handled))
         guard measuresTime else { return all }
         let times = all.compactMap { metrics in
@@ -117,7 +117,7 @@ extension MetricRegistry {
         }
         add(
             MetricFamily(
-                name: "grpc_server_handling_seconds", help: "Time from a call's begin to its end.",
+                name: "grpc_server_handling_seconds", help: "RPC latency.",
                 kind: .histogram, series: times))
         return all
     }

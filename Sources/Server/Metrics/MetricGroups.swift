@@ -20,25 +20,25 @@ struct DiskMetrics: Sendable {
 
     init(_ registry: inout MetricRegistry) {
         walFsyncSeconds = registry.histogram(
-            "etcd_disk_wal_fsync_duration_seconds", "Time of one sync of the log.", diskBuckets)
+            "etcd_disk_wal_fsync_duration_seconds", "Latency of WAL fsync.", diskBuckets)
         walWriteSeconds = registry.histogram(
-            "etcd_disk_wal_write_duration_seconds", "Time of one write to the log.", diskBuckets)
+            "etcd_disk_wal_write_duration_seconds", "Latency of WAL writes.", diskBuckets)
         walWriteBytes = registry.gauge(
             "etcd_disk_wal_write_bytes_total", "Bytes written to the log.")
         backendCommitSeconds = registry.histogram(
             "etcd_disk_backend_commit_duration_seconds",
-            "Time of the small sync that ends a checkpoint.", diskBuckets)
+            "Latency of the fsync that completes a checkpoint.", diskBuckets)
         databaseSyncSeconds = registry.histogram(
             "martlet_database_sync_duration_seconds",
-            "Time of one sync of the database's pages, for which no client waits.", diskBuckets)
+            "Latency of the fsync of database pages, for which no client waits.", diskBuckets)
         snapshotSeconds = registry.histogram(
-            "etcd_disk_backend_snapshot_duration_seconds", "Time of sending a client one snapshot.",
+            "etcd_disk_backend_snapshot_duration_seconds", "Time to send a snapshot to a client.",
             .doubling(from: 0.01, count: 17))
         defragSeconds = registry.histogram(
-            "etcd_disk_backend_defrag_duration_seconds", "Time of answering one Defragment.",
+            "etcd_disk_backend_defrag_duration_seconds", "Latency of Defragment requests.",
             .doubling(from: 0.1, count: 13))
         defragInflight = registry.gauge(
-            "etcd_disk_defrag_inflight", "1 while a Defragment is being answered.")
+            "etcd_disk_defrag_inflight", "1 while a Defragment request is in progress.")
     }
 }
 
@@ -68,26 +68,26 @@ struct MVCCMetrics: Sendable {
     let compactionMilliseconds: Histogram
 
     init(_ registry: inout MetricRegistry) {
-        puts = registry.counter("etcd_mvcc_put_total", "Puts that this member carried out.")
+        puts = registry.counter("etcd_mvcc_put_total", "Puts that this member executed.")
         deletes = registry.counter(
-            "etcd_mvcc_delete_total", "Deletions that this member carried out.")
+            "etcd_mvcc_delete_total", "Deletions that this member executed.")
         ranges = registry.counter("etcd_mvcc_range_total", "Ranges that this member read.")
         txns = registry.counter(
             "etcd_mvcc_txn_total",
-            "Transactions of several operations that this member carried out.")
+            "Transactions of several operations that this member executed.")
         dbTotalBytes = registry.gauge(
             "etcd_mvcc_db_total_size_in_bytes", "Size of the database file.")
         dbInUseBytes = registry.gauge(
-            "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of it that hold data.")
+            "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the database file in use.")
         openReads = registry.gauge(
             "etcd_mvcc_db_open_read_transactions",
-            "Reads in several steps that hold on to the state in which they began.")
+            "Open multi-step read transactions.")
         rangeTimes.register(&registry)
         hashSeconds = registry.histogram(
-            "etcd_mvcc_hash_duration_seconds", "Time of one Hash.",
+            "etcd_mvcc_hash_duration_seconds", "Latency of Hash.",
             .doubling(from: 0.01, count: 15))
         hashRevSeconds = registry.histogram(
-            "etcd_mvcc_hash_rev_duration_seconds", "Time of one HashKV.",
+            "etcd_mvcc_hash_rev_duration_seconds", "Latency of HashKV.",
             .doubling(from: 0.01, count: 15))
         currentRevision = registry.gauge(
             "etcd_debugging_mvcc_current_revision", "The newest revision.")
@@ -110,7 +110,7 @@ struct MVCCMetrics: Sendable {
             "Unix time of the last compaction since the start, else 0.")
         compactionMilliseconds = registry.histogram(
             "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-            "Time of one compaction.", .doubling(from: 100, count: 14), unit: .milliseconds)
+            "Duration of compactions.", .doubling(from: 100, count: 14), unit: .milliseconds)
     }
 }
 
@@ -129,7 +129,7 @@ struct LeaseMetrics: Sendable {
         revoked = registry.counter("etcd_debugging_lease_revoked_total", "Leases revoked.")
         expired = registry.counter("etcd_debugging_server_lease_expired_total", "Leases expired.")
         ttlSeconds = registry.histogram(
-            "etcd_debugging_lease_ttl_total", "Times to live asked for.",
+            "etcd_debugging_lease_ttl_total", "Requested lease TTLs.",
             .doubling(from: 1, count: 24), unit: .plain)
     }
 }
@@ -169,18 +169,18 @@ struct ServerMetrics: Sendable {
         leaderChanges = registry.counter(
             "etcd_server_leader_changes_seen_total", "Changes of the leader.")
         proposalsCommitted = registry.gauge(
-            "etcd_server_proposals_committed_total", "The greatest committed index.")
+            "etcd_server_proposals_committed_total", "The highest committed index.")
         proposalsApplied = registry.gauge(
-            "etcd_server_proposals_applied_total", "The greatest applied index.")
+            "etcd_server_proposals_applied_total", "The highest applied index.")
         proposalsPending = registry.gauge(
             "etcd_server_proposals_pending",
             "Requests of this member's clients that wait for their commit.")
         proposalsFailed = registry.counter(
             "etcd_server_proposals_failed_total", "Proposals that failed.")
         quotaBytes = registry.gauge(
-            "etcd_server_quota_backend_bytes", "Greatest size of the database; -1 = no limit.")
+            "etcd_server_quota_backend_bytes", "Maximum size of the database; -1 = no limit.")
         isDamaged = registry.gauge(
-            "martlet_database_damaged", "1 while this member's database is damaged.")
+            "martlet_database_damaged", "1 while this member's database is corrupt.")
         failedLogins = registry.counter(
             "martlet_auth_failed_logins_total",
             "Logins at this member with a wrong name or password.")
@@ -196,7 +196,7 @@ struct ServerMetrics: Sendable {
             "etcd_server_heartbeat_send_failures_total", "Heartbeats sent late.")
         snapshotApplies = registry.gauge(
             "etcd_server_snapshot_apply_in_progress_total",
-            "1 while pages of a snapshot come that this member goes on from.")
+            "1 while this member receives a snapshot to apply.")
         healthSuccesses = registry.counter(
             "etcd_server_health_success", "Health checks answered with true.")
         healthFailures = registry.counter(
@@ -234,7 +234,7 @@ extension MetricRegistry {
         add(
             MetricFamily(
                 name: "etcd_server_apply_duration_seconds",
-                help: "Time of executing one operation.",
+                help: "Latency of applying one operation.",
                 kind: .histogram, hidesUnused: true, series: series))
         return histograms
     }
@@ -260,7 +260,7 @@ struct BackupMetrics: Sendable {
             "martlet_backup_last_size_bytes",
             "Size of this member's last backup since its start, else 0.")
         lastMilliseconds = registry.gauge(
-            "martlet_backup_last_duration_milliseconds", "Time that backup took.")
+            "martlet_backup_last_duration_milliseconds", "Duration of this member's last backup.")
         copiedSeconds = registry.gauge(
             "martlet_backup_last_copy_timestamp_seconds",
             "Unix time of the newest backup that this member found in the bucket or copied there.")
@@ -289,11 +289,11 @@ struct NetworkMetrics: Sendable {
         connectionsAccepted = registry.counter(
             "martlet_client_connections_accepted_total", "Client connections since the start.")
         connectionsRefused = registry.counter(
-            "martlet_client_connections_refused_total", "Connections beyond the limit.")
+            "martlet_client_connections_refused_total", "Connections refused at the limit.")
         connectionErrors = registry.counter(
-            "martlet_client_connection_errors_total", "Connections that an error ended.")
+            "martlet_client_connection_errors_total", "Connections closed by an error.")
         droppedLogLines = registry.counter(
-            "martlet_log_dropped_lines_total", "Log lines that an output did not take.")
+            "martlet_log_dropped_lines_total", "Log lines dropped by an output.")
         droppedAuditLines = registry.counter(
             "martlet_audit_dropped_lines_total", "Lines of the audit log that were lost.")
     }

@@ -139,7 +139,7 @@ final class PeerMetrics: Sendable {
         ),
         (
             "etcd_network_peer_round_trip_time_seconds", .histogram,
-            "Time of a message to a member and back.", "To", { .histogram($0.roundTripSeconds) }
+            "Round-trip time to a member.", "To", { .histogram($0.roundTripSeconds) }
         ),
         (
             "etcd_network_active_peers", .gauge, "1 while a member is connected.", "Remote",
@@ -167,7 +167,7 @@ final class PeerMetrics: Sendable {
                 { .counter(counts($0).successes) }
             ),
             (
-                "\(name)_failures", .counter, "Snapshots that broke off.", label,
+                "\(name)_failures", .counter, "Failed snapshot transfers.", label,
                 { .counter(counts($0).failures) }
             ),
             (
@@ -175,7 +175,8 @@ final class PeerMetrics: Sendable {
                 { .gauge(counts($0).inflight) }
             ),
             (
-                "\(name)_total_duration_seconds", .histogram, "Time of a snapshot.", label,
+                "\(name)_total_duration_seconds", .histogram, "Duration of snapshot transfers.",
+                label,
                 { .histogram(counts($0).seconds) }
             ),
         ]

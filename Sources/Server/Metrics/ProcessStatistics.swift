@@ -97,7 +97,10 @@ extension MetricRegistry {
         )
         let rows: [Row] = [
             ("process_cpu_seconds_total", .counter, "CPU time used.", { $0.cpuSeconds }),
-            ("process_max_fds", .gauge, "Most files the process may open.", { $0.maxFiles }),
+            (
+                "process_max_fds", .gauge, "Maximum number of open file descriptors.",
+                { $0.maxFiles }
+            ),
             ("process_open_fds", .gauge, "Files the process has open.", { $0.openFiles }),
             ("process_resident_memory_bytes", .gauge, "Memory in use.", { $0.residentBytes }),
             (
@@ -106,7 +109,7 @@ extension MetricRegistry {
             ),
             ("process_virtual_memory_bytes", .gauge, "Address space in use.", { $0.virtualBytes }),
             (
-                "process_virtual_memory_max_bytes", .gauge, "Most address space.",
+                "process_virtual_memory_max_bytes", .gauge, "Maximum address space.",
                 { $0.maxVirtualBytes }
             ),
             (
@@ -117,7 +120,7 @@ extension MetricRegistry {
                 "process_network_transmit_bytes_total", .counter, "Bytes the host sent.",
                 { $0.sentBytes }
             ),
-            ("os_fd_limit", .gauge, "Most files the process may open.", { $0.maxFiles }),
+            ("os_fd_limit", .gauge, "Maximum number of open file descriptors.", { $0.maxFiles }),
             ("os_fd_used", .gauge, "Files the process has open.", { $0.openFiles }),
         ]
         for row in rows {

@@ -15,7 +15,7 @@ final class RangeTimes: Sendable {
     /// Adds the family.
     func register(_ registry: inout MetricRegistry) {
         var family = MetricFamily(
-            name: "etcd_server_range_duration_seconds", help: "Time of reading for one Range.",
+            name: "etcd_server_range_duration_seconds", help: "Read latency of Range requests.",
             kind: .histogram, hidesUnused: true, series: [])
         family.dynamic = { [self] in
             guard let counts = counts.withLock({ $0 }) else { return [] }

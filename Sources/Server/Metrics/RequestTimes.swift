@@ -31,7 +31,7 @@ struct RequestTimes: Sendable {
         registry.add(
             MetricFamily(
                 name: "etcd_server_request_duration_seconds",
-                help: "Time from a request to its answer.", kind: .histogram, hidesUnused: true,
+                help: "Request latency.", kind: .histogram, hidesUnused: true,
                 series: series))
     }
 

@@ -89,7 +89,7 @@ final class WorkerProcess: QueryWorker {
         case (_, .unconfined):
             return .unavailable("\(subject) cannot set its limits: allow prctl and setrlimit")
         case (_, .otherVersion):
-            return .unavailable("\(subject) is of another release: restart the member")
+            return .unavailable("\(subject) runs another release: restart the member")
         default: return .unavailable("\(subject) exited with status \(code)")
         }
     }

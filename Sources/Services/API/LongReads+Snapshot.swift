@@ -86,5 +86,6 @@ extension LongReads {
     /// A snapshot whose client took it more slowly than memory allows.
     static let snapshotTooSlow = RPCStatus(
         .resourceExhausted,
-        "the snapshot was taken too slowly for how fast the database changes: take another, faster")
+        "the snapshot was read too slowly for the database's write rate: retry with a faster client or link"
+    )
 }

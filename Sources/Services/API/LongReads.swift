@@ -388,7 +388,7 @@ package final class LongReads {
     /// A read in many steps that took longer than memory allows.
     static let readTooSlow = RPCStatus(
         .resourceExhausted,
-        "the read took too long for how fast the database changes: read less at a time, or later")
+        "the read took too long for the database's write rate: read less at a time, or retry later")
 
     /// Reads up to this are not to blame for what is kept in memory.
     private static let shortReadMilliseconds: UInt64 = 1000

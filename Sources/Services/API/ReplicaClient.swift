@@ -1,12 +1,12 @@
-// ReplicaClient.swift: where the calls of one event loop wait for the replica, and how they end.
-// Belongs here: tickets, read indexes, time limits. Never here: what is asked for (the services), or who may (Auth/).
+// ReplicaClient.swift: tracks the calls of one event loop that wait for the replica, and completes them.
+// Belongs here: tickets, read indexes, timeouts. Never here: the requests (the services), authorization (Auth/).
 // Source: Architecture.md, "A write", "The read index"; Rules.md G7, G8, G12, G20.
 
 internal import Calls
 internal import Etcd
 internal import Member
 
-/// The way of a loop's calls to the replica and back; confined to the loop.
+/// Sends one event loop's calls to the replica and delivers the responses; confined to that loop.
 package final class ReplicaClient {
     private let context: LoopContext
     private let auth: LoopAuth

@@ -1,5 +1,5 @@
-// RequestRouter+Invariants.swift: what holds after a turn in which calls had their messages; checked in release builds too.
-// Belongs here: the list of checks. Never here: what is counted, which its owner checks.
+// RequestRouter+Invariants.swift: invariants checked after a turn that delivered messages, also in release builds.
+// Belongs here: the list of checks. Never here: the counters, which their owners check.
 
 extension RequestRouter {
     /// Traps if something is still counted for calls that are gone: what is refused as too many goes by that.

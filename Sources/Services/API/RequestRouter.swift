@@ -1,4 +1,4 @@
-// RequestRouter.swift: the services of one event loop, and which of them a call, or an answer of the replica, is for.
+// RequestRouter.swift: routes calls and the replica's responses to the services of one event loop.
 // Belongs here: dispatch. Never here: what a method does (the services), waiting for the replica (ReplicaClient.swift).
 // Source: Architecture.md, "Threads and owners".
 
@@ -6,7 +6,7 @@ internal import Calls
 package import Etcd
 package import Member
 
-/// The calls of one event loop; confined to it.
+/// Routes the calls of one event loop; confined to that loop.
 package final class RequestRouter {
     package let context: LoopContext
     let auth: LoopAuth

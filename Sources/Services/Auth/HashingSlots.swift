@@ -1,11 +1,11 @@
-// HashingSlots.swift: whose passwords are being hashed: no host may have all the places.
-// Belongs here: counting them by host. Never here: the threads and their queue (ComputePool.swift).
-// Whoever knows no password can have as many hashed as he likes: without this, nobody else could log in meanwhile.
+// HashingSlots.swift: limits concurrent password hashing, so that no host can occupy all slots.
+// Belongs here: counting slots per host. Never here: the threads and their queue (ComputePool.swift).
+// An unauthenticated client can request any number of hashes; without a limit it could block all other logins.
 
 internal import Member
 internal import Synchronization
 
-/// The passwords of each host that are being hashed, or wait for it; one for all event loops.
+/// Counts the running and queued password hashes of each host; shared by all event loops.
 final class HashingSlots: Sendable {
     /// What whoever asks for a place gets.
     enum Answer: Sendable {
@@ -55,7 +55,7 @@ final class HashingSlots: Sendable {
     }
 }
 
-/// The place of one piece of work; calls keep it until the work is done, and so tell when nobody waits any more.
+/// The slot of one hashing job. Calls hold it until the job is done, so its release shows that no call is waiting.
 package final class HashingSlot: Sendable {
     private let host: String
     private let password: [UInt8]?

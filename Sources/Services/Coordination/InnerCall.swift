@@ -149,7 +149,7 @@ extension RequestRouter {
             return .success(try Answer(decoding: bytes))
         } catch {
             return .failure(
-                RPCStatus(.internal, "an answer of this server cannot be read: \(error)"))
+                RPCStatus(.internal, "an internal response cannot be decoded: \(error)"))
         }
     }
 }

@@ -74,7 +74,7 @@ final class QueryService {
                     operation.call,
                     RPCStatus(
                         .resourceExhausted,
-                        "the query took too long for how fast the database changes"))
+                        "the query took too long for the database's write rate"))
             }
             watch(operation)
         }
@@ -117,7 +117,7 @@ final class QueryService {
         case .tooMany:
             return RPCStatus(
                 .resourceExhausted,
-                "too many queries run on this member: try again, or ask another one")
+                "too many queries are running on this member: try again, or use another member")
         case .stopped: return .deadlineExceeded
         case .crashed(let reason): return RPCStatus(.internal, reason)
         case .unavailable(let reason): return RPCStatus(.unavailable, reason)

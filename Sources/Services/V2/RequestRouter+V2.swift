@@ -1,12 +1,12 @@
-// RequestRouter+V2.swift: API v2 on one event loop: changes go to the leader, this member reads for itself.
-// Belongs here: who may ask, and the way of a request. Never here: the tree (Member/V2), forms (Server/HTTP).
+// RequestRouter+V2.swift: API v2 on one event loop; writes go to the leader, and reads are served locally.
+// Belongs here: authorization and request routing. Never here: the tree (Member/V2), forms (Server/HTTP).
 
 package import Calls
 package import Etcd
 package import Member
 internal import Storage
 
-/// Who asks something over API v2.
+/// The client of an API v2 request.
 package struct V2Client {
     let credentials: Credentials
     let load: ConnectionLoad?
@@ -112,7 +112,7 @@ extension RequestRouter {
     }
 
     private static let unknownToMember = RPCStatus(
-        .unimplemented, "a member is of a release without API v2: upgrade all of them")
+        .unimplemented, "a member runs a release without API v2: upgrade all members")
 
     /// Reads a key or a directory.
     ///

@@ -1,6 +1,6 @@
 // RequestRouter+V2Accounts.swift: users and roles of API v2 on one event loop.
-// Belongs here: reading requests, hashing before anything is passed on. Never here: what may be changed (Member/V2).
-// A password goes no further than this member: the log, and other members, see its hash alone.
+// Belongs here: parsing requests, hashing before forwarding. Never here: which changes are allowed (Member/V2).
+// A password never leaves this member: the log and other members see only its hash.
 
 package import Calls
 internal import Etcd
@@ -121,5 +121,5 @@ extension RequestRouter {
     }
 
     private static let usersUnknownToMember = RPCStatus(
-        .unimplemented, "a member is of a release without users of API v2: upgrade all of them")
+        .unimplemented, "a member runs a release without users of API v2: upgrade all members")
 }

@@ -1,14 +1,14 @@
-// Defragmenter.swift: putting together rows whose pages have become half empty, in small steps.
+// Defragmenter.swift: repacks the rows of half-empty pages, in small steps.
 // Belongs here: which rows move. Never here: when a pass begins, and its pace (Member/Background).
 // Source: sqlite.org/fileformat2.html, 1.6 (what of a row is on its table's own page). Measured with rows deleted at
 // random: of 256 bytes and two fifths gone, 97 % of the pages were still in use, and 62 % after a pass; ideal are 59 %.
 
-/// Takes rows out of the key tables and puts them in again unchanged, inside the writer's open transaction; confined to
-/// the replica loop.
+/// Deletes rows of the key tables and reinserts them unchanged, inside the writer's open transaction; confined to the
+/// replica loop.
 ///
-/// SQLite merges a page with its neighbours only once two thirds of it are free, and between old revisions nothing is
-/// ever added: what compaction removes of small values may free hardly a page. Where rows are put in anew, SQLite fills
-/// a page before it takes the next one. Full pages are only read.
+/// SQLite merges a page with its neighbors only once two thirds of it are free, and nothing is ever inserted between
+/// old revisions, so compacting small values may free almost no pages. When rows are reinserted, SQLite fills each page
+/// before it starts the next. Full pages are only read.
 public final class Defragmenter {
     /// One way through the key tables, of which each step takes a part.
     public struct Pass {

@@ -42,7 +42,7 @@ public final class KeyReader {
 
     /// What a pass meets that does not find the row on which it rested: the state that it reads does not change.
     static let lostPlace = StorageError.corrupt(
-        file: "db", offset: 0, reason: "a row was gone when a pass went on from it")
+        file: "db", offset: 0, reason: "a row was missing when a scan resumed from it")
 
     /// The statements on a connection; the tables must exist by their first use.
     public init(connection: Connection) {

@@ -61,14 +61,15 @@ extension PageStore {
             state.pageCount = entry.pageCount
             state.header = entry.header
             let pages = try patchPages(entry, &body, &state, index, &patched)
-            guard body.remaining == 0 else { throw Self.malformed(index, "bytes behind its end") }
+            guard body.remaining == 0 else { throw Self.malformed(index, "trailing bytes") }
             try removeHashes(after: entry.pageCount, &state.databaseHash)
             if recovery != nil {
                 // Torn pages beneath: the sum is verified once redo has passed the checkpoint.
                 state.databaseHash = entry.databaseHash
             } else if state.databaseHash != entry.databaseHash {
                 try compareOrigins(of: pages)
-                throw Self.malformed(index, "it leads to another database than where it was made")
+                throw Self.malformed(
+                    index, "applying it gives a different database than on the leader")
             }
             return PageBatch(state: state, pages: pages)
         }

@@ -50,7 +50,7 @@ extension PageStore {
         if let state { return state }
         let sideBytes = try files.side.size()
         guard databaseBytes == 0 && sideBytes == 0 else {
-            throw .corrupt(file: files.meta.path, offset: 0, reason: "neither slot is whole")
+            throw .corrupt(file: files.meta.path, offset: 0, reason: "neither slot is valid")
         }
         // Both slots, so that no later one needs space on a disk that may be full.
         try files.meta.store(.empty)
@@ -152,13 +152,14 @@ extension PageStore {
             throw .incompatible(file: "log", found: "a checkpoint intent of version \(version)")
         }
         guard let intent = CheckpointIntent(payload) else {
-            throw .corrupt(file: "log", offset: 0, reason: "the checkpoint intent is not one")
+            throw .corrupt(file: "log", offset: 0, reason: "the checkpoint intent is malformed")
         }
         guard intent.state.index > base.index else { return nil }
         guard intent.fromIndex == base.index else {
             throw .corrupt(
                 file: "\(files.directory)/db.meta", offset: 0,
-                reason: "it stands at \(base.index), but a checkpoint began at \(intent.fromIndex)")
+                reason:
+                    "it is at index \(base.index), but a checkpoint began at \(intent.fromIndex)")
         }
         return intent
     }

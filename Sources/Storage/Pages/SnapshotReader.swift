@@ -109,7 +109,7 @@ extension PageStore {
     func enterPinned(_ slot: UnsafeMutablePointer<ReaderSlot>) throws(StorageError) {
         try underGate { (_) throws(StorageError) in
             guard slot.pointee.pin.load(ordering: .relaxed) != ReaderSlot.idle else {
-                throw .busy(what: "the state was needed for too long, and let go")
+                throw .busy(what: "the read held its snapshot for too long, so it was released")
             }
             readers.enter(slot)
         }

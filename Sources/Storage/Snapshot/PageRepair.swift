@@ -74,7 +74,7 @@ public final class PageRepair {
             return replay(index, entry, &body)
         }
         guard isRead else {
-            throw .corrupt(file: "log", offset: index, reason: "entry \(index) can't be read")
+            throw .corrupt(file: "log", offset: index, reason: "entry \(index) cannot be read")
         }
     }
 

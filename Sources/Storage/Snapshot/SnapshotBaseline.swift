@@ -1,5 +1,5 @@
-// SnapshotBaseline.swift: what a receiver of a snapshot has already, so that only the rest is sent.
-// Belongs here: the statement, its bytes, its use by the sender. Never here: where the pages are.
+// SnapshotBaseline.swift: the pages that a snapshot's receiver already has, so that only the rest is sent.
+// Belongs here: the baseline, its encoding, its use by the sender. Never here: where the pages are stored.
 // Source of the layout: Docs.docc/Pages.md, "Snapshots between members". Integers are
 // little-endian.
 

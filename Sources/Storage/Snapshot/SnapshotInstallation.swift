@@ -145,10 +145,10 @@ private struct SnapshotInstall {
         let target = manifest.state
         let intent = log.checkpointIntent.flatMap { CheckpointIntent($0) }
         if let intent, intent.state.index > max(own.index, target.index) {
-            return "it is of \(target.index), a checkpoint of \(intent.state.index) was begun"
+            return "it is at index \(target.index), a checkpoint of \(intent.state.index) was begun"
         }
         guard log.firstIndex <= target.index + 1 else {
-            return "it is of \(target.index), the log begins at \(log.firstIndex)"
+            return "it is at index \(target.index), the log begins at \(log.firstIndex)"
         }
         if manifest.base != .empty {
             guard own.index >= manifest.base.index,
@@ -163,7 +163,7 @@ private struct SnapshotInstall {
             disk: disk, directory: directory, base: manifest.base, state: target)
         switch try proof.verdict(staged) {
         case .whole: return nil
-        case .overtaken: return "it is of \(target.index), the database stands at \(own.index)"
+        case .overtaken: return "it is at index \(target.index), the database is at \(own.index)"
         case .contradiction(let reason): return reason
         }
     }

@@ -97,7 +97,7 @@ enum SnapshotPiece {
                 }
                 try each(SnapshotPageHeader(page: page, index: index, hash: hash), room)
             }
-            guard reader.remaining == 0 else { throw malformed("bytes behind its end") }
+            guard reader.remaining == 0 else { throw malformed("trailing bytes") }
         }
     }
 

@@ -38,14 +38,14 @@ struct SnapshotProof {
         }
         if newest > state.index { return .overtaken }
         guard newest <= base.index else {
-            return .contradiction("a page was changed by entry \(newest), and did not come")
+            return .contradiction("a page was changed by entry \(newest), and was not received")
         }
         if state.pageCount > 0 {
             for page in 1...state.pageCount {
                 if let hash = staged.hash(of: page) {
                     sum ^= hash
                 } else if page > last {
-                    return .contradiction("page \(page) did not come")
+                    return .contradiction("page \(page) was not received")
                 }
             }
         }

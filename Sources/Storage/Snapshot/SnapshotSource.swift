@@ -106,7 +106,7 @@ extension PageStore {
             unpinCopy(slot)
             throw .busy(
                 what: "the receiver has pages as of \(have.newestIndex), "
-                    + "this member stands at \(state.index)")
+                    + "this member is at \(state.index)")
         }
         return SnapshotSource(store: self, slot: slot, state: state, have: have)
     }
@@ -134,7 +134,7 @@ extension PageStore {
         try copy(page, at: index, to: output)
         let hash = PageHash.hash(page: page, output)
         guard hash == knownHash(of: page, at: index) else {
-            throw .corruptPage(page: page, reason: "its bytes in memory changed by themselves")
+            throw .corruptPage(page: page, reason: "its bytes in memory changed unexpectedly")
         }
         return hash
     }

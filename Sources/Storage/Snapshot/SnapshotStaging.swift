@@ -143,7 +143,7 @@ public final class SnapshotStaging {
         if let failure { throw failure }
         guard state.index >= newest.index else {
             throw .busy(
-                what: "the sender stands at \(state.index), "
+                what: "the sender is at \(state.index), "
                     + "pages as of \(newest.index) are here already")
         }
         // At least these come: the own file does not have them at all.
@@ -236,7 +236,7 @@ public final class SnapshotStaging {
             PageLimits.stagedRecordsPerPage * max(Int(state.pageCount), PageLimits.piecePagesMax)
         guard Int(pages.count) + more > bound else { return }
         try startOver()
-        throw .busy(what: "a snapshot broke off too often and begins again")
+        throw .busy(what: "a snapshot transfer was interrupted too often and restarts")
     }
 
     /// Makes what came so far durable, as is due when a connection ends.
@@ -290,7 +290,7 @@ public final class SnapshotStaging {
             throw .busy(what: "the database has gone past the snapshot of \(state.index)")
         case .contradiction(let reason):
             try startOver()
-            throw .corrupt(file: folder, offset: 0, reason: "the snapshot is not whole: \(reason)")
+            throw .corrupt(file: folder, offset: 0, reason: "the snapshot is incomplete: \(reason)")
         }
         try checkSpace(for: state, beside: 0)
         newest = state
@@ -302,7 +302,7 @@ public final class SnapshotStaging {
 
     private func verdict(_ state: StoreState) throws(StorageError) -> SnapshotProof.Verdict {
         for page in have.wanted where page <= state.pageCount {
-            return .contradiction("page \(page) was asked for and did not come")
+            return .contradiction("page \(page) was requested but not received")
         }
         return try SnapshotProof(disk: disk, directory: directory, base: base, state: state)
             .verdict(pages)

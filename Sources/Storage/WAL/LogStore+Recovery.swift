@@ -174,7 +174,7 @@ extension LogStore {
         guard lastFrame != nil || !found.segments.isEmpty || found.retired.isEmpty else {
             throw .corrupt(
                 file: scan.path, offset: UInt64(stop),
-                reason: "no head, and the segment before is damaged")
+                reason: "no head, and the previous segment is corrupt")
         }
         if let end {
             guard stop == end else {

@@ -42,13 +42,13 @@ public enum TransportEvent: Equatable, Sendable, CustomStringConvertible {
         case .protocolError(let peer, let reason): "protocol error from \(peer): \(reason)"
         case .enhanceYourCalm(let peer, let reason): "\(peer) was disconnected: \(reason)"
         case .overloaded(let peer, let reason):
-            "too many bytes wait for clients: ended calls of \(peer): \(reason)"
+            "too much data is buffered for clients: canceled calls of \(peer): \(reason)"
         case .callsRefused(let peer, let calls):
             "too many calls are open, and new ones are refused: \(peer) has most, \(calls)"
         case .connectionFailed(let peer, let reason): "connection to \(peer) failed: \(reason)"
         case .certificateReloadFailed(let reason): "changed certificates were not loaded: \(reason)"
         case .certificatesReloaded(let file):
-            "changed certificates are in use for new connections: \(file) and what belongs to it"
+            "reloaded certificates for new connections: \(file) and its related files"
         case .certificateWarning(let text): text
         }
     }

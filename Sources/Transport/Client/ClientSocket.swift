@@ -139,7 +139,7 @@ final class ClientSocket {
             let descriptor = open(entry.ai_family)
             if connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0 { return descriptor }
             // The system's word for a limit of time on connecting is "in progress".
-            reason = errno == EINPROGRESS ? "no answer" : String(cString: strerror(errno))
+            reason = errno == EINPROGRESS ? "no response" : String(cString: strerror(errno))
             close(descriptor)
         }
         throw .connection(reason: "cannot connect to \(target.host):\(port): \(reason)")
@@ -204,7 +204,7 @@ final class ClientSocket {
         let byte = UnsafeMutableRawBufferPointer.allocate(byteCount: 1, alignment: 1)
         defer { byte.deallocate() }
         let reader = HTTPResponseReader(method: "CONNECT")
-        let failure = "the proxy opens no tunnel to \(target.authority)"
+        let failure = "the proxy did not open a tunnel to \(target.authority)"
         while try read(into: byte) == 1 {
             guard let answer = try reader.read(UnsafeRawBufferPointer(byte)) else { continue }
             guard answer.status / 100 == 2 else {
@@ -235,7 +235,7 @@ final class ClientSocket {
         let isKnown =
             settings.skipsVerification || !settings.checksHost || TLSContext.expect(host, of: ssl)
         guard isKnown, SSL_set_fd(ssl, descriptor) == 1 else {
-            throw .tls(.tlsSetting("\(host) is no name that a certificate can have"))
+            throw .tls(.tlsSetting("\(host) is not a valid name for a certificate"))
         }
         guard SSL_connect(ssl) == 1 else {
             let verdict = SSL_get_verify_result(ssl)

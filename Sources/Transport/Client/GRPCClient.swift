@@ -98,7 +98,7 @@ public final class GRPCClient {
                 session, buffer.baseAddress?.assumingMemoryBound(to: UInt8.self), count)
             if let fault { throw .foreign(reason: fault) }
             guard taken == count else {
-                throw .foreign(reason: "this is no gRPC server: \(HTTP2Session.text(of: taken))")
+                throw .foreign(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
             }
             // Room that was given back has to be told before the server waits for it.
             try flush()
@@ -112,20 +112,20 @@ public final class GRPCClient {
             if let count = try socket.read(into: buffer) {
                 guard count > 0 else {
                     throw .connection(
-                        reason: "the server closed the connection before its answer's end")
+                        reason: "the server closed the connection before its response was complete")
                 }
                 return count
             }
             nghttp2_submit_ping(session, 0, nil)
             try flush()
         }
-        throw .connection(reason: "the connection is open, but nothing answers on it")
+        throw .connection(reason: "the connection is open, but the server does not respond")
     }
 
     private func status() throws(ClientError) -> RPCStatus {
         guard let text = fields["grpc-status"] else {
             let code = fields[":status"].map { "HTTP status \($0)" } ?? "the call was reset"
-            throw .foreign(reason: "there is no gRPC status in the answer: \(code)")
+            throw .foreign(reason: "there is no gRPC status in the response: \(code)")
         }
         let code = UInt8(text).flatMap(GRPCCode.init(rawValue:)) ?? .unknown
         return RPCStatus(code, StatusMessage.decode(fields["grpc-message"] ?? ""))

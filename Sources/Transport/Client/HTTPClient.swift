@@ -87,7 +87,7 @@ public enum HTTPClient {
             guard let count else {
                 silences += 1
                 guard silences < (fault == nil ? waits : 1) else {
-                    throw fault ?? .connection(reason: "\(target.authority) does not answer")
+                    throw fault ?? .connection(reason: "\(target.authority) does not respond")
                 }
                 continue
             }

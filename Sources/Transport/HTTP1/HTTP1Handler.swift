@@ -421,7 +421,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
             if account.bufferedBytes > 0, !account.isSlow(at: loop.nowNanoseconds) {
                 return timer.wait(nanoseconds: limits.httpIdleTimeoutNanoseconds)
             }
-            report(timeoutOf: "HTTP/1.1 answer not read")
+            report(timeoutOf: "HTTP/1.1 response not read")
         } else if case .receiving = state {
             report(timeoutOf: "HTTP/1.1 request incomplete")
         }

@@ -90,7 +90,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         guard count <= Limits.unparsedBytesMax,
             count <= Limits.pipelinedBytesMin || loop.admitsPipelined(bytes: bytes.readableBytes)
         else {
-            let reason = "HTTP/1.1: \(count) bytes wait for the answer to the request before them"
+            let reason = "HTTP/1.1: \(count) bytes are queued behind an unanswered request"
             loop.reportFailure(.protocolError(peer: peer.address, reason: reason))
             return context.close(promise: nil)
         }

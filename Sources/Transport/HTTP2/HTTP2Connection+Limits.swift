@@ -160,7 +160,7 @@ extension HTTP2Connection {
 
     private func answerPing(_ payload: UInt64) {
         guard let session, session.answerPing(payload) != 0 else { return }
-        expel("too many answers to pings are unread", "too_many_pings")
+        expel("too many ping acknowledgments are unread", "too_many_pings")
     }
 
     func settingsReceived() {
@@ -228,7 +228,7 @@ extension HTTP2Connection {
             return
         }
         loop.reportFailure(
-            .connectionTimedOut(peer: peer.address, phase: "no answer to a keepalive ping"))
+            .connectionTimedOut(peer: peer.address, phase: "no response to a keepalive ping"))
         context?.close(promise: nil)
     }
 

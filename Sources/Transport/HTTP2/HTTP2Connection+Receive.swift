@@ -186,7 +186,7 @@ extension HTTP2Connection {
         guard bufferedBytes <= limits.outputBytesMax else {
             finish(
                 call,
-                RPCStatus(.resourceExhausted, "too many answers of this connection are unread"))
+                RPCStatus(.resourceExhausted, "too many responses on this connection are unread"))
             return
         }
         guard loop.bufferedBytes <= loop.limits.burstBytesMax else {

@@ -199,7 +199,7 @@ package final class LoopContext: @unchecked Sendable {
     private func dropAnswers(of holders: [any AnswerHolder], until wanted: Int) {
         for holder in holders.sorted(by: { $0.bufferedBytes > $1.bufferedBytes })
         where bufferedBytes > wanted {
-            reportOverload(holder, "\(holder.bufferedBytes) bytes of answers are unread")
+            reportOverload(holder, "\(holder.bufferedBytes) bytes of responses are unread")
             holder.dropAnswers(until: wanted)
         }
     }

@@ -33,7 +33,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
     /// Gives its place to a newer connection, unless it has said hello by now.
     private func makeRoom(_ channel: any Channel) {
         guard number != nil else { return }
-        failed("too many connections that say nothing; is something else using the peer port?")
+        failed("too many connections without a handshake; is something else using the peer port?")
         channel.close(promise: nil)
     }
 
@@ -94,7 +94,7 @@ final class PeerAcceptingGreeter: PeerGreeter {
             return .refuse(.malformed, "only the bootstrap channel is for members without an id")
         }
         guard isNew || own.memberID != 0 else {
-            return .refuse(.busy, "this member is about to begin; try again")
+            return .refuse(.busy, "this member is still starting; try again")
         }
         if !isNew { settings.handler.peerIntroduced(hello, showing: inspection.certificate) }
         let isClusterOpen = isNew && (hello.clusterID == 0 || own.clusterID == 0)

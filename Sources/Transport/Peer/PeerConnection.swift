@@ -119,7 +119,7 @@ public final class PeerConnection: Sendable {
     /// For a member that seems to hear this one, and is not heard: it learns of the end at once. `peerClosed` follows
     /// here, too.
     public func reset() {
-        onLoop { $0.reset(reason: "the other side was silent for too long") }
+        onLoop { $0.reset(reason: "the other side was unresponsive for too long") }
     }
 
     /// Reads no more until `resumeReading`, so that the sender has to wait; from any thread.

@@ -116,8 +116,8 @@ struct PeerDial: Sendable {
         case PeerNameFault.unknown:
             "\(url.host) has no address: is the name right, and does DNS know it?"
         case PeerNameFault.silent:
-            "DNS does not answer for \(url.host): are its name servers up?"
-        case ChannelError.connectTimeout: "no answer in time: is the host up and the port open?"
+            "DNS does not respond for \(url.host): are its name servers up?"
+        case ChannelError.connectTimeout: "connection timed out: is the host up and the port open?"
         case let error as NIOConnectionError:
             error.connectionErrors.first.map { text(of: $0.error) } ?? "\(error)"
         default: SystemErrorText.of(error)

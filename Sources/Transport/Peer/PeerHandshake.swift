@@ -184,7 +184,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         greeter.isDialed
             ? "the other side closed it before it answered; its log says why, and the URL's "
                 + "scheme must be the one it listens with"
-            : "the other side closed it before its hello was whole"
+            : "the other side closed it before its hello was complete"
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

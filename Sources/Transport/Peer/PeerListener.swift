@@ -94,7 +94,7 @@ public final class PeerListener: Sendable {
         channel.close(promise: nil)
         return channel.closeFuture.flatMap { [channel, children, registry, socketFile] in
             socketFile?.remove()
-            registry.closeAll(reason: "this member stops")
+            registry.closeAll(reason: "this member is stopping")
             let open = children.all
             for child in open { child.close(promise: nil) }
             return EventLoopFuture.andAllComplete(

@@ -73,7 +73,7 @@ final class PeerRegistry: Sendable {
             state.connections.append(connection)
             return true
         }
-        older?.close(reason: "a newer connection of the same member took its place")
+        older?.close(reason: "a newer connection from the same member replaced it")
         return isAdmitted
     }
 

@@ -216,7 +216,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         hasReceived = false
         guard silentPings < settings.limits.silentPingsMax else {
             let milliseconds = settings.limits.pingNanoseconds * Int64(silentPings) / 1_000_000
-            close(reason: "nothing came for \(milliseconds) ms: its host or the network is down")
+            close(
+                reason: "nothing received for \(milliseconds) ms: its host or the network is down")
             return
         }
         ping()

@@ -156,7 +156,7 @@ enum PeerFault: Error, Equatable, CustomStringConvertible {
         case .tlsOnPlain: "it spoke TLS to a plain peer URL; use https in both URLs or in neither"
         case .tooLong(let bytes, let max): "it sent a frame of \(bytes) bytes; \(max) are allowed"
         case .empty: "it sent a frame without a kind"
-        case .checksum: "a checksum is wrong: bytes were changed on the way"
+        case .checksum: "a checksum is wrong: bytes were corrupted in transit"
         case .truncated: "a hello ends too early"
         case .secondHello: "it sent a hello in the middle of the connection"
         case .pingWithPayload: "it sent a ping with a payload"

@@ -33,7 +33,7 @@ public enum CertificateExpiry {
         }
         let date = text { ASN1_TIME_print_ex($0, end, UInt(ASN1_DTFLGS_ISO8601)) }
         return "the certificate from \(file) (\(subject.isEmpty ? "no subject" : subject)) "
-            + (isOver ? "ran out on \(date): others refuse it" : "runs out on \(date)")
+            + (isOver ? "expired on \(date): others reject it" : "expires on \(date)")
             + ". Put a new one and its key into the same files: no restart is needed"
     }
 

@@ -79,28 +79,28 @@ enum RevocationLists {
         of list: OpaquePointer, _ issuers: [OpaquePointer], _ authorities: String
     ) -> String? {
         guard !issuers.isEmpty else {
-            return "was issued by none of the authorities in \(authorities): it counts only for "
-                + "certificates that an authority of that name signed"
+            return "was issued by none of the CAs in \(authorities): it applies only to "
+                + "certificates signed by a CA of that name"
         }
         defer { ERR_clear_error() }
         let signers = issuers.filter { X509_CRL_verify(list, X509_get0_pubkey($0)) == 1 }
         guard !signers.isEmpty else {
-            return "was not signed by the authority in \(authorities) that it names: it may be "
-                + "damaged or forged, but what it revokes is revoked"
+            return "was not signed by the CA in \(authorities) that it names: it may be "
+                + "corrupt or forged, but its revocations are enforced"
         }
         guard signers.allSatisfy({ X509_get_key_usage($0) & UInt32(KU_CRL_SIGN) == 0 }) else {
             return nil
         }
-        return "was signed by an authority whose key usage does not allow it: it counts all the "
-            + "same"
+        return "was signed by a CA whose key usage does not allow it: it is enforced "
+            + "anyway"
     }
 
     private static func timeFault(of list: OpaquePointer) -> String? {
         if let last = X509_CRL_get0_lastUpdate(list), X509_cmp_current_time(last) > 0 {
-            return "is not valid yet by the clock of this machine: it counts all the same"
+            return "is not valid yet according to this host's clock: it is enforced anyway"
         }
         if let next = X509_CRL_get0_nextUpdate(list), X509_cmp_current_time(next) < 0 {
-            return "has run out: what it revokes stays revoked, but what was revoked since is not "
+            return "has expired: its revocations are still enforced, but later ones are not "
                 + "known"
         }
         return nil

@@ -82,7 +82,7 @@ final class TLSContext: @unchecked Sendable {
         let minimum = configuration.minimumVersion
         let maximum = configuration.maximumVersion
         if let maximum, maximum < minimum {
-            throw .tlsSetting("the newest TLS version allowed is older than the oldest")
+            throw .tlsSetting("the maximum TLS version is lower than the minimum")
         }
         SSL_CTX_ctrl(pointer, SSL_CTRL_SET_MIN_PROTO_VERSION, minimum.rawValue, nil)
         SSL_CTX_ctrl(pointer, SSL_CTRL_SET_MAX_PROTO_VERSION, maximum?.rawValue ?? 0, nil)

@@ -206,7 +206,7 @@ import Testing
         #expect(
             throws: StorageError.corrupt(
                 file: "data/log", offset: 0,
-                reason: "it is empty, but the database stands at entry 2 (is its disk mounted?)")
+                reason: "it is empty, but the database is at entry 2 (is its disk mounted?)")
         ) { try OpenedStore(directory: directory, disk: disk, seed: 1) }
     }
 

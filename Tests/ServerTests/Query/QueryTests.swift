@@ -135,9 +135,9 @@ import Testing
     @Test(
         "refusals: nothing is written, and nothing read but the views",
         arguments: [
-            ("DELETE FROM keys", "may not be modified"), ("CREATE TEMP TABLE x(y)", "only reads"),
-            ("ATTACH '/etc/passwd' AS x", "only reads"),
-            ("PRAGMA hard_heap_limit = 1", "only reads"),
+            ("DELETE FROM keys", "may not be modified"), ("CREATE TEMP TABLE x(y)", "read-only:"),
+            ("ATTACH '/etc/passwd' AS x", "read-only:"),
+            ("PRAGMA hard_heap_limit = 1", "read-only:"),
             ("SELECT * FROM auth_user", "no table auth_user"),
             ("SELECT * FROM sqlite_dbpage", "no such table"),
             (
@@ -145,11 +145,11 @@ import Testing
                 "no such table"
             ),
             ("SELECT count(*) FROM auth_user", "no such table"),
-            ("SELECT count(*) FROM pragma_table_info('auth_user')", "only reads"),
+            ("SELECT count(*) FROM pragma_table_info('auth_user')", "read-only:"),
             ("SELECT hash FROM (SELECT NULL AS hash) FULL JOIN auth_user USING(hash)", "no "),
             ("SELECT json_patch('{}', '{}')", "not allowed"),
             ("SELECT trim('x', hex(zeroblob(501)))", "at most 1000 bytes"),
-            ("VACUUM INTO ''", "only reads"),
+            ("VACUUM INTO ''", "read-only:"),
             ("WITH keys AS (SELECT * FROM auth_user) SELECT * FROM keys", "no table auth_user"),
             ("SELECT load_extension('x')", "not allowed"), ("SELECT 1; SELECT 2", "one statement"),
             ("SELECT", "incomplete input"), ("SELECT x FROM keys", "no such column"),

@@ -31,6 +31,6 @@ import Transport
         let text = try String(contentsOfFile: "\(path)/log", encoding: .utf8)
         let lines = text.split(separator: "\n")
         #expect(lines.count == 1)
-        #expect(lines.first?.contains("\(over.certificateFile) (O=martlet) ran out on ") == true)
+        #expect(lines.first?.contains("\(over.certificateFile) (O=martlet) expired on ") == true)
     }
 }

@@ -74,7 +74,7 @@ import Testing
         let well = try answer("/livez", of: running)
         #expect(well.hasSuffix("\r\n\r\nok\n"))
         running.node.status.hungLoop = 0
-        let fault = "the replica loop does not react"
+        let fault = "the replica loop is unresponsive"
         let live = try answer("/livez", of: running)
         #expect(live.hasPrefix("HTTP/1.1 503 "))
         #expect(live.hasSuffix("\r\n\r\n[-]serializable_read failed: \(fault)\n\n"))

@@ -1,4 +1,4 @@
-// RouterRig.swift: the front end of one loop beside a member that serves, both stepped by hand.
+// RouterRig.swift: one event loop's request router and a serving member, both stepped manually.
 // Belongs here: making it, moving requests and answers between the two. Never here: expectations.
 
 import Storage

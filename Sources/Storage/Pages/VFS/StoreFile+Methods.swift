@@ -101,7 +101,7 @@ extension StoreFile {
         if isWriter {
             let failed = store._withUnsafeGuaranteedRef { store -> StorageError? in
                 guard generation == store.pending.generation else {
-                    return .busy(what: "a writer connection that was to be opened anew")
+                    return .busy(what: "a writer connection that must be reopened")
                 }
                 do throws(StorageError) {
                     try store.readForWriter(page, start, count, to: output)

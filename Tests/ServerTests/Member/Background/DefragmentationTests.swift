@@ -1,5 +1,5 @@
-// DefragmentationTests.swift: a leader that refills pages that compaction has left half empty.
-// Belongs here: when it does so, and what that ends. Never here: which rows move (StorageTests/DefragmenterTests.swift).
+// DefragmentationTests.swift: online defragmentation by the leader after compaction.
+// Belongs here: when it runs, and its effects. Never here: which rows move (StorageTests/DefragmenterTests.swift).
 // Why: if two fifths of the small values in a full store are deleted and compacted away, 98 of 100 pages are still in
 // use. Without this, the alarm stays, and no call can change that.
 

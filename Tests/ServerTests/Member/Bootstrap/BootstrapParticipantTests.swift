@@ -1,4 +1,4 @@
-// BootstrapParticipantTests.swift: which order to found a member takes, what "martlet found" does next, and who is let in.
+// BootstrapParticipantTests.swift: accepting bootstrap requests, the steps of "martlet bootstrap", and admission.
 // Belongs here: the decisions of Sources/Member/Bootstrap. Never here: processes (Tests/Conformance/test_members.py).
 
 import Testing
@@ -138,7 +138,7 @@ import Testing
     @Test("founding: nobody gets an order before all answer without data")
     func steps() {
         let (one, two) = (answer(1, .waiting), answer(2, .waiting))
-        #expect(step([one, nil]) == .wait("no answer from p1"))
+        #expect(step([one, nil]) == .wait("no response from p1"))
         #expect(ordered([one, two]) == [0, 1])
         let ids = (1...2).map { number in
             ClusterIdentity.memberID(

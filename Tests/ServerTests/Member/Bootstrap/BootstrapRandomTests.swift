@@ -1,5 +1,5 @@
-// BootstrapRandomTests.swift: several orders to found, lost words, restarts and wiped disks never make two clusters.
-// Belongs here: a town of five members as plain values, driven by seeds. Never here: single decisions (BootstrapParticipantTests).
+// BootstrapRandomTests.swift: competing requests, lost messages, restarts and wiped disks never create two clusters.
+// Belongs here: five seeded members as plain values. Never here: single decisions (BootstrapParticipantTests).
 
 import Testing
 

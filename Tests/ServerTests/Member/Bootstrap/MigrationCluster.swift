@@ -1,5 +1,5 @@
-// MigrationCluster.swift: members that come from etcd, on a network that loses and delays, with processes that die.
-// Belongs here: chance, and what has to hold whatever happens. Never here: the decision (MigrationVote.swift).
+// MigrationCluster.swift: members that migrate from etcd, under message loss, delays and crashes.
+// Belongs here: random faults and the invariants. Never here: the decision (MigrationVote.swift).
 
 import Raft
 import Testing

@@ -1,4 +1,4 @@
-// MigrationVoteTests.swift: members that come from etcd agree on one of them, and lose nothing that was acknowledged.
+// MigrationVoteTests.swift: migrating members elect one of them and lose no acknowledged write.
 // Belongs here: the decision under loss, crashes and late members. Never here: files and processes.
 
 import Raft

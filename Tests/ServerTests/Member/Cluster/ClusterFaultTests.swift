@@ -441,7 +441,7 @@ import Transport
             Issue.record("a large answer was kept")
             return
         }
-        #expect(status.message.contains("was carried out"))
+        #expect(status.message.contains("was applied"))
         #expect(answers[1].sequence == 7 && answers[1].index == 3)
     }
 

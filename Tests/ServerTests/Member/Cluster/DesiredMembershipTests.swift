@@ -1,4 +1,4 @@
-// DesiredMembershipTests.swift: who votes and who leaves, where members organise themselves.
+// DesiredMembershipTests.swift: which members vote and which leave under automatic membership.
 // Belongs here: the two rules on made-up tables. Never here: a leader that goes by them (test_members.py).
 
 import Testing

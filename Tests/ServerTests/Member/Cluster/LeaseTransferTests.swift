@@ -1,4 +1,4 @@
-// LeaseTransferTests.swift: keep-alives that come by another member while one leader follows another.
+// LeaseTransferTests.swift: keep-alives that another member forwards during a leader change.
 // Belongs here: the moments between the two, message by message. Never here: leaders that are cut off
 // (ClusterFaultTests.swift).
 // Why: if such a keep-alive fails with "leader changed", that ends the client's whole stream.

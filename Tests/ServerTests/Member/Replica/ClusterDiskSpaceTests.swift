@@ -1,4 +1,4 @@
-// ClusterDiskSpaceTests.swift: when full disks stop a cluster, and when a follower does not get on.
+// ClusterDiskSpaceTests.swift: when full disks stop a cluster, and when a follower stalls.
 // Belongs here: the rules alone. Never here: disks that are full (ClusterDiskTests.swift, ReplicaSpaceTests.swift).
 
 import Raft

@@ -1,4 +1,4 @@
-// CoalescerTests.swift: reads that wait for others to share their question, and for how long.
+// CoalescerTests.swift: reads that wait to share one read index request, and for how long.
 // Belongs here: the rule and the batcher by themselves. Never here: replicas (ReplicaTests.swift).
 
 import Storage

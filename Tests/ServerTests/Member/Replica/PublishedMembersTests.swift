@@ -1,5 +1,5 @@
-// PublishedMembersTests.swift: what a member keeps of the others, and of its own line in their table.
-// Belongs here: the book alone. Never here: changes of the members (ReplicaMembersTests.swift).
+// PublishedMembersTests.swift: what a member stores about the others and about its own row in the member table.
+// Belongs here: the type alone. Never here: membership changes (ReplicaMembersTests.swift).
 
 import Raft
 import Storage

@@ -1,4 +1,4 @@
-// ReplicaSpaceTests.swift: a follower that can't take what its leader sends.
+// ReplicaSpaceTests.swift: a follower that cannot accept what its leader sends.
 // Belongs here: one follower, whose leader the test speaks for. Never here: several members (ClusterFaultTests.swift).
 // Source: Docs.docc/Raft.md, "Bounds"; Replication.md, "A follower's log".
 

@@ -1,4 +1,4 @@
-// StallDetectorTests.swift: clients of a follower that does not get on, as its disk is full.
+// StallDetectorTests.swift: clients of a follower that has stalled because its disk is full.
 // Belongs here: when it counts so, what it refuses then, where its watches go. Never here: what a full disk means to
 // the cluster (ClusterFaultTests.swift, ClusterDiskTests.swift).
 // Source: Rules.md G9; Replication.md, "A follower's log".

@@ -1,4 +1,4 @@
-// AlarmRegistryTests.swift: which alarms end with their cause, and which only an operator ends.
+// AlarmRegistryTests.swift: which alarms clear automatically, and which only an operator clears.
 // Belongs here: the rules alone. Never here: what alarms forbid (ExecutorTests.swift), when a leader looks
 // (ReplicaBackgroundTests.swift).
 // Source: Rules.md M2-M4.

@@ -1,4 +1,4 @@
-// AuthRegistryTests.swift: what was found out about the keys of leases, and when it is void.
+// AuthRegistryTests.swift: cached permission checks for the keys of leases, and their invalidation.
 // Belongs here: the rules alone. Never here: who may do what (AuthTests.swift, AuthRandomTests.swift).
 // Source: Rules.md A2, A8.
 

@@ -1,4 +1,4 @@
-// LoginRegistryTests.swift: a login ends in the table and on the clock at once.
+// LoginRegistryTests.swift: a login is removed from the table and the clock together.
 // Belongs here: the rule alone. Never here: deadlines (LoginClockTests.swift), tokens (AuthTests.swift).
 // Source: Rules.md A4.
 

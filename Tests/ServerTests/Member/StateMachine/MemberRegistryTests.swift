@@ -1,4 +1,4 @@
-// MemberRegistryTests.swift: the members on the tip are those in the tables, and nobody comes back.
+// MemberRegistryTests.swift: the members on the tip match the tables, and a removed member cannot return.
 // Belongs here: the rules alone. Never here: which changes are allowed (ExecutorClusterTests.swift).
 // Source: Rules.md K1, K5.
 

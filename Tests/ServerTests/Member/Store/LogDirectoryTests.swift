@@ -92,7 +92,7 @@ import TestSupport
             for folder in ["/wal", nil, "/other"] {
                 let reason = try refusal(disk, folder: folder)
                 #expect(
-                    reason.hasPrefix("the log of data should be in \(Self.place), and is not there")
+                    reason.hasPrefix("the log of data should be in \(Self.place), but is missing")
                 )
             }
             #expect(try disk.exists("/wal") == isMountPoint && !disk.exists(Self.place))
@@ -106,7 +106,7 @@ import TestSupport
         try remove(disk, "data")
         let reason = try refusal(disk)
         #expect(
-            reason.hasPrefix("\(Self.place) has the log of a member, but data has nothing of one"))
+            reason.hasPrefix("\(Self.place) has the log of a member, but data has no member data"))
         // Nor does another member take it
         #expect(try refusal(disk, "other").contains("--wal-dir of its own"))
     }
@@ -125,7 +125,7 @@ import TestSupport
         directory = nil
         #expect(
             try refusal(disk).contains(
-                "does not belong to data as it is: it was last used with copy"))
+                "does not belong to data in its current state: it was last used with copy"))
         #expect(try refusal(disk, folder: nil).contains("last used with copy"))
         #expect(try start(disk, "copy").logPath == Self.place)
         // An older copy of the log is none either

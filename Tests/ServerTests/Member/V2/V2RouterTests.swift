@@ -1,4 +1,4 @@
-// V2RouterTests.swift: who is let in over API v2 while users change.
+// V2RouterTests.swift: access control for API v2 while users change.
 // Belongs here: what the asked member decides by itself. Never here: the leader's rules (V2AccountTests.swift), answers
 // that one can compare with etcd's (Tests/Conformance/test_v2_users.py).
 
