@@ -41,11 +41,11 @@ public final class BoltCursor {
         room.bytes.copyMemory(from: value)
         let bytes = UnsafeRawBufferPointer(room.prefix(value.count))
         guard bytes.count >= BoltFormat.headerBytes else {
-            throw .damaged(page: page, reason: "a bucket within it is cut off")
+            throw .damaged(page: page, reason: "a nested bucket is truncated")
         }
         let header = BoltPageHeader(bytes)
         guard header.flags == BoltPageKind.leaf.rawValue, header.overflow == 0 else {
-            throw .damaged(page: page, reason: "a bucket within it has flags \(header.flags)")
+            throw .damaged(page: page, reason: "a nested bucket has flags \(header.flags)")
         }
         let inline = try BoltPage(bytes, number: page, kind: .leaf, count: Int(header.count))
         levels = [Level(page: inline, room: room, position: 0, least: nil)]
@@ -125,7 +125,7 @@ public final class BoltCursor {
         for visit in number..<(number + UInt64(count)) {
             let bit = UInt64(1) << (visit & 63)
             guard visited[Int(visit >> 6)] & bit == 0 else {
-                throw .damaged(page: visit, reason: "it belongs to the tree twice")
+                throw .damaged(page: visit, reason: "it is referenced twice in the tree")
             }
             visited[Int(visit >> 6)] |= bit
         }
@@ -140,7 +140,8 @@ public final class BoltCursor {
         // All that came before lies below this key too.
         guard boltIsLess(before, key), !hasKey || lastKey.withUnsafeBytes({ boltIsLess($0, key) })
         else {
-            throw .damaged(page: page.number, reason: "key \(position) is not above the one before")
+            throw .damaged(
+                page: page.number, reason: "key \(position) is not greater than the previous key")
         }
     }
 

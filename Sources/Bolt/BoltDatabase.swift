@@ -75,7 +75,7 @@ public final class BoltDatabase {
             switch other {
             case .success(let second):
                 guard second.pageSize == meta.pageSize else {
-                    return (meta, .damaged(page: 1, reason: "it names another page size"))
+                    return (meta, .damaged(page: 1, reason: "it has a different page size"))
                 }
                 return (second.transaction > meta.transaction ? second : meta, nil)
             case .failure(let error): return (meta, error)
@@ -124,16 +124,17 @@ public final class BoltDatabase {
         try source.read(into: room.prefix(pageSize), at: number * UInt64(pageSize))
         let header = BoltPageHeader(UnsafeRawBufferPointer(room.prefix(pageSize)))
         guard header.id == number else {
-            throw .damaged(page: number, reason: "it says that it is page \(header.id)")
+            throw .damaged(page: number, reason: "its header has page number \(header.id)")
         }
         guard let kind = BoltPageKind(rawValue: header.flags), kind == .branch || kind == .leaf
         else {
             throw .damaged(
-                page: number, reason: "it is no part of a tree: flags \(header.flags)")
+                page: number, reason: "it is not a tree page: flags \(header.flags)")
         }
         guard UInt64(header.overflow) < pageCount - number else {
             throw .damaged(
-                page: number, reason: "\(header.overflow) more pages would pass the file's end")
+                page: number,
+                reason: "\(header.overflow) overflow pages extend past the end of the file")
         }
         let size = (Int(header.overflow) + 1) * pageSize
         guard size <= BoltFormat.pageRunBytesMax else {

@@ -16,7 +16,7 @@ extension BoltError: CustomStringConvertible {
     public var description: String {
         switch self {
         case .foreign(let reason): "this is not an etcd database: \(reason)"
-        case .damaged(let page, let reason): "page \(page) is damaged: \(reason)"
+        case .damaged(let page, let reason): "page \(page) is corrupt: \(reason)"
         case .unreadable(let reason): "it cannot be read: \(reason)"
         }
     }

@@ -84,7 +84,7 @@ struct BoltPageDraft {
 
     /// Takes back the child that was appended last; once after each.
     mutating func removeLastChild() -> Child {
-        guard let child = lastChild else { preconditionFailure("there is no child to take back") }
+        guard let child = lastChild else { preconditionFailure("there is no child to remove") }
         lastChild = nil
         count -= 1
         dataBytes -= child.keyBytes

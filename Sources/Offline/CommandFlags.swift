@@ -67,7 +67,8 @@ package struct CommandForm: Sendable {
         }
         if !shared.isEmpty {
             lines.append("")
-            lines.append("as of the server: " + shared.map { "--\($0)" }.joined(separator: " "))
+            lines.append(
+                "as of the server: " + shared.map { "--\($0)" }.joined(separator: " "))
         }
         return lines.joined(separator: "\n")
     }
@@ -205,8 +206,8 @@ package struct CommandFlags {
         let bump = RevisionBump(amount: amount, marksCompacted: marksCompacted)
         guard bump.marksCompacted == (bump.amount > 0) else {
             throw .usage(
-                "--bump-revision and --mark-compacted belong together: without the mark, clients go "
-                    + "on from revisions that now mean something else")
+                "--bump-revision and --mark-compacted must be used together: otherwise clients resume "
+                    + "from revisions that now refer to different data")
         }
         return bump
     }
@@ -218,11 +219,11 @@ package struct CommandFlags {
         [
             CommandFlag(
                 "bump-revision", default: "\(amount)",
-                "Added to the revision, so that none is used twice; for clients that keep revisions, "
-                    + "such as Kubernetes, \(RevisionBump.advisedAmount)."),
+                "Amount to add to the revision, so that none is reused. For clients that cache revisions, "
+                    + "such as Kubernetes, use \(RevisionBump.advisedAmount)."),
             CommandFlag(
                 "mark-compacted", default: "\(amount > 0)",
-                "Everything up to the new revision counts as compacted: clients read anew."),
+                "Mark all revisions up to the new one as compacted, which makes clients relist."),
         ]
     }
 }

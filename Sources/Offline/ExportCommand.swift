@@ -12,19 +12,19 @@ package enum ExportCommand {
         form: CommandForm(
             usage: "export SOURCE... --output FILE",
             summary: """
-                Writes a snapshot for etcd: "etcdutl snapshot restore FILE" makes a data directory of it.
-                SOURCE is the data directory of a stopped member, or a scheduled backup. Of a member that runs
-                "etcdctl snapshot save" gets such a file by itself. All revisions, leases, users, roles and
-                alarms are kept, but for a NOSPACE that would end by itself.
-                The data of k8s-dqlite and kine is taken, too, in each form that "martlet import" reads.
-                Keys of API v2 have no place in etcd's format: --v2 writes them as JSON, in the form of
-                "GET /v2/keys?recursive=true" and with hidden ones. Then SOURCE may be the data directory of an etcd,
-                and without --output the keys go to standard output.
+                Writes an etcd snapshot, which "etcdutl snapshot restore FILE" turns into a data directory.
+                SOURCE is the data directory of a stopped member, or a scheduled backup. For a running member,
+                use "etcdctl snapshot save" instead. All revisions, leases, users, roles and alarms are kept,
+                except a NOSPACE alarm that would clear automatically.
+                SOURCE can also be k8s-dqlite or kine data, in any form that "martlet import" reads.
+                etcd's snapshot format cannot hold API v2 keys. --v2 writes them as JSON, in the format of
+                "GET /v2/keys?recursive=true", including hidden keys. With --v2, SOURCE can also be an etcd data
+                directory, and the keys go to standard output unless --output is set.
                 """,
             fileCount: 1, takesMoreFiles: true,
             flags: [
-                CommandFlag("output", default: "", "The file to make; it must not exist."),
-                CommandFlag("v2", default: "false", "Writes the keys of API v2 alone, as JSON."),
+                CommandFlag("output", default: "", "Output file. It must not exist yet."),
+                CommandFlag("v2", default: "false", "Export only the API v2 keys, as JSON."),
                 ImportCommand.logFolder,
             ] + KineChoices.flags,
             shared: []),
@@ -45,7 +45,7 @@ package enum ExportCommand {
             try choices.refuse()
             return try exportV2(source, flags, to: target)
         }
-        try flags.refuse(["source-wal-dir"], "goes with --v2")
+        try flags.refuse(["source-wal-dir"], "requires --v2")
         let hasStore = isDirectory ? try StoppedStore.lies(in: source) : false
         if member == nil, !hasStore, let found = try choices.open(beside: target) {
             return try export(found, choices, to: target)
@@ -72,7 +72,7 @@ package enum ExportCommand {
         let isEtcd = isDirectory ? try !StoppedStore.lies(in: source) : false
         if !isEtcd {
             try flags.refuse(
-                ["source-wal-dir"], "goes with an etcd's data directory, and \(source) is none")
+                ["source-wal-dir"], "requires an etcd data directory, and \(source) is not one")
         }
         let output = try V2Export(target)
         guard !isEtcd else {
@@ -86,7 +86,7 @@ package enum ExportCommand {
         let snapshot = try SnapshotFile(path: source)
         guard snapshot.kind == .martlet else {
             throw .refused(
-                "\(source) is of etcd, whose snapshots have no keys of API v2: give its data directory"
+                "\(source) is an etcd snapshot, which has no API v2 keys: use the data directory instead"
             )
         }
         if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: true) }
@@ -140,7 +140,7 @@ package enum ExportCommand {
             }
         }
         try output.finish(byteCount: size)
-        Console.say("wrote \(target): \(snapshot.path) is of etcd already, and was copied")
+        Console.say("wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
     }
 
     /// Says what a member of several can't know: whether the others went on without it.
@@ -156,9 +156,9 @@ package enum ExportCommand {
             """
             martlet: \(path) is one of \(count) members, and its last entry is of term \(state.term), \
             index \(state.index).
-            What the others acknowledged behind that is not in the file. Run "martlet recover --dry-run" on the
-            directory of each, and export the one with the higher term, and of equal terms the one with the
-            higher index.
+            Writes that the other members acknowledged after that entry are not in the file. Run
+            "martlet recover --dry-run" on each member's directory and export the one with the highest term.
+            If the terms are equal, export the one with the highest index.
             """)
     }
 
@@ -199,8 +199,8 @@ package enum ExportCommand {
     /// What etcd has to be told to write into a database of some size; nil if it does so by default.
     static func quotaWarning(byteCount: UInt64) -> String? {
         guard byteCount >= etcdQuotaBytes else { return nil }
-        return "etcd refuses writes to a database of 2 GiB and more: start its members with "
-            + "--quota-backend-bytes, here well above \(byteCount)"
+        return "etcd refuses writes to a database of 2 GiB or more: start its members with "
+            + "--quota-backend-bytes well above \(byteCount)"
     }
 
     /// The default of etcd's --quota-backend-bytes, which counts the whole file; Martlet's is 8 GiB.

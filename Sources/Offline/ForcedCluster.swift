@@ -84,8 +84,8 @@ package enum ForcedCluster {
     }
 
     private static let markText = """
-        --force-new-cluster was heeded here. While this file is here it is not heeded again: members that were added
-        since would be dropped. The file goes with the next start without that flag.
+        --force-new-cluster was applied here. While this file exists the flag is ignored, because it would drop
+        members added since. The next start without the flag removes this file.
 
         """
 }

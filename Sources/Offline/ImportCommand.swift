@@ -11,17 +11,17 @@ package enum ImportCommand {
         form: CommandForm(
             usage: "import SOURCE...",
             summary: """
-                Makes the data directory of a new cluster from etcd 3.4 to 3.7: SOURCE is a snapshot, which gzip
-                may have packed, a file db, or the data directory of the member that was stopped last. Of a
-                directory the log is read too: what the member had written there and not yet in its database is
-                carried out, and it has the keys of API v2. A snapshot of Martlet is taken as well.
+                Creates the data directory of a new cluster from the data of etcd 3.4 to 3.7. SOURCE is a snapshot
+                (optionally gzipped), a db file, or the data directory of the member that was stopped last. For a
+                directory, the WAL is read too: entries that had not reached the database are applied, and API v2
+                keys are imported. A Martlet snapshot is also accepted.
                 All revisions, leases, users, roles and alarms are kept.
-                Kubernetes' other stores are taken, too: the storage directory of a stopped k8s-dqlite (of several
-                nodes give all, and the newest is taken), a state.db of k3s or kine, what .dump of dqlite's shell
-                writes, and an archive of "microk8s dbctl backup". Revisions and leases are kept, but that
-                archive has none.
-                For a cluster of several, run it for each member with the same source and the same
-                --initial-cluster, and with its own --name and --initial-advertise-peer-urls.
+                SOURCE can also be another Kubernetes datastore: the storage directory of a stopped k8s-dqlite (pass
+                those of all nodes, and the newest is used), a state.db of k3s or kine, the output of .dump in the
+                dqlite shell, or a "microk8s dbctl backup" archive. Revisions and leases are kept, except from a
+                dbctl archive, which has neither.
+                For a multi-member cluster, run the command for each member with the same source and
+                --initial-cluster, and with that member's --name and --initial-advertise-peer-urls.
                 """,
             fileCount: 1, takesMoreFiles: true,
             flags: [logFolder, RestoreCommand.skipHashCheck] + KineChoices.flags
@@ -31,7 +31,7 @@ package enum ImportCommand {
 
     /// Import and export have it.
     static let logFolder = CommandFlag(
-        "source-wal-dir", default: "", "Where an etcd has its log, if not in member/wal.")
+        "source-wal-dir", default: "", "etcd's WAL directory, if it is not member/wal.")
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let plan = try StorePlan(flags)
@@ -40,7 +40,7 @@ package enum ImportCommand {
         let isDirectory = InputFile.isDirectory(source)
         if !isDirectory {
             try flags.refuse(
-                ["source-wal-dir"], "goes with a data directory, and \(source) is none")
+                ["source-wal-dir"], "requires a data directory, and \(source) is not one")
         }
         let member = isDirectory ? nil : try MemberDatabase.lock(source)
         defer { withExtendedLifetime(member) {} }
@@ -56,7 +56,7 @@ package enum ImportCommand {
             if !mayLack, !skipsCheck { try snapshot.checkIntegrity(isQuiet: false) }
             return try plan.make(of: snapshot)
         }
-        flags.warnOf(["skip-hash-check"], "a data directory has no checksum that could be skipped")
+        flags.warnOf(["skip-hash-check"], "a data directory has no checksum to skip")
         let disk = PosixDisk()
         let layout = try EtcdDirectory(
             source, logFolder: flags.text("source-wal-dir"), disk: disk)

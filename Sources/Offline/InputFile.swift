@@ -37,7 +37,7 @@ package final class InputFile: BoltSource {
         byteCount = 0
         var status = stat()
         guard fstat(descriptor, &status) == 0 else {
-            throw .refused("cannot look at \(path): \(String(cString: strerror(errno)))")
+            throw .refused("cannot stat \(path): \(String(cString: strerror(errno)))")
         }
         guard status.st_mode & S_IFMT == S_IFREG else {
             throw .refused("\(path) is not a file")

@@ -33,7 +33,7 @@ package final class MartletImage {
         }
         let pageBytes = UInt16(bigEndian: head.loadUnaligned(fromByteOffset: 16, as: UInt16.self))
         guard Int(pageBytes) == PageLimits.pageBytes else {
-            throw .damaged(file: file.path, reason: "an SQLite file, but not one of Martlet")
+            throw .damaged(file: file.path, reason: "an SQLite file, but not a Martlet database")
         }
         let pages = UInt32(bigEndian: head.loadUnaligned(fromByteOffset: 28, as: UInt32.self))
         guard UInt64(pages) * UInt64(PageLimits.pageBytes) == file.byteCount, pages > 0,
@@ -42,7 +42,7 @@ package final class MartletImage {
             throw .damaged(
                 file: file.path,
                 reason: "it has \(file.byteCount) bytes, but should have \(pages) pages of "
-                    + "\(PageLimits.pageBytes): it is cut, or was copied while it was being written"
+                    + "\(PageLimits.pageBytes): it is truncated, or was copied while it was being written"
             )
         }
         pageCount = pages
@@ -65,7 +65,7 @@ package final class MartletImage {
             }
             check.reset()
             guard try Schema.exists(on: self.connection) else {
-                throw .incompatible(file: self.file.path, found: "no tables of Martlet")
+                throw .incompatible(file: self.file.path, found: "no Martlet tables")
             }
             // Neither is ever made here; either would run by itself on the first write.
             let foreign = try self.connection.integer(

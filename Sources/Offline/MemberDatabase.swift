@@ -29,14 +29,14 @@ enum MemberDatabase {
             throw .store(.corruptPage(page: page, reason: reason), directory: directory)
         } catch {
             throw .refused(
-                "whether the log beside \(path) has more can't be told: \(error). To go without it, copy the file "
-                    + "db alone to another place, and give that")
+                "cannot tell whether the log beside \(path) has newer writes: \(error). To ignore the log, copy only "
+                    + "the db file elsewhere and pass the copy")
         }
         guard !opened.hasNewsInLog else {
             let root = try DataLayout(directory).root
             throw .refused(
-                "the log beside \(path) has more than the file: nothing was changed. \"martlet export \(root) "
-                    + "--output FILE\" writes all of it into a file that \"martlet snapshot restore\" takes"
+                "the log beside \(path) has newer writes than the file: nothing was changed. \"martlet export \(root) "
+                    + "--output FILE\" writes all the data to a file for \"martlet snapshot restore\""
             )
         }
         try opened.pages.checkAll(in: directory)

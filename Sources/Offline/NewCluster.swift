@@ -81,11 +81,11 @@ struct RevisionBump: Equatable {
     static let advisedAmount: Int64 = 1_000_000_000
     /// What is said where no revision is added.
     static let advice =
-        "clients that keep revisions, such as Kubernetes, need --bump-revision=\(advisedAmount) "
+        "clients that cache revisions, such as Kubernetes, need --bump-revision=\(advisedAmount) "
         + "--mark-compacted"
     /// What is said where one is.
     static let effect =
-        "all revisions up to this one count as compacted: clients that kept one read anew"
+        "all revisions up to this one are marked as compacted: clients that cached one must relist"
 
     /// Raises the revision; inside the caller's transaction.
     func write(on connection: Connection) throws(StorageError) {

@@ -37,7 +37,8 @@ package final class OutputFile {
         } catch {
             if case .failed(_, _, EEXIST) = error {
                 throw .refused(
-                    "\(path) exists: nothing was changed. Give another name, or move it away")
+                    "\(path) exists: nothing was changed. Choose another name, or move the file away"
+                )
             }
             throw .refused("\(error)")
         }

@@ -51,7 +51,7 @@ extension InputFile {
         isOpen = false
         // Only now it tells of a file that is cut.
         guard gzclose_r(source) == Z_OK else {
-            throw .damaged(file: path, reason: "it is packed, and cut off")
+            throw .damaged(file: path, reason: "the compressed data is truncated")
         }
     }
 }

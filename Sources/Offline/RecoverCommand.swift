@@ -14,20 +14,18 @@ package enum RecoverCommand {
         form: CommandForm(
             usage: "recover",
             summary: """
-                For a cluster that has lost the disks of a majority: makes the data directory of a \
-                member that
-                is left the only member of a new cluster, with all of its data. Nothing of the old \
-                cluster can
-                connect to it any more. Stop the member first. It says what it will do, and asks.
-                An etcd member's directory is taken over first.
+                Recovers from permanent quorum loss: turns the data directory of a surviving member into a new
+                single-node cluster with all of that member's data. Members of the old cluster can no longer
+                connect to it. Stop the member first. The command prints its plan and asks for confirmation.
+                An etcd member's directory is migrated in place first.
                 """,
             fileCount: 0,
             flags: [
                 CommandFlag(
-                    "yes", default: "false", "Does not ask."),
+                    "yes", default: "false", "Do not ask for confirmation."),
                 CommandFlag(
                     "dry-run", default: "false",
-                    "Only says what the directory holds: run it on each member that is left."),
+                    "Only report what the directory holds. Run this on each surviving member."),
             ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
             shared: ["data-dir", "wal-dir", "name", "initial-advertise-peer-urls"]),
         run: run)
@@ -43,7 +41,7 @@ package enum RecoverCommand {
             guard !isDry else { return }
             isConfirmed =
                 isConfirmed
-                || Console.confirms("Take its data over, and make this the only member?")
+                || Console.confirms("Migrate its data and make this the only member?")
             guard isConfirmed else { throw .refused("nothing was changed") }
             for word in try survivor.takeOver() { Console.say(word) }
         }
@@ -75,8 +73,8 @@ package enum RecoverCommand {
         guard !ignored.isEmpty else { return }
         throw .refused(
             ignored.map { "--\($0)" }.joined(separator: ", ")
-                + " not applied: the earlier recovery was finished with the flags that it had. Unless "
-                + "these were among them, run the same command once more before the member is started"
+                + " not applied: the earlier recovery was finished with its original flags. Unless "
+                + "they included these, run the same command again before starting the member"
         )
     }
 }

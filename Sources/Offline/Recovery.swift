@@ -41,7 +41,7 @@ final class Recovery {
         let isNew = isInterrupted && members.count == 1
         guard let row = isNew ? members.first : members.first(where: { $0.id == id }) else {
             throw .refused(
-                "\(path): member \(id.idText) is not among the members it knows: it was removed, or "
+                "\(path): member \(id.idText) is not in its own member list: it was removed, or "
                     + "had not joined yet")
         }
         own = row
@@ -88,16 +88,14 @@ final class Recovery {
         ]
         if entriesTaken > 0 {
             lines.append(
-                "  the last \(entriesTaken) entries were not known to be agreed; they are kept, for "
-                    + "their writers may have been told that they are")
+                "  the last \(entriesTaken) entries were not known to be committed; they are kept, because "
+                    + "they may have been acknowledged to clients")
         }
         lines.append(
             """
-              may be lost: writes that the others acknowledged behind index \(state.index) of term \
-            \(state.term). If the
-              disk of another member can be read, run this with --dry-run there too, and recover the \
-            one with
-              the higher term, and of equal terms the one with the higher index.
+              may be lost: writes that other members acknowledged after index \(state.index) of term \(state.term).
+              If another member's disk is readable, run this command with --dry-run there too, and recover the
+              member with the highest term. If the terms are equal, recover the one with the highest index.
             """)
         return lines.joined(separator: "\n")
     }
@@ -107,20 +105,20 @@ final class Recovery {
         var lines = [
             "will make this the only member of a new cluster, \(name) at "
                 + peerURLs.joined(separator: ",") + ":",
-            "  all keys with their history, leases, users and roles stay; the other "
+            "  all keys with their history, leases, users and roles are kept; the other "
                 + "\(members.count - 1) members are dropped",
-            "  the cluster gets a new id: members of the old one cannot connect, and must begin with "
+            "  the cluster gets a new id: members of the old one cannot connect, and must restart with "
                 + "empty directories",
         ]
         lines.append(
             bump.amount > 0
-                ? "  the revision becomes \(revision + bump.amount), and everything before counts as "
-                    + "compacted: clients read anew"
-                : "  the revision goes on from \(revision). If writes were lost, their revisions will be "
-                    + "used again: \(RevisionBump.advice)")
+                ? "  the revision becomes \(revision + bump.amount), and everything before is marked as "
+                    + "compacted: clients must relist"
+                : "  the revision continues from \(revision). If writes were lost, their revisions will be "
+                    + "reused: \(RevisionBump.advice)")
         let log = store.directory.logPath
         let also = log.hasPrefix("\(store.directory.path)/") ? "" : " and \(log)"
-        lines.append("  to be able to go back, copy \(path)\(also) first")
+        lines.append("  to be able to roll back, copy \(path)\(also) first")
         return lines.joined(separator: "\n")
     }
 
@@ -147,7 +145,8 @@ final class Recovery {
         // Read from the disk: after an interruption it is all that is known.
         let (rows, clusterID) = try Self.cluster(in: store.directory)
         guard let member = rows.first, rows.count == 1 else {
-            throw .refused("\(path) is of a cluster of \(rows.count) members: nothing was changed")
+            throw .refused(
+                "\(path) belongs to a cluster of \(rows.count) members: nothing was changed")
         }
         let stored = StoredIdentity(
             Identity(clusterID: clusterID, memberID: member.id), peers: rows)
@@ -160,8 +159,8 @@ final class Recovery {
         let identity = stored.identity
         let name = stored.peers.first?.name ?? ""
         return """
-            \(path) is member \(identity.memberID.idText) (\(name)) of the new cluster \
-            \(identity.clusterID.idText) now.
+            \(path) is now member \(identity.memberID.idText) (\(name)) of the new cluster \
+            \(identity.clusterID.idText).
             Start it with its usual flags. Then, for each other member: etcdctl member add NAME \
             --peer-urls=URL, empty its data directory, and start it with \
             --initial-cluster-state=existing.

@@ -15,11 +15,11 @@ package enum RestoreCommand {
         form: CommandForm(
             usage: "snapshot restore FILE",
             summary: """
-                Makes the data directory of a new cluster from a snapshot: one of "etcdctl snapshot save", of
-                Martlet or of etcd 3.4 to 3.7, one of "martlet snapshot save", or a scheduled backup; gzip may
-                have packed it. For a cluster of several, run it for each member with the same file and the
-                same --initial-cluster, and with its own --name and --initial-advertise-peer-urls. The file is
-                checked before anything is written.
+                Creates the data directory of a new cluster from a snapshot. FILE is the output of "etcdctl snapshot
+                save" (from Martlet or etcd 3.4 to 3.7) or "martlet snapshot save", or a scheduled backup, and may
+                be gzipped. For a multi-member cluster, run the command for each member with the same file and
+                --initial-cluster, and with that member's --name and --initial-advertise-peer-urls. The file is
+                verified before anything is written.
                 """,
             fileCount: 1,
             flags: [
@@ -40,7 +40,7 @@ package enum RestoreCommand {
     /// Restore and import have it.
     static let skipHashCheck = CommandFlag(
         "skip-hash-check", default: "false",
-        "Takes a file without a checksum at its end, or with a wrong one.")
+        "Accept a file whose trailing checksum is missing or wrong.")
 }
 
 /// Where a new store goes and whose it will be: what restore and import have in common.

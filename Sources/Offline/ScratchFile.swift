@@ -53,7 +53,7 @@ final class ScratchFile {
             reason = String(cString: strerror(errno))
         }
         throw .refused(
-            "there is no place to unpack \(source) (\(reason)): set TMPDIR to a directory with room"
+            "cannot decompress \(source) (\(reason)): set TMPDIR to a directory with enough free space"
         )
     }
 
@@ -68,8 +68,8 @@ final class ScratchFile {
                 descriptor, bytes.baseAddress.map { $0 + done }, bytes.count - done, place + done)
             guard count > 0 || errno == EINTR else {
                 throw .refused(
-                    "\(source) can't be unpacked: \(String(cString: strerror(errno))). Set TMPDIR to a directory "
-                        + "with room")
+                    "\(source) cannot be decompressed: \(String(cString: strerror(errno))). Set TMPDIR to a directory "
+                        + "with enough free space")
             }
             done += max(0, count)
         }

@@ -56,7 +56,7 @@ package struct SnapshotFile {
         guard let checksum else {
             throw .refused(
                 "\(path) has no checksum at its end: it was not made by \"snapshot save\", or it is "
-                    + "cut. A database file that was copied out of a data directory is taken with "
+                    + "truncated. To restore a database file copied from a data directory, use "
                     + "--skip-hash-check")
         }
         let digest = SHA256()
@@ -70,8 +70,8 @@ package struct SnapshotFile {
             throw .damaged(
                 file: path,
                 reason:
-                    "expected sha256 \(SHA256.text(checksum)), but its bytes have another: it is "
-                    + "damaged. Take another backup")
+                    "expected sha256 \(SHA256.text(checksum)), but the file has a different checksum: it is "
+                    + "corrupt. Use another backup")
         }
         progress.finish()
     }

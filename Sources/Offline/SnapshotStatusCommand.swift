@@ -9,15 +9,14 @@ package enum SnapshotStatusCommand {
         form: CommandForm(
             usage: "snapshot status FILE",
             summary: """
-                Shows checksum, revision, live keys, size and version of a snapshot, of Martlet's or of \
-                etcd's.
-                The whole file is checked: its pages, its order, and the checksum at its end if it has \
-                one.
+                Shows the checksum, revision, live keys, size and version of a Martlet or etcd snapshot.
+                Verifies the whole file: its pages, their order, and the trailing checksum if there is one.
                 """,
             fileCount: 1,
             flags: [
                 CommandFlag(
-                    "write-out", short: "w", default: "simple", "simple, table or json.")
+                    "write-out", short: "w", default: "simple",
+                    "Output format: simple, table or json.")
             ], shared: []),
         run: run)
 

@@ -37,7 +37,7 @@ final class StoppedStore {
             throw .refused(
                 InputFile.isFile("\(folder)/db")
                     ? "\(BootstrapError.identityMissing(directory: folder))"
-                    : "\(path) is no data directory of Martlet")
+                    : "\(path) is not a Martlet data directory")
         }
         layout.warnOfOtherStore(reading: "Martlet")
         try self.init(try layout.openStopped(writes: writes, logFolder: logFolder))
@@ -57,7 +57,7 @@ final class StoppedStore {
             return (identity, opened)
         }
         guard opened.pages.committedState.pageCount > 0 else {
-            throw .refused("\(path) holds nothing yet: its member has not begun")
+            throw .refused("\(path) holds no data yet: its member has not been initialized")
         }
     }
 

@@ -34,7 +34,7 @@ enum V2Export {
         }
         guard case .file(let file) = self else { return }
         try file.finish(byteCount: size, hasChecksum: false)
-        Console.say("wrote \(file.path): \(dump.keyCount) keys of API v2, \(size) bytes")
+        Console.say("wrote \(file.path): \(dump.keyCount) API v2 keys, \(size) bytes")
     }
 
     /// Writes what the data directory of an etcd has, by way of the tables that an import makes.
@@ -57,7 +57,7 @@ enum V2Export {
         let count = try tables.countKeys(below: V2Path.Root.keys.rawValue)
         guard count > 0 else { return nil }
         return
-            "\(count) key\(count == 1 ? "" : "s") of API v2 \(count == 1 ? "is" : "are") left out, for etcd's "
-            + "snapshots have no place for them: \"martlet export --v2\" writes them"
+            "skipped \(count) API v2 key\(count == 1 ? "" : "s"), which etcd "
+            + "snapshots cannot hold: use \"martlet export --v2\""
     }
 }

@@ -230,7 +230,7 @@ def test_a_damaged_log_is_refused_until_the_loss_is_accepted(tmp_path: Path) -> 
     segment[len(segment) // 2] ^= 1
     (source / name).write_bytes(segment)
     server = Server(data_dir=tmp_path / "new", start=False)
-    refused("import", source, *restore_flags(server), saying="up to revision 5, with 3 keys.*Nothing was made")
+    refused("import", source, *restore_flags(server), saying="up to revision 5, with 3 keys.*Nothing was created")
     assert not server.data_dir.exists()
     martlet("import", source, "--accept-loss", *restore_flags(server))
     with server.start(), Client(server.endpoint) as client:
@@ -276,15 +276,15 @@ def test_flags_of_other_sources_are_refused_with_the_cause(tmp_path: Path) -> No
     refused("import", source, new, "--source-wal-dir=/tmp", status=2,
             saying="--source-wal-dir is for the log of an etcd member")
     refused("import", state, new, "--source-wal-dir=/tmp", status=2,
-            saying="--source-wal-dir goes with a data directory")
+            saying="--source-wal-dir requires a data directory")
     said = martlet("import", source, "--dry-run", "--skip-hash-check").stderr
-    assert "--skip-hash-check has no effect: for a damaged source of k8s-dqlite or kine there is --accept-loss" in said
+    assert "--skip-hash-check has no effect: for a corrupt k8s-dqlite or kine source, use --accept-loss" in said
     etcd = tmp_path / "etcd.db"
     martlet("export", source, f"--output={etcd}")
     for flag in ("--dry-run", "--history", "--accept-loss", "--at-revision=3"):
         for command in (("import", etcd, new), ("export", etcd, f"--output={tmp_path / 'again.db'}")):
-            refused(*command, flag, status=2, saying="is for data of k8s-dqlite and kine, and .*etcd.db is not")
-    refused("import", etcd, etcd, new, status=2, saying="several sources are the directories")
+            refused(*command, flag, status=2, saying="only to k8s-dqlite and kine data, not to .*etcd.db")
+    refused("import", etcd, etcd, new, status=2, saying="multiple sources must be node directories")
     assert not (tmp_path / "new").exists()
 
 
@@ -292,7 +292,7 @@ def test_directories_of_two_clusters_are_refused(tmp_path: Path) -> None:
     first = dqlite(tmp_path / "first")
     second = dqlite(tmp_path / "second", rows=[(6, "/registry/pods/other", 1, 0, 0, 0, 0, b"")])
     refused("import", first, second, f"--data-dir={tmp_path / 'new'}",
-            saying=f"{second} and {first} are not of one cluster: entry 3 is not the same")
+            saying=f"{second} and {first} belong to different clusters: entry 3 differs")
     martlet("import", first, shutil.copytree(first, tmp_path / "copy"), "--dry-run")
 
 

@@ -96,7 +96,7 @@ def test_member_is_a_volume(server):
     shutil.rmtree(server.data_dir)
     with mounted(volume, member):
         assert served(server) == b"new"
-        refused("downgrade", f"--data-dir={server.data_dir}", saying="is a volume of its own")
+        refused("downgrade", f"--data-dir={server.data_dir}", saying="is a separate volume")
 
 
 def test_member_is_a_link(server):
@@ -141,7 +141,7 @@ def test_the_database_of_a_stopped_member_is_at_its_old_path(server):
     with closing(sqlite3.connect(f"file:{server.data_dir / 'db'}?mode=ro", uri=True)) as database:
         assert database.execute("SELECT val FROM log").fetchall() == [(b"v",)]
     write(server, b"w", kill=True)
-    refused("export", server.data_dir / "db", f"--output={server.folder / 'x.db'}", saying="has more than the file")
+    refused("export", server.data_dir / "db", f"--output={server.folder / 'x.db'}", saying="has newer writes")
 
 
 def test_files_of_the_operator_are_kept(server):
@@ -229,7 +229,7 @@ def test_recover_on_a_copy_leaves_the_log_of_the_original_alone(server):
     server.flags = [f"--wal-dir={server.folder / 'wal'}"]
     write(server, b"v")
     copy = shutil.copytree(server.data_dir, server.folder / "copy", symlinks=True)
-    refused("recover", f"--data-dir={copy}", "--yes", saying="would take over its log")
+    refused("recover", f"--data-dir={copy}", "--yes", saying="would use the same log")
     wal = shutil.copytree(server.folder / "wal", server.folder / "wal-copy")
     martlet("recover", f"--data-dir={copy}", f"--wal-dir={wal}", "--yes")
     assert served(server) == b"v"

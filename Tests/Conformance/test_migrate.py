@@ -391,11 +391,11 @@ def test_a_data_directory_comes_over_with_what_only_its_log_has(
             server = Server(data_dir=tmp_path / f"imported{attempt}", start=False)
             done = martlet("import", etcd.data_dir, *restore_flags(server))
             # Now and then etcd commits between the last request and its end: then it is ended once more.
-            if number != signal.SIGKILL or "carrying out the log" in done.stderr:
+            if number != signal.SIGKILL or "replaying the log" in done.stderr:
                 break
             etcd.start()
             fill_more(origin)
-        assert number != signal.SIGKILL or "carrying out the log" in done.stderr, done.stderr
+        assert number != signal.SIGKILL or "replaying the log" in done.stderr, done.stderr
         etcd.start()
         with server.start(), Client(server.endpoint) as copy:
             compare(origin, copy)
@@ -457,7 +457,7 @@ def test_the_alarm_of_a_full_etcd_ends_by_itself(tmp_path: Path) -> None:
         for source in (snapshot, etcd.data_dir):
             server = Server(data_dir=tmp_path / f"from-{source.name}", start=False)
             done = martlet("import", source, *restore_flags(server))
-            assert "NOSPACE ends by itself" in done.stderr, done.stderr
+            assert "NOSPACE clears automatically" in done.stderr, done.stderr
             with server.start(), Client(server.endpoint) as copy:
                 wait_until(lambda: not copy.alarm("GET").alarms, "the alarm is over", 20)
                 assert copy.revision() == revision
@@ -502,7 +502,7 @@ def test_a_log_with_users_and_what_they_did_is_carried_out(release: str, tmp_pat
         etcd.kill()
         server = Server(data_dir=tmp_path / "imported", start=False)
         done = martlet("import", etcd.data_dir, *restore_flags(server))
-        assert "carrying out the log" in done.stderr, done.stderr
+        assert "replaying the log" in done.stderr, done.stderr
         etcd.start()
         with server.start():
             assert auth_state(server) == auth_state(etcd)
@@ -532,7 +532,7 @@ def test_a_directory_without_its_log_is_refused(tmp_path: Path) -> None:
         etcd.start()
         with server.start(), Client(server.endpoint) as copy:
             compare(origin, copy)
-    refused("import", tmp_path, f"--data-dir={tmp_path / 'd'}", saying="no data directory of etcd")
+    refused("import", tmp_path, f"--data-dir={tmp_path / 'd'}", saying="not an etcd data directory")
 
 
 def test_a_damaged_log_is_refused(tmp_path: Path) -> None:
@@ -558,7 +558,7 @@ def test_a_damaged_log_is_refused(tmp_path: Path) -> None:
                 shutil.rmtree(tmp_path / "d")
                 continue
             seen += 1
-            assert re.search(r"damaged at offset \d+|is missing", done.stderr), done.stderr
+            assert re.search(r"corrupt at offset \d+|is missing", done.stderr), done.stderr
             assert not (tmp_path / "d").exists()
         assert seen > 50
         # A record that a power loss cut off is no damage: it was never acknowledged.
@@ -586,7 +586,7 @@ def test_a_flipped_byte_in_a_snapshot_is_found(tmp_path: Path) -> None:
         bad = bytearray(good)
         bad[place] ^= 1 << dice.randrange(8)
         bad_path.write_bytes(bad)
-        refused("import", bad_path, f"--data-dir={tmp_path / 'd'}", saying="damaged|not an etcd")
+        refused("import", bad_path, f"--data-dir={tmp_path / 'd'}", saying="corrupt|not an etcd")
         assert not (tmp_path / "d").exists()
 
 
@@ -610,7 +610,7 @@ def test_a_damaged_page_is_named(tmp_path: Path) -> None:
             shutil.rmtree(tmp_path / "d")
             continue
         found += 1
-        assert done.returncode == 1 and f"page {page} is damaged" in done.stderr, done.stderr
+        assert done.returncode == 1 and f"page {page} is corrupt" in done.stderr, done.stderr
         assert not (tmp_path / "d").exists()
         if found >= 20:
             break
@@ -644,9 +644,9 @@ def test_export_refuses_what_it_must(tmp_path: Path) -> None:
         refused("export", server.data_dir, saying="--output is required", status=2)
         assert "members" not in martlet("export", server.data_dir, f"--output={tmp_path / 'x'}").stderr
         refused("export", server.data_dir, f"--output={tmp_path / 'x'}", saying="exists")
-        refused("export", tmp_path, f"--output={tmp_path / 'y'}", saying="no data directory of Martlet")
+        refused("export", tmp_path, f"--output={tmp_path / 'y'}", saying="not a Martlet data directory")
         assert sorted(path.name for path in tmp_path.iterdir()) == ["data", "x"]
         shown = martlet("export", tmp_path / "x", f"--output={tmp_path / 'y'}").stdout
-        assert "is of etcd already" in shown
+        assert "is already in etcd's format" in shown
         assert (tmp_path / "x").read_bytes() == (tmp_path / "y").read_bytes()
         server.start()

@@ -128,7 +128,7 @@ def test_a_directory_is_imported_with_its_keys(release: str, snapshots: str, num
         with Server(["--enable-v2"], start=False) as server:
             done = martlet("import", etcd.data_dir, *restore_flags(server))
             keys = sum("dir" not in node for node in before[0].values())
-            assert f"{keys} keys of API v2 came along" in done.stderr, done.stderr
+            assert f"migrated {keys} API v2 keys" in done.stderr, done.stderr
             server.start()
             new = V2(server.endpoint)
             check_same(before, index, new, time.monotonic() - began)
@@ -150,7 +150,7 @@ def test_a_start_in_place_serves_the_keys_once_it_is_told_to(release: str) -> No
         # At first without the flag: time stands still for the keys.
         etcd.flags = []
         etcd.start()
-        assert "keys of API v2 came along" in etcd.log()
+        assert "API v2 keys; members with --enable-v2" in etcd.log()
         # The next start need not look for more.
         assert (etcd.data_dir / "member/martlet/member.v2").exists()
         etcd.stop()
@@ -196,7 +196,7 @@ def test_keys_go_back_to_etcd(release: str, tmp_path: Path) -> None:
         server.stop()
         done = martlet("export", server.data_dir, f"--output={tmp_path / 'v3.db'}")
         count = sum("dir" not in node for node in expected.values())
-        assert f"{count} keys of API v2 are left out" in done.stderr
+        assert f"skipped {count} API v2 keys" in done.stderr
         martlet("export", "--v2", server.data_dir, f"--output={tmp_path / 'keys.json'}")
         dump = json.loads((tmp_path / "keys.json").read_text())
         for source in (tmp_path / "running.db", server.data_dir):
@@ -246,13 +246,13 @@ def test_keys_that_a_release_before_left_behind_are_added() -> None:
             shutil.copytree(etcd.data_dir / "member", server.data_dir / "member.etcd")
             server.flags = ["--enable-v2"]
             server.start()
-            assert "keys of API v2 came along" in server.log()
+            assert "API v2 keys; members with --enable-v2" in server.log()
             assert client.get(b"k").value == b"v"
             new = V2(server.endpoint)
             check_same(before, index, new, time.monotonic() - began)
             new.delete("/app", recursive="true")
             server.restart()
-            assert "keys of API v2" not in server.log()
+            assert "API v2 key" not in server.log()
             new = V2(server.endpoint)
             assert new.get("/app").status == 404
             new.close()

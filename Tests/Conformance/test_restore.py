@@ -139,8 +139,8 @@ def test_restore_takes_an_empty_directory_as_a_mounted_volume_is(snapshot: Path,
 @pytest.mark.parametrize("flags, saying", [
     (["--name=other", "--initial-cluster=m1=http://127.0.0.1:1"], "couldn't find local name"),
     (["--initial-cluster=default=http://127.0.0.1:1"], "missing from"),
-    (["--mark-compacted=false"], "belong together"),
-    (["--bump-revision=0", "--mark-compacted"], "belong together"),
+    (["--mark-compacted=false"], "must be used together"),
+    (["--bump-revision=0", "--mark-compacted"], "must be used together"),
     (["--bump-revision=-1", "--mark-compacted"], "expected a whole number"),
     (["--frobnicate"], "unknown flag --frobnicate"),
 ])
@@ -209,7 +209,7 @@ def test_a_packed_snapshot_is_taken(snapshot: Path, tmp_path: Path, command: str
     with server.start(), Client(server.endpoint) as copy:
         assert copy.hash_kv(0).hash == facts(snapshot)["hash"]
     packed.write_bytes(packed.read_bytes()[:-1000])
-    refused("snapshot", "status", packed, saying="cut off|unexpected end")
+    refused("snapshot", "status", packed, saying="truncated|unexpected end")
     assert sorted(path.name for path in tmp_path.iterdir()) == ["restored", "snap.db.gz"]
 
 
@@ -484,7 +484,7 @@ def test_force_new_cluster_drops_lost_members_once() -> None:
 
 def test_recover_refuses_what_it_cannot_do(tmp_path: Path) -> None:
     refused("recover", f"--data-dir={tmp_path / 'none'}", saying="is not a directory")
-    refused("recover", f"--data-dir={tmp_path}", saying="no data directory of Martlet")
+    refused("recover", f"--data-dir={tmp_path}", saying="not a Martlet data directory")
     refused("recover", "extra", saying="usage: martlet recover", status=2)
     assert not list(tmp_path.iterdir())
     with serving(tmp_path / "data") as (server, client):

@@ -109,7 +109,7 @@ def test_after_a_rollback_the_operator_chooses_between_two_stores(server):
     write(server, b"etcd", etcd=True)
     assert f"move away {server.data_dir / STORE}" in refusal(server)
     told = martlet("export", server.data_dir, f"--output={server.folder / 'x.db'}").stderr
-    assert "has data of both etcd and Martlet" in told
+    assert "has both etcd and Martlet data" in told
     (server.data_dir / STORE).rename(server.folder / "aside")
     assert served(server) == b"etcd"
 
@@ -127,7 +127,7 @@ def test_the_wal_of_a_restore_does_not_replace_its_database(server, command):
     etcdutl("snapshot", "restore", snapshot_of_etcd(server, b"saved"), *restore_flags(server))
     subprocess.run(command, shell=True, check=True, cwd=server.data_dir / "member")
     server.start(wait=False)
-    assert server.wait_exit() == 1 and "can't rebuild it" in server.log()
+    assert server.wait_exit() == 1 and "cannot rebuild it" in server.log()
 
 
 def test_a_database_without_its_wal_is_refused_and_can_be_imported(server):

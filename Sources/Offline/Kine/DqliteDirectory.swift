@@ -128,7 +128,7 @@ final class DqliteDirectory {
                         || log.firstJoinedIndex != nil
                 else {
                     throw .refused(
-                        "revision \(revision) is gone from \(path): the log before its newest snapshot is not there"
+                        "revision \(revision) is no longer in \(path): the log before its newest snapshot is missing"
                     )
                 }
             }
@@ -136,7 +136,7 @@ final class DqliteDirectory {
         }
         if let revision, oldest > revision, log.firstJoinedIndex != 1 {
             throw .refused(
-                "revision \(revision) is gone from \(path): the oldest state that it has is that of revision \(oldest)"
+                "revision \(revision) is no longer in \(path): the oldest available revision is \(oldest)"
             )
         }
         guard log.firstIndex == 1, !log.isEmpty else {
@@ -145,7 +145,7 @@ final class DqliteDirectory {
                 ? "there is no log" : "the log begins with entry \(log.firstIndex)"
             throw .damaged(
                 file: path,
-                reason: (damaged + ["\(missing), and no whole snapshot"]).joined(separator: ". "))
+                reason: (damaged + ["\(missing), and no intact snapshot"]).joined(separator: ". "))
         }
         return try replay(
             on: ScratchFile(for: path, beside: place), nil, damaged, through: revision)
@@ -183,7 +183,7 @@ final class DqliteDirectory {
                 end.damage.losses = damaged + end.damage.losses
             } else {
                 end.damage.remarks += damaged.map {
-                    "\($0). What is before it was taken, and the log after that"
+                    "\($0). Used the state before it and replayed the log from there"
                 }
             }
         }
@@ -196,7 +196,7 @@ final class DqliteDirectory {
             do throws(OfflineError) {
                 members = try snapshot.members()
             } catch {
-                end.damage.remarks.append("\(error). It only names the old cluster's nodes")
+                end.damage.remarks.append("\(error). It only lists the old cluster's nodes")
             }
         }
         return State(file: try database.reading(), end: end, members: members ?? [])

@@ -73,11 +73,11 @@ struct DqliteLog {
         if open.isEmpty {
             guard snapshot > 0, (closed.last?.last ?? 0) <= snapshot else { return nil }
             return
-                "no entry follows on the newest snapshot. If there were files open-N, they have the newest changes"
+                "no entry follows the newest snapshot. Any missing open-N files hold the newest changes"
         }
         guard open.count < Self.openCount else { return nil }
-        return "of the \(Self.openCount) files open-N that a killed server leaves, \(open.count) "
-            + "\(open.count == 1 ? "is" : "are") there. If one was lost, it may have the newest changes"
+        return "of the \(Self.openCount) open-N files that a killed server leaves, \(open.count) "
+            + "\(open.count == 1 ? "is" : "are") present. A lost one may hold the newest changes"
     }
 
     /// Passes the entries behind a snapshot on, up to the end or to what can't be read.
@@ -95,7 +95,7 @@ struct DqliteLog {
                 end.damage.losses.append(
                     segment.first > next
                         ? "entries \(next) to \(segment.first - 1) are missing before \(segment.path)"
-                        : "\(segment.path) has entries that the segment before it has, too")
+                        : "\(segment.path) overlaps the previous segment")
                 return end
             }
             next = segment.first
@@ -106,7 +106,7 @@ struct DqliteLog {
                 case .batch(let batch) where (batch.last?.index ?? 0) <= segment.last:
                     entries = batch
                 case .batch:
-                    end.damage.losses.append("\(segment.path) has entries behind \(segment.last)")
+                    end.damage.losses.append("\(segment.path) has entries after \(segment.last)")
                     return end
                 case .end:
                     end.damage.losses.append("\(segment.path) ends before entry \(next)")
@@ -147,7 +147,7 @@ struct DqliteLog {
                     next += UInt64(entries.count)
                 case .end where file.offset < file.file.byteCount || !file.isCut: break reading
                 case .end:
-                    end.damage.losses.append("\(segment.path) is cut off behind entry \(next - 1)")
+                    end.damage.losses.append("\(segment.path) is truncated after entry \(next - 1)")
                     return
                 case .broken(let reason):
                     torn = torn ?? "\(segment.path), entry \(next): \(reason)"
@@ -161,7 +161,9 @@ struct DqliteLog {
                 }
             }
         }
-        if let torn { end.damage.remarks.append("\(torn). It is left out, as the server does") }
+        if let torn {
+            end.damage.remarks.append("\(torn). It is skipped, as the server would skip it")
+        }
         if next > first, next <= snapshot {
             end.damage.losses.append("the log ends with entry \(next - 1), before the snapshot")
         }

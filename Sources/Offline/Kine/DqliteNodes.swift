@@ -23,7 +23,7 @@ struct DqliteNodes {
                 guard (end.term, end.index) > last else { continue }
                 (newest, last) = (node, (end.term, end.index))
             }
-            remarks.append("\(newest.path) is taken")
+            remarks.append("using \(newest.path)")
             let outline = try newest.outline()
             for node in nodes where node !== newest {
                 try Self.check(node.outline().relation(to: outline), of: node, newest)
@@ -40,12 +40,12 @@ struct DqliteNodes {
         case .common: return
         case .diverged(let entry):
             throw .refused(
-                "\(node.path) and \(newest.path) are not of one cluster: entry \(entry) is not the same. Nothing was "
-                    + "made. Give the directories of one cluster alone")
+                "\(node.path) and \(newest.path) belong to different clusters: entry \(entry) differs. Nothing was "
+                    + "created. Pass only the directories of one cluster")
         case .apart:
             throw .refused(
-                "whether \(node.path) and \(newest.path) are of one cluster can't be told: their logs have no entry "
-                    + "in common. Nothing was made. Give the directory of the node that ran last alone"
+                "cannot tell whether \(node.path) and \(newest.path) belong to one cluster: their logs have no entry "
+                    + "in common. Nothing was created. Pass only the directory of the node that ran last"
             )
         }
     }

@@ -55,7 +55,7 @@ final class DqliteReplay {
     }
 
     private func foreign(_ entry: DqliteEntry, _ file: InputFile) -> OfflineError {
-        .refused("\(file.path): entry \(entry.index) is a command that is not known here")
+        .refused("\(file.path): entry \(entry.index) is an unknown command")
     }
 
     private static func pages(

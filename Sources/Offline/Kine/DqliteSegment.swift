@@ -63,7 +63,7 @@ final class DqliteSegment {
     ///   - snapshot: the data of entries up to there is not needed, and not looked at.
     func next(_ first: UInt64, after snapshot: UInt64) throws(OfflineError) -> Part {
         if offset == 0 {
-            guard file.byteCount >= 8 else { return .broken(reason: "it is cut off") }
+            guard file.byteCount >= 8 else { return .broken(reason: "it is truncated") }
             let format = try file.part(at: 0, 8, in: room).boltInteger(at: 0, as: UInt64.self)
             guard format == Self.format else {
                 return try isEmpty(from: 0) ? .end : .broken(reason: "it has format \(format)")
@@ -78,7 +78,7 @@ final class DqliteSegment {
         }
         let end = last.offset + Self.padded(last.byteCount)
         guard end <= file.byteCount else {
-            return .broken(reason: "the batch at offset \(offset) is cut off")
+            return .broken(reason: "the batch at offset \(offset) is truncated")
         }
         if last.index > snapshot, try !isWhole(from: start, to: end) {
             return .broken(reason: "the batch at offset \(offset) does not match its checksum")

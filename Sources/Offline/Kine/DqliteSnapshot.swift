@@ -57,14 +57,15 @@ struct DqliteSnapshot: Equatable {
         let file = try InputFile(path)
         let content = try DqliteContent(file)
         let progress = Progress(
-            "unpacking \(path)", total: file.byteCount, isQuiet: file.byteCount < 1 << 26)
+            "decompressing \(path)", total: file.byteCount, isQuiet: file.byteCount < 1 << 26)
         guard try content.integer() == Self.format else {
-            throw .damaged(file: path, reason: "its content is of a format that is not known here")
+            throw .damaged(file: path, reason: "its content has an unknown format")
         }
         let count = try content.integer()
         // A node that never had a database can have a snapshot, too.
         guard count <= 1 else {
-            throw .refused("\(path) has \(count) databases: one of k8s-dqlite has one")
+            throw .refused(
+                "\(path) has \(count) databases, but a k8s-dqlite snapshot has exactly one")
         }
         if count == 1 {
             _ = try content.name()
@@ -106,7 +107,7 @@ private final class DqliteContent {
     init(_ file: InputFile) throws(OfflineError) {
         self.file = file
         guard file.byteCount >= 16 else {
-            throw .damaged(file: file.path, reason: "it is cut off")
+            throw .damaged(file: file.path, reason: "it is truncated")
         }
         let magic = try file.part(at: 0, 4, in: room).boltInteger(at: 0, as: UInt32.self)
         frame = magic == LZ4Frame.magic ? try LZ4Frame(file) : nil
@@ -164,7 +165,7 @@ private final class DqliteContent {
     /// Reads up to the end, so that the checksum is compared.
     func finish() throws(OfflineError) {
         guard rest.isEmpty, try !fill() else {
-            throw .damaged(file: file.path, reason: "something follows on its databases")
+            throw .damaged(file: file.path, reason: "unexpected data follows its databases")
         }
     }
 }

@@ -36,13 +36,13 @@ package final class K8sDqliteNode {
         let summary = source.summary
         guard summary.damage.losses.isEmpty || summary.members.count < 2 else {
             throw .refused(
-                "\(path) is damaged: \(summary.damage.losses.joined(separator: ". ")). Start Martlet on the other "
-                    + "nodes. Once they serve, leave cluster.crt and cluster.key alone here, and write init.yaml"
+                "\(path) is corrupt: \(summary.damage.losses.joined(separator: ". ")). Start Martlet on the other "
+                    + "nodes. Once they are serving, keep only cluster.crt and cluster.key here, and write init.yaml"
             )
         }
         guard summary.damage.losses.isEmpty else {
             throw .refused(
-                "\(path) is damaged: \(summary.damage.losses.joined(separator: ". ")). To go on with what can be read, "
+                "\(path) is corrupt: \(summary.damage.losses.joined(separator: ". ")). To import what is readable, "
                     + "run: martlet import \(path) --data-dir=\(place) --accept-loss")
         }
         outline = try directory.outline()

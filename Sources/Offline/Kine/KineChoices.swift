@@ -16,19 +16,19 @@ struct KineChoices {
     static let flags = [
         CommandFlag(
             "dry-run", default: "false",
-            "Of k8s-dqlite and kine: only says what is there, what is damaged, and how long an import takes."
+            "k8s-dqlite and kine: only report the contents, any corruption and the estimated import time."
         ),
         CommandFlag(
             "history", default: "false",
-            "Of k8s-dqlite and kine: takes all changes that are left, not only the keys as they are now."
+            "k8s-dqlite and kine: import all remaining history, not only the current keys."
         ),
         CommandFlag(
             "accept-loss", default: "false",
-            "Of k8s-dqlite and kine: goes on with less than everything where the source is damaged."
+            "k8s-dqlite and kine: if the source is corrupt, import what is readable and accept the data loss."
         ),
         CommandFlag(
             "at-revision", default: "",
-            "Of k8s-dqlite and kine: takes the keys as they were at this revision, as far back as the source goes."
+            "k8s-dqlite and kine: import the keys as of this revision, if the source still has it."
         ),
     ]
 
@@ -51,20 +51,20 @@ struct KineChoices {
         if try KineSource.isDirectory(flags.files[0], disk: disk) {
             try flags.refuse(
                 ["source-wal-dir"],
-                "is for the log of an etcd member: that of k8s-dqlite and kine lies beside their data, and is "
-                    + "read by itself")
+                "applies only to an etcd member's WAL: k8s-dqlite and kine keep their log with their data, and it is "
+                    + "read automatically")
         }
         guard
             let source = try KineSource.open(
                 flags.files, through: revision, beside: place, disk: disk)
         else { return nil }
         flags.warnOf(
-            ["skip-hash-check"], "for a damaged source of k8s-dqlite or kine there is --accept-loss"
+            ["skip-hash-check"], "for a corrupt k8s-dqlite or kine source, use --accept-loss"
         )
         if source.content is MicroK8sBackup {
             try flags.refuse(
-                ["at-revision"], "can't be had of an archive of dbctl: it has no revisions")
-            flags.warnOf(["history"], "an archive of dbctl has none")
+                ["at-revision"], "cannot be used with a dbctl archive, which has no revisions")
+            flags.warnOf(["history"], "a dbctl archive has no history")
         }
         return source
     }
@@ -76,11 +76,11 @@ struct KineChoices {
         let source = flags.files[0]
         guard flags.files.count == 1 else {
             throw .usage(
-                "several sources are the directories of one k8s-dqlite cluster's nodes, and \(source) is none"
+                "multiple sources must be node directories of one k8s-dqlite cluster, and \(source) is not one"
             )
         }
         try flags.refuse(
-            Self.flags.map(\.name), "is for data of k8s-dqlite and kine, and \(source) is not")
+            Self.flags.map(\.name), "applies only to k8s-dqlite and kine data, not to \(source)")
     }
 
     /// Tables with all that was asked for.
@@ -108,8 +108,8 @@ struct KineChoices {
         }
         guard summary.damage.losses.isEmpty || acceptsLoss else {
             throw .refused(
-                "the source is damaged: it can be read up to revision \(summary.revision), with \(summary.keyCount) "
-                    + "keys. --accept-loss goes on with these. Nothing was made")
+                "the source is corrupt: it can be read up to revision \(summary.revision), with \(summary.keyCount) "
+                    + "keys. Use --accept-loss to continue with these. Nothing was created")
         }
         let known = source.content.damage.losses.count
         let tables = try begin()
@@ -119,7 +119,8 @@ struct KineChoices {
         let found = source.content.damage.losses.dropFirst(known)
         for loss in found { Console.warn("martlet: \(loss)") }
         guard found.isEmpty || acceptsLoss else {
-            throw .refused("the source is damaged: --accept-loss goes on without these keys")
+            throw .refused(
+                "the source is corrupt: use --accept-loss to continue without these keys")
         }
         let isWhole =
             revision == nil && summary.revision > 0 && summary.damage.losses.isEmpty

@@ -1,11 +1,11 @@
-// KineCorruption.swift: what was wrong with a source, in words for its owner.
-// Belongs here: the two kinds. Never here: finding it out (the readers).
+// KineCorruption.swift: the problems found in a k8s-dqlite or kine source, as messages for the operator.
+// Belongs here: remarks and data losses. Never here: detecting them (the readers).
 
-/// What a reader met on its way.
+/// The corruption that a reader found in a source.
 struct KineCorruption: Equatable {
-    /// Worth a word, but all that the source's own server would have found is there.
+    /// Problems that lose nothing that the source's own server would have recovered.
     var remarks: [String] = []
-    /// Something is missing: whoever goes on has to say so.
+    /// Data is missing: continuing requires `--accept-loss`.
     var losses: [String] = []
 
     mutating func add(_ other: KineCorruption) {

@@ -27,7 +27,7 @@ final class KineDatabase {
         }
         if let journal = try neighbour("-journal"), journal.byteCount > 0 {
             throw .refused(
-                "\(journal.path) has a change that was not finished: start its server once and stop it"
+                "\(journal.path) has an unfinished transaction: start its server once and stop it"
             )
         }
         let index = try neighbour("-shm")
@@ -47,7 +47,7 @@ final class KineDatabase {
         }
         guard file.byteCount > 0 || log != nil else {
             throw .refused(
-                "\(path) is empty: a backup that failed leaves that, and .dump of a database that is not there"
+                "\(path) is empty: it may come from a failed backup, or from .dump of a nonexistent database"
             )
         }
         try self.init(file, log: log, through: revision)
@@ -55,7 +55,7 @@ final class KineDatabase {
         // A server that was stopped well leaves none, and neither does somebody who copies one file of two.
         if loss == nil, log == nil, try file.bytes(at: 18, 1) == [2], try neighbour("-wal") == nil {
             damage.remarks.append(
-                "\(path)-wal is not there: if the server has left one, it has the newest changes")
+                "\(path)-wal is missing: if the server left one, it holds the newest changes")
         }
     }
 
@@ -105,7 +105,8 @@ final class KineDatabase {
     /// Makes sure that no server was started on the files: SQLite's locks keep none out.
     func checkUnchanged() throws(OfflineError) {
         for (file, mark) in files where file.changeMark != mark || file.isOpenForWriting {
-            throw .refused("\(file.path) was written while it was read: stop its server first")
+            throw .refused(
+                "\(file.path) was modified while it was being read: stop its server first")
         }
     }
 }

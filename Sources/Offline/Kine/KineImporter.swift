@@ -79,7 +79,7 @@ final class KineImporter {
         }
         guard written == given else {
             throw .refused(
-                "the new store does not hold what the source has: memory or disk of this machine may be damaged"
+                "the new store does not match the source: this host's memory or disk may be faulty"
             )
         }
     }

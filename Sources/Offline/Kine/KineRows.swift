@@ -166,7 +166,7 @@ final class KineRows: KineContent {
             name.bind(1, id)
             return try name.step() ? name.text(0) : ""
         }
-        damage.losses.append("\(path): the value of \(JSONText.quoted(key)) can't be read")
+        damage.losses.append("\(path): the value of \(JSONText.quoted(key)) cannot be read")
     }
 
     /// Passes every change that is left, in order.
@@ -191,14 +191,14 @@ final class KineRows: KineContent {
         while try next(rows) {
             let id = rows.integer(0)
             guard id > revision, id < Self.revisionMax else {
-                throw .damaged(file: path, reason: "revision \(id) follows on \(revision)")
+                throw .damaged(file: path, reason: "revision \(id) follows \(revision)")
             }
             revision = id
             if let row = try change(in: rows) { try body(row) }
         }
         if oddRows.count > 0 {
             damage.losses.append(
-                "\(path): \(oddRows.count) rows can't be of its server; the first has revision \(oddRows.first)"
+                "\(path): \(oddRows.count) rows are invalid; the first has revision \(oddRows.first)"
             )
         }
         if !gaps.isEmpty { try nameLostKeys() }
@@ -240,7 +240,7 @@ final class KineRows: KineContent {
                 lost.reset()
             }
         } catch {
-            damage.losses.append("\(path): not all keys that are lost can be named: \(error)")
+            damage.losses.append("\(path): cannot list all lost keys: \(error)")
         }
         try Self.sorting(path) { () throws(StorageError) in
             let names = self.keys.statement(
@@ -250,7 +250,7 @@ final class KineRows: KineContent {
                 """)
             while try names.step() {
                 self.damage.losses.append(
-                    "\(self.path): the change of \(JSONText.quoted(names.text(0))) at revision \(names.integer(1)) "
+                    "\(self.path): the change to \(JSONText.quoted(names.text(0))) at revision \(names.integer(1)) "
                         + "is lost")
             }
         }
@@ -266,11 +266,11 @@ final class KineRows: KineContent {
                     throw .damaged(file: path, reason: "\(error)")
                 }
                 guard damage.losses.count < Self.lossesMax else {
-                    throw .damaged(file: path, reason: "it is damaged in too many places")
+                    throw .damaged(file: path, reason: "it is corrupt in too many places")
                 }
                 let place = try firstReadable(after: revision)
                 let end = place.map { "revision \($0)" } ?? "the end"
-                damage.losses.append("\(path) is damaged between revision \(revision) and \(end)")
+                damage.losses.append("\(path) is corrupt between revision \(revision) and \(end)")
                 gaps.append((revision + 1)..<(place ?? Self.revisionMax))
                 guard let place else { return false }
                 rows.bind(1, place - 1)
@@ -349,7 +349,9 @@ final class KineRows: KineContent {
         do throws(StorageError) {
             return try body()
         } catch {
-            throw .refused("\(path) can't be sorted: \(error). Set TMPDIR to a directory with room")
+            throw .refused(
+                "\(path) cannot be sorted: \(error). Set TMPDIR to a directory with enough free space"
+            )
         }
     }
 }

@@ -60,7 +60,7 @@ final class KineSource {
         guard paths.count == 1 else {
             guard nodes.isEmpty else {
                 throw .refused(
-                    "several sources have to be directories of k8s-dqlite, one of each node")
+                    "multiple sources must be k8s-dqlite directories, one per node")
             }
             return nil
         }
@@ -72,7 +72,7 @@ final class KineSource {
             unpacked.dropName()
             let backup = try MicroK8sBackup(unpacked)
             return KineSource(
-                file, KineSummary("MicroK8s, backup of dbctl", backup, backup.damage, since: began),
+                file, KineSummary("MicroK8s, dbctl backup", backup, backup.damage, since: began),
                 backup)
         }
         guard try LayeredDatabase.recognises(InputFile(file)),
@@ -100,7 +100,7 @@ final class KineSource {
         for suffix in ["-wal", "-shm"] where path.hasSuffix(suffix) {
             let file = String(path.dropLast(suffix.count))
             guard InputFile.isFile(file) else { continue }
-            throw .refused("\(path) is a part of \(file): give that one, and both are read")
+            throw .refused("\(path) belongs to \(file): pass that file, and both are read")
         }
         for file in databaseNames.map({ "\(path)/\($0)" })
         where InputFile.isFile("\(file)-wal") && !InputFile.isFile(file) {
@@ -131,7 +131,7 @@ final class KineSource {
                     ? "\(newest.path) has no database yet" : losses.joined(separator: ". "))
         }
         guard let database = try KineDatabase(state.file, log: nil, through: revision) else {
-            throw .refused("\(newest.path) has no keys: it is not of Kubernetes' own store")
+            throw .refused("\(newest.path) has no keys: it is not a Kubernetes datastore")
         }
         var damage = KineCorruption(remarks: nodes.remarks)
         damage.add(state.end.damage)

@@ -21,7 +21,7 @@ struct KineSteps {
         return """
             \(source.content is MicroK8sBackup ? Self.leaseSteps(command) + "\n" : "")\(start)
             \(steps)
-            Way back: undo these steps. The old data is untouched, and without what was written since.
+            Rollback: undo these steps. The old data is unchanged and lacks the writes made since the import.
             """
     }
 
@@ -29,15 +29,15 @@ struct KineSteps {
         switch server {
         case .martlet:
             (
-                "Next, once martlet runs, with --watch-progress-notify-interval=5s; URL stands for its client URL.",
+                "Next, start martlet with --watch-progress-notify-interval=5s. Below, URL is its client URL.",
                 "martlet"
             )
         case .etcd(let file):
             (
                 """
-                Next: "etcdutl snapshot restore \(file) --data-dir DIR" makes a directory for etcd. Once that runs, with
-                --watch-progress-notify-interval=5s (3.5: --experimental-watch-progress-notify-interval); URL stands
-                for its client URL.
+                Next: "etcdutl snapshot restore \(file) --data-dir DIR" creates an etcd data directory. Start etcd with
+                --watch-progress-notify-interval=5s (3.5: --experimental-watch-progress-notify-interval). Below, URL
+                is its client URL.
                 """, "etcd"
             )
         }
@@ -45,7 +45,7 @@ struct KineSteps {
 
     private static func leaseSteps(_ server: String) -> String {
         """
-        An archive has no leases. Once \(server) runs, delete what would have ended with them:
+        An archive has no leases. Once \(server) runs, delete the keys that would have expired with them:
           etcdctl del --prefix /registry/events/
           etcdctl del --prefix /registry/masterleases/
         """
@@ -54,8 +54,8 @@ struct KineSteps {
     private static let k3sSteps = """
         k3s: start it with
           --datastore-endpoint=URL, with TLS also --datastore-cafile, --datastore-certfile, --datastore-keyfile
-          --token and what /var/lib/rancher/k3s/server/token has
-          never --cluster-init: that begins another store
+          --token set to the contents of /var/lib/rancher/k3s/server/token
+          never --cluster-init: it creates a separate datastore
         """
 
     private static let snapSteps = """
@@ -68,6 +68,6 @@ struct KineSteps {
           snap stop --disable k8s.k8s-dqlite
           snap restart k8s.kube-apiserver
           before the upgrade to 1.36 move /var/snap/k8s/common/var/lib/k8s-dqlite away
-        With TLS, --etcd-cafile, --etcd-certfile and --etcd-keyfile belong beside --etcd-servers.
+        With TLS, set --etcd-cafile, --etcd-certfile and --etcd-keyfile along with --etcd-servers.
         """
 }

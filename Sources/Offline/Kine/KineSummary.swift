@@ -44,7 +44,7 @@ struct KineSummary {
 
     /// What is worth a word, though nothing is missing.
     var remarks: [String] {
-        let note = "its files have no checksums: a value that the disk has changed can't be told"
+        let note = "its files have no checksums: values corrupted on disk cannot be detected"
         return (hasChecksums ? [] : [note]) + damage.remarks
     }
 

@@ -45,7 +45,7 @@ final class LZ4Frame {
             if made > 0 {
                 return UnsafeRawBufferPointer(start: unpacked.bytes.baseAddress, count: made)
             }
-            guard taken > 0 || isFinished else { throw damage("it is cut off") }
+            guard taken > 0 || isFinished else { throw damage("it is truncated") }
         }
         return nil
     }

@@ -60,7 +60,7 @@ final class LayeredDatabase {
             page += 1
             guard page == lockPage || log?.offset(ofPage: page) != nil else {
                 throw .damaged(
-                    file: file.path, reason: "it is cut off: page \(page) of \(pages) is missing")
+                    file: file.path, reason: "it is truncated: page \(page) of \(pages) is missing")
             }
         }
         let text = "martlet-layers-\(Self.count.wrappingAdd(1, ordering: .relaxed).newValue)"

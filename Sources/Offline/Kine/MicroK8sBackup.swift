@@ -52,7 +52,7 @@ final class MicroK8sBackup: KineContent {
             guard Self.number(in: head[148..<156]) == Self.checksum(head),
                 let byteCount = Self.number(in: head[124..<136]),
                 byteCount <= file.byteCount - offset - UInt64(Self.blockBytes)
-            else { throw damaged("at offset \(offset) there is no whole file") }
+            else { throw damaged("no complete file at offset \(offset)") }
             offset += UInt64(Self.blockBytes)
             // A plain file is "0", or from old tools a zero byte.
             if head[156] == UInt8(ascii: "0") || head[156] == 0 {
@@ -70,7 +70,7 @@ final class MicroK8sBackup: KineContent {
             throw damaged(
                 "it has no keys: \"microk8s dbctl backup\" leaves such a file when it fails")
         }
-        if !hasEnd { damage.losses.append("\(file.path) has no end: it was cut off") }
+        if !hasEnd { damage.losses.append("\(file.path) is truncated: it has no end marker") }
         if keyCount < pairs.count {
             damage.losses.append(
                 "\(file.path) lacks \(pairs.count - keyCount) of \(pairs.count) keys or their values"

@@ -40,7 +40,7 @@ final class SQLiteLog {
         self.file = file
         let room = BoltBuffer()
         guard file.byteCount >= UInt64(Self.headBytes) else {
-            throw .damaged(file: file.path, reason: "it is cut off within its head")
+            throw .damaged(file: file.path, reason: "it is truncated within its header")
         }
         let head = try file.part(at: 0, Self.headBytes, in: room)
         let magic = head.bigInteger(at: 0)
@@ -53,7 +53,7 @@ final class SQLiteLog {
         else {
             throw .damaged(
                 file: file.path,
-                reason: "its head is damaged, so that SQLite would leave out all that it has")
+                reason: "its header is corrupt, so SQLite would ignore all of its contents")
         }
         salt = head.loadUnaligned(fromByteOffset: 16, as: UInt64.self)
         frameBytes = Self.frameHeadBytes + pageBytes
@@ -108,7 +108,7 @@ final class SQLiteLog {
             guard page <= Self.pagesMax, size <= Self.pagesMax else {
                 throw .refused(
                     "\(self.file.path) has page \(max(page, size)): databases of more than "
-                        + "\(Self.pagesMax) pages can't be read")
+                        + "\(Self.pagesMax) pages cannot be read")
             }
             pending.append((page, UInt32(number + 1)))
             guard size > 0 else { return true }
@@ -129,14 +129,15 @@ final class SQLiteLog {
         }
         if let indexed, indexed > committed {
             damage.losses.append(
-                "\(lost), but had \(indexed) whole frames: SQLite would leave out what is behind frame \(committed)"
+                "\(lost), but had \(indexed) complete frames: SQLite would ignore everything after frame \(committed)"
             )
         } else if indexed == nil, isCut || commits > 1 {
             // Whoever copied the files left the index behind: the crash of a server does not cut that much.
             damage.losses.append(
-                "\(lost): SQLite would leave out what follows on frame \(committed)")
+                "\(lost): SQLite would ignore everything after frame \(committed)")
         } else if broken != nil || !pending.isEmpty {
-            damage.remarks.append("\(lost): the last transaction is left out, as SQLite does")
+            damage.remarks.append(
+                "\(lost): the last transaction is skipped, as SQLite would skip it")
         }
     }
 

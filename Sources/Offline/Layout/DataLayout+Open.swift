@@ -63,7 +63,7 @@ extension DataLayout {
         do throws(DiskError) {
             try mark(on: disk)
         } catch {
-            tell("\(markerPath) or the links beside it can't be written: \(error)", true)
+            tell("\(markerPath) or the links beside it cannot be written: \(error)", true)
         }
         if Paths.status(ofFile: "\(root)/db") != nil,
             Paths.resolved("\(root)/db") != Paths.resolved("\(path)/db")
@@ -129,8 +129,8 @@ extension DataLayout {
         }
         if let other, Paths.resolved(other) != Paths.resolved(folder) {
             throw .refused(
-                "\(folder) is a copy of \(other), and would take over its log in \(directory.logPath). Nothing was "
-                    + "changed. Copy the directory of --wal-dir too, and name that copy with --wal-dir"
+                "\(folder) is a copy of \(other), and would use the same log in \(directory.logPath). Nothing was "
+                    + "changed. Copy the WAL directory too, and point --wal-dir at the copy"
             )
         }
         return directory
@@ -140,7 +140,7 @@ extension DataLayout {
     func warnOfOtherStore(reading own: String) {
         guard hasStore, InputFile.isFile("\(member)/snap/db") else { return }
         Console.warn(
-            "martlet: \(root) has data of both etcd and Martlet. This reads \(own)'s, and the other may be newer: "
+            "martlet: \(root) has both etcd and Martlet data. This command reads \(own)'s, but the other may be newer: "
                 + "\"martlet export\" reads Martlet's, and \"martlet import\" etcd's")
     }
 

@@ -56,7 +56,7 @@ extension DataLayout {
         guard InputFile.isFile(member),
             try !onFiles(of: root, { () throws(DiskError) in try hasMigrationNote() })
         else { return }
-        throw .refused("\(member) is a file, but a member's state belongs there: move it away")
+        throw .refused("\(member) is a file, but must be the member's directory: move it away")
     }
 
     /// What a directory without a store shows of an earlier one.

@@ -36,16 +36,16 @@ package enum DowngradeCommand {
                 layout.hasStore
                     ? "the member in \(root) has no identity yet: let it finish its first start, or delete the "
                         + "directory's contents"
-                    : "\(root) is no data directory of Martlet")
+                    : "\(root) is not a Martlet data directory")
         }
         guard !InputFile.isFile("\(layout.newFolder)/SUPERSEDED") else {
             throw .refused(
-                "a peer has shown that the store in \(root) is not that of its cluster, and an older release would "
+                "a peer has shown that the store in \(root) does not belong to its cluster, and an older release would "
                     + "serve it. Nothing was changed. Let the member rejoin first")
         }
         guard !layout.isMemberMounted else {
             throw .refused(
-                "\(layout.member) is a volume of its own, and a downgrade would move the data off it. Nothing was "
+                "\(layout.member) is a separate volume, and a downgrade would move the data off it. Nothing was "
                     + "changed. Start the older release with --data-dir=\(layout.newFolder) instead"
             )
         }

@@ -49,7 +49,7 @@ package struct EtcdFiles {
             Paths.resolved(snap) == Paths.resolved(layout.member).map({ "\($0)/snap" })
         {
             throw .refused(
-                "\(snap) is a mount point, which can't be moved aside: mount the volume at \(layout.member) or "
+                "\(snap) is a mount point, which cannot be moved aside: mount the volume at \(layout.member) or "
                     + "\(layout.root)")
         }
         guard state == .complete || state == .walMissing else { return state }

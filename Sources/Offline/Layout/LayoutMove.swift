@@ -33,7 +33,7 @@ struct LayoutMove {
         // Only an older release that was started on the half-filled folder leaves both.
         guard !["\(folder)/identity", parkedIdentity].allSatisfy(InputFile.isFile) else {
             throw .refused(
-                "another store was begun in \(folder) while the one in \(root) was being moved there. Nothing was "
+                "another store was created in \(folder) while the one in \(root) was being moved there. Nothing was "
                     + "changed. Keep copies of both, and let the member rejoin, or restore a backup"
             )
         }
@@ -175,7 +175,7 @@ struct LayoutMove {
         }
         if let path = taken.first {
             throw .refused(
-                "\(path) is not Martlet's, and the older layout needs its name: move it away. Nothing was changed"
+                "\(path) is not a Martlet file, and the older layout needs its name: move it away. Nothing was changed"
             )
         }
         guard !InputFile.isDirectory("\(folder)/martlet-log") else {

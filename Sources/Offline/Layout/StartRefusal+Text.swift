@@ -32,7 +32,7 @@ extension DataLayout {
         let place = hasOldStore || !hasNewStore ? root : member
         return switch refusal {
         case .store(.unmounted):
-            "\(member) was on another volume, which is not there now: mount it. Nothing was changed. If the volume "
+            "\(member) was on another volume, which is now missing: mount it. Nothing was changed. If the volume "
                 + "is gone on purpose, remove \(Paths.isLink(member) ? "that link and " : "")\(markerPath)"
         case .store(.duplicate): duplicateText
         case .store(.unfinished): "\(StorageError.unfinished(directory: root))"
@@ -54,11 +54,11 @@ extension DataLayout {
                 + "move away \(hasOldStore ? "everything in \(root) but member" : newFolder)"
                 + (walDirectory.isEmpty ? "" : " and \(walDirectory)/martlet-log")
         case .etcd(.databaseMissing):
-            "etcd's database \(member)/snap/db is missing or empty, and its WAL in \(wal) can't rebuild it. Nothing "
+            "etcd's database \(member)/snap/db is missing or empty, and its WAL in \(wal) cannot rebuild it. Nothing "
                 + "was changed. Put the database back. If it is lost, move \(member) away: \(Self.rejoin)"
         case .etcd(.walMissing):
             "etcd's database is in \(member)/snap, but there is no WAL in \(wal), so acknowledged writes may be "
-                + "missing. Nothing was changed. Mount the WAL, or name it with --wal-dir. To start a new cluster "
+                + "missing. Nothing was changed. Mount the WAL, or set --wal-dir. To start a new cluster "
                 + "from the database alone, run \"martlet import \(member)/snap/db\" with another --data-dir"
         case .etcd(.strayWAL):
             "\(wal) has the WAL of an etcd member, but \(root) has no data: is it mounted? Nothing was changed. To "
@@ -72,7 +72,8 @@ extension DataLayout {
             "\(BootstrapError.superseded(supersession(), marker: "\(folder)/SUPERSEDED"))"
         case .store(.diverged):
             "\(BootstrapError.diverged(supersession(), marker: "\(folder)/SUPERSEDED"))"
-        case .store, .etcd, .peers: preconditionFailure("\(refusal) is no refusal of a disk")
+        case .store, .etcd, .peers:
+            preconditionFailure("\(refusal) is not a refusal caused by the disk's contents")
         }
     }
 }

@@ -48,7 +48,7 @@ struct EtcdApplier {
             return outcome(of: refusal, body)
         }
         guard permission == .varying, !isWithoutEffect(body) else { return .applied }
-        return .stopped(reason: "releases of etcd differ in whether its user may do that")
+        return .stopped(reason: "etcd releases differ in whether its user is authorized")
     }
 
     // MARK: permissions
@@ -153,33 +153,35 @@ struct EtcdApplier {
             let role = executor.auth.role(request.role.utf8Bytes)
         else { return nil }
         guard given.namesKeys else {
-            return "older releases of etcd grant a permission on no key, newer ones refuse it"
+            return "older etcd releases grant a permission without a key, and newer ones reject it"
         }
         guard let kind = AuthPermissionRow.Kind(rawValue: Int64(given.kind)) else {
-            return "it grants a permission of a kind that is not known here (\(given.kind))"
+            return "it grants a permission of an unknown type (\(given.kind))"
         }
         // Of several permissions that begin alike, etcd changes the first if it is the one; else it adds another.
         let alike = role.permissions.filter { $0.key == given.key.array }
         let changed = alike.first { $0.rangeEnd == given.rangeEnd.array && $0.kind != kind }
         guard changed != nil, alike.count > 1 else { return nil }
-        return "etcd keeps a permission beside one that it changes, if others begin with its key"
+        return "etcd may duplicate an updated permission if others start at the same key"
     }
 
     /// What it means that the executor refuses a request that etcd's permissions allow.
     private func outcome(of refusal: EtcdError, _ body: ReplicaRequest.Body) -> EtcdOutcome {
         switch refusal {
         case .requestTooLarge, .tooManyRequests:
-            return .stopped(reason: "it is more than Martlet does at once (\(refusal.rawValue))")
+            return .stopped(
+                reason: "it exceeds Martlet's limits for one request (\(refusal.rawValue))")
         case .noSpace:
             guard case .txn(let txn) = body, !txn.putsItself else { return .refused }
             return .stopped(
-                reason: "releases of etcd differ in whether a nested put is refused without space")
+                reason: "etcd releases differ in whether a nested put is rejected when out of space"
+            )
         case .compacted, .futureRevision:
             guard case .txn(let txn) = body, txn.actsWithoutRanges else { return .refused }
             return .stopped(
                 reason:
-                    "it reads a revision that can't be read, and changes something: up to 3.6 etcd leaves such a "
-                    + "read out when nobody waits for it, and does the rest")
+                    "it both writes and reads an unavailable revision: up to 3.6, etcd skips such a "
+                    + "read if no client is waiting for it, and applies the rest")
         default: return .refused
         }
     }

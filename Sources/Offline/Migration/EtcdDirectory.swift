@@ -28,16 +28,16 @@ package struct EtcdDirectory {
         else {
             throw .refused(
                 try DataLayout(path).hasStore
-                    ? "\(path) is a data directory of Martlet, not of etcd: \"martlet export\" writes a snapshot of it"
-                    : "\(path) is no data directory of etcd: it has no member/snap/db")
+                    ? "\(path) is a Martlet data directory, not etcd's: \"martlet export\" writes a snapshot of it"
+                    : "\(path) is not an etcd data directory: it has no member/snap/db")
         }
         database = "\(snap)/db"
         logFolder =
             given.isEmpty ? "\(DataDirectory.parent(of: DataDirectory.trimmed(snap)))/wal" : given
         guard try InputFile.exists(logFolder, disk) else {
             throw .refused(
-                "\(logFolder) does not exist: give --source-wal-dir, or import the file "
-                    + "\(database) by itself, without what only the log has")
+                "\(logFolder) does not exist: set --source-wal-dir, or import the file "
+                    + "\(database) alone, without the writes that are only in the WAL")
         }
     }
 
@@ -73,8 +73,8 @@ package struct EtcdDirectory {
             try InputFile.exists("\(member)/wal", disk)
         else { return }
         throw .refused(
-            "the log beside \(database.path) may have more than the file: \"martlet import \(member)\" takes both. "
-                + "To go without it, copy the file alone to another place, and give that")
+            "the WAL beside \(database.path) may have newer writes: \"martlet import \(member)\" reads both. "
+                + "To ignore the WAL, copy only the file elsewhere and pass the copy")
     }
 
     /// Opens the database; an etcd that is started meanwhile waits until the result is gone.
@@ -105,8 +105,8 @@ package struct EtcdDirectory {
     private static func keepEtcdOut(of database: InputFile) throws(OfflineError) {
         guard database.lockShared() else {
             throw .refused(
-                "\(database.path) is in use: stop etcd first, or import what \"etcdctl snapshot save\" "
-                    + "makes")
+                "\(database.path) is in use: stop etcd first, or import a snapshot from "
+                    + "\"etcdctl snapshot save\"")
         }
     }
 
@@ -132,7 +132,7 @@ package struct EtcdDirectory {
         // A restore puts its keys into the database alone, and a leader's snapshot does the same.
         guard index > 0 || log.snapshotIndex == 0 || store.hasKeys else {
             throw .refused(
-                "\(database) is missing or empty, and the WAL in \(logFolder) can't rebuild it, because it follows a "
+                "\(database) is missing or empty, and the WAL in \(logFolder) cannot rebuild it, because it follows a "
                     + "snapshot at entry \(log.snapshotIndex). Put the database back, or restore a backup"
             )
         }
@@ -157,7 +157,8 @@ package struct EtcdDirectory {
         }
         guard var start = found.lastIndex(where: { $0.numbers.index <= index }) else {
             throw .refused(
-                "\(logFolder) has no file with entry \(index), which follows on the database")
+                "\(logFolder) has no file with entry \(index), the next entry that the database needs"
+            )
         }
         let isFollowing =
             start > 0 && found[start - 1].numbers.sequence + 1 == found[start].numbers.sequence

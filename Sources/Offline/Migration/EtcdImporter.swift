@@ -39,8 +39,8 @@ final class EtcdImporter {
         }
         if !alarms.isEmpty, !builder.isQuiet {
             Console.warn(
-                "martlet: the source has alarms: NOSPACE ends by itself once there is room below "
-                    + "--quota-backend-bytes, another one stays until \"etcdctl alarm disarm\"")
+                "martlet: the source has alarms: NOSPACE clears automatically once usage is below "
+                    + "--quota-backend-bytes; other alarms stay until \"etcdctl alarm disarm\"")
         }
     }
 

@@ -92,14 +92,15 @@ struct EtcdLog {
             if head == 0 {
                 // The end, unless something stands behind it.
                 guard !Self.hasRecord(file.bytes, behind: offset) else {
-                    throw Self.damaged(file, offset, "zeroes, but a record behind them")
+                    throw Self.damaged(file, offset, "zeros followed by a record")
                 }
                 return
             }
             let size = head & 0x00FF_FFFF_FFFF_FFFF
             let padding = head >> 63 == 1 ? head >> 56 & 7 : 0
             guard size > 0, size + padding <= UInt64(file.bytes.count - offset - 8) else {
-                return try end(file, offset, isLast, "a record of \(size) bytes passes the end")
+                return try end(
+                    file, offset, isLast, "a record of \(size) bytes extends past the end")
             }
             let start = offset + 8
             let record: EtcdLogRecord
@@ -209,7 +210,7 @@ struct EtcdLog {
     private static func damaged(
         _ file: EtcdLogFile, _ offset: Int, _ reason: String
     ) -> OfflineError {
-        .damaged(file: file.path, reason: "the log is damaged at offset \(offset): \(reason)")
+        .damaged(file: file.path, reason: "the log is corrupt at offset \(offset): \(reason)")
     }
 
     /// The record's data if its checksum is right.

@@ -151,7 +151,7 @@ extension EtcdLoggedRequest.Change {
         case 1201: return .deleteRole(try decoded())
         case 1203: return .grantPermission(try decoded())
         case 1204: return .revokePermission(try decoded())
-        default: preconditionFailure("field \(field) is no change")
+        default: preconditionFailure("field \(field) is not a write")
         }
     }
 

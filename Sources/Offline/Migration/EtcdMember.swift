@@ -41,7 +41,7 @@ package final class EtcdMember {
             } catch {
                 throw .damaged(
                     file: directory.logFolder,
-                    reason: "entry \(entry.index), a change of the members: \(error)")
+                    reason: "entry \(entry.index), a membership change: \(error)")
             }
         }
         oldContent = EtcdV2Content(beside: store, logFolder: directory.logFolder, disk: disk)

@@ -54,7 +54,7 @@ struct EtcdReplay {
         for entry in log.entries {
             guard entry.index == expected else {
                 throw .refused(
-                    "\(path): the log goes on with entry \(entry.index), but the database ends with "
+                    "\(path): the log continues with entry \(entry.index), but the database ends with "
                         + "entry \(index): entry \(expected) is missing. \(Self.advice)")
             }
             expected += 1
@@ -90,27 +90,28 @@ struct EtcdReplay {
         case .wire(let error): .damaged(file: path, reason: "entry \(entry): \(error)")
         case .unknown(let field):
             .refused(
-                "\(path): the database has everything up to entry \(index), the log goes on to "
+                "\(path): the database has everything up to entry \(index), the log continues to "
                     + "entry \(log.entries.last?.index ?? index), and entry \(entry) holds a "
-                    + "request of a kind that is not known here (\(field)). \(advice)")
+                    + "request of an unknown type (\(field)). \(advice)")
         case .password:
-            .refused("\(path): entry \(entry) sets a password that bcrypt can't take. \(advice)")
+            .refused(
+                "\(path): entry \(entry) sets a password that bcrypt does not accept. \(advice)")
         case .emptyPassword:
             .refused(
-                "\(path): entry \(entry) sets an empty password, which etcd takes up to 3.4 and "
-                    + "turns into none since 3.5. \(advice)")
+                "\(path): entry \(entry) sets an empty password, which etcd accepts up to 3.4 and "
+                    + "treats as no password since 3.5. \(advice)")
         }
     }
 
     private static let advice =
-        "Start etcd on this directory once and stop it with SIGTERM, or import what \"etcdctl "
-        + "snapshot save\" makes"
+        "Start etcd on this directory once and stop it with SIGTERM, or import a snapshot from \"etcdctl "
+        + "snapshot save\""
 
     /// Carries the requests out, in the order of the log.
     func run(on builder: StoreBuilder, cluster: NewCluster) throws(OfflineError) {
         guard !steps.isEmpty else { return }
         let progress = Progress(
-            "carrying out the log", total: UInt64(steps.count), isQuiet: builder.isQuiet)
+            "replaying the log", total: UInt64(steps.count), isQuiet: builder.isQuiet)
         // The importer left one NOSPACE of several. Here the log may end that one, and etcd refused under the others.
         try builder.write { (connection) throws(StorageError) in
             try EtcdAlarms.raise(alarms, on: connection)
@@ -145,7 +146,7 @@ struct EtcdReplay {
         }
         progress.finish(
             "\(steps.count) requests of entries \(firstIndex) to \(lastIndex)"
-                + (refused == 0 ? "" : ", \(refused) of them refused, as by etcd")
+                + (refused == 0 ? "" : ", \(refused) of them rejected, as etcd would")
                 + (uncommitted == 0
                     ? "" : "; the last \(uncommitted) entries were not known to be committed"))
     }
@@ -159,7 +160,7 @@ struct EtcdReplay {
             outcome = try applier.apply(step.body, by: step.authority)
         } catch {
             guard case .store(let failure) = error else {
-                preconditionFailure("the applier says by its outcome what is refused")
+                preconditionFailure("the applier reports rejections in its outcome")
             }
             throw .store(failure, directory: store)
         }
@@ -168,7 +169,7 @@ struct EtcdReplay {
         case .refused: return false
         case .stopped(let reason):
             throw .refused(
-                "\(path): entry \(step.entry) can't be carried out as by etcd: \(reason). "
+                "\(path): entry \(step.entry) cannot be applied exactly as etcd would: \(reason). "
                     + Self.advice)
         }
     }

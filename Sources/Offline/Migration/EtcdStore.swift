@@ -67,14 +67,14 @@ final class EtcdStore {
         try checkVersion()
         if let damage = bolt.damagedMeta {
             Console.warn(
-                "martlet: \(file.path): one of its two meta pages is damaged (\(damage)); the other "
-                    + "one names the state of transaction \(bolt.transaction), which is used")
+                "martlet: \(file.path): one of its two meta pages is corrupt (\(damage)); the other "
+                    + "one points to transaction \(bolt.transaction), which is used")
         }
     }
 
     private static func revision(_ cursor: BoltCursor) throws(BoltError) -> Int64 {
         guard let place = EtcdRevision(cursor.value), place.main < EtcdChange.mainMax else {
-            throw .damaged(page: cursor.pageNumber, reason: "a compacted revision is not one")
+            throw .damaged(page: cursor.pageNumber, reason: "a compacted revision is malformed")
         }
         return place.main
     }
@@ -84,8 +84,8 @@ final class EtcdStore {
         let parts = storageVersion.split(separator: ".").compactMap { Int($0) }
         guard parts.count == 3, parts[0] == 3, parts[1] <= 7 else {
             throw .refused(
-                "\(file.path) is of etcd \(storageVersion); this version reads 3.4 to 3.7. In etcd, "
-                    + "\"etcdutl migrate --target-version 3.7\" leads back")
+                "\(file.path) is from etcd \(storageVersion); this version reads 3.4 to 3.7. In etcd, "
+                    + "\"etcdutl migrate --target-version 3.7\" downgrades it")
         }
     }
 
@@ -158,7 +158,7 @@ private struct EtcdCensus {
             throw .damaged(
                 page: cursor.pageNumber,
                 reason:
-                    "a change of revision \(change.place.main) does not follow on the one before")
+                    "a change of revision \(change.place.main) is out of sequence")
         }
         last = change.place
         revision = last.main

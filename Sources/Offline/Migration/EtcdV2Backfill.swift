@@ -1,12 +1,12 @@
-// EtcdV2Backfill.swift: keys of API v2 that lie in an etcd's files still, though Martlet has taken the rest over.
-// Belongs here: whether there are any, and adding them to a store that nobody else has. Never here: reading them
-// (EtcdV2Keys.swift), a takeover of everything (MigrationFiles.swift).
-// Releases that knew no such keys left them there.
+// EtcdV2Backfill.swift: imports API v2 keys that an earlier in-place migration left in etcd's files.
+// Belongs here: detecting such keys and adding them to the store of a single-node cluster. Never here: reading them
+// (EtcdV2Keys.swift), the full migration (MigrationFiles.swift).
+// Releases without API v2 support did not migrate these keys.
 
 package import Member
 internal import Storage
 
-/// What an earlier takeover has left out.
+/// Adds the API v2 keys that an earlier migration skipped.
 package struct EtcdV2Backfill {
     private let directory: DataDirectory
     private let logFolder: String
@@ -37,7 +37,7 @@ package struct EtcdV2Backfill {
             }
         } catch {
             // The start opens the store next, and other members may mend it.
-            return "nobody looked for keys of API v2 in \(files.keptPath): \(error)"
+            return "could not check \(files.keptPath) for API v2 keys: \(error)"
         }
         let outcome: EtcdV2Outcome
         do throws(OfflineError) {
@@ -49,7 +49,7 @@ package struct EtcdV2Backfill {
         guard case .taken(let keys) = outcome else { return outcome.remark }
         guard isAlone || keys == 0 else {
             return
-                "\(keys) keys of API v2 are in \(files.keptPath) still, and not in this cluster: \"martlet export "
+                "\(keys) API v2 keys are still in \(files.keptPath) and not in this cluster: \"martlet export "
                 + "--v2\" reads them"
         }
         try storing(in: directory.path) { () throws(StorageError) in try files.noteKeysSeen() }

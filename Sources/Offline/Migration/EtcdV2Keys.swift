@@ -19,9 +19,9 @@ package enum EtcdV2Outcome: Equatable, Sendable {
         switch self {
         case .taken(keys: 0): nil
         case .taken(let keys):
-            "\(keys) key\(keys == 1 ? "" : "s") of API v2 came along; members with --enable-v2 serve them"
+            "migrated \(keys) API v2 key\(keys == 1 ? "" : "s"); members with --enable-v2 serve them"
         case .unreadable(let reason):
-            "keys of API v2, if there are any, are left out, for they can't be read: \(reason)"
+            "API v2 keys, if any, were skipped because they cannot be read: \(reason)"
         }
     }
 }
@@ -145,7 +145,8 @@ struct EtcdV2Keys {
             EtcdLogFile.numbers(ofName: name).map { (name: name, numbers: $0) }
         }
         guard let start = files.lastIndex(where: { $0.numbers.index <= index + 1 }) else {
-            throw .refused("\(folder) has no file with entry \(index + 1), which follows on them")
+            throw .refused(
+                "\(folder) has no file with entry \(index + 1), the next entry that they need")
         }
         var expected = index + 1
         for (name, numbers) in files[start...] {
@@ -278,7 +279,7 @@ struct EtcdV2Keys {
         do throws(JSONError) {
             return try nodes?.next()
         } catch {
-            preconditionFailure("a tree that was read can't be read again: \(error)")
+            preconditionFailure("a tree that was read cannot be read again: \(error)")
         }
     }
 }

@@ -1,19 +1,19 @@
-// MigrationFiles.swift: the files in a store's folder while a migration builds it, and what is left of them.
-// Belongs here: names, the order of files, what a crash leaves. Never here: who decides on whose pages (MigrationVote),
+// MigrationFiles.swift: the files that an in-place migration creates in a store's folder.
+// Belongs here: file names, write order and crash recovery. Never here: choosing whose database to use (MigrationVote),
 // etcd's own files (EtcdFiles.swift).
 //
 //   DIR/takeover             what this member has promised, and later that it was migrated (MigrationState)
 //   DIR/takeover-DIGEST.db   the database to continue with; ….part while it is being fetched
-//   DIR/member.v2            says that keys of API v2 in etcd's files were looked for
+//   DIR/member.v2            marks that etcd's files were checked for API v2 keys
 //
-// Until the file `identity` is there, the next start begins again with what `takeover` says. From then on the store is
-// Martlet's, and the next start only cleans up.
+// Until the file `identity` exists, a restart resumes from the state in `takeover`. After that the store is Martlet's,
+// and a restart only cleans up.
 
 internal import Etcd
 package import Member
 package import Storage
 
-/// The files of a takeover; confined to one thread, but for `piece`.
+/// The files of an in-place migration. Confined to one thread, except for `piece`.
 package struct MigrationFiles: Sendable {
     private let directory: DataDirectory
     package var path: String { directory.path }
@@ -51,7 +51,7 @@ package struct MigrationFiles: Sendable {
         guard let text else { return nil }
         guard let state = MigrationState(text: text) else {
             throw .corrupt(
-                file: statePath, offset: 0, reason: "it does not say what this member promised")
+                file: statePath, offset: 0, reason: "it does not contain a valid migration state")
         }
         return state
     }

@@ -14,16 +14,16 @@ struct EndpointFlags {
     static let all = [
         CommandFlag(
             "endpoints", default: "127.0.0.1:2379",
-            "Client URLs of members; the first that can be reached is asked."),
+            "Client URLs of members. The first reachable one is used."),
         CommandFlag(
-            "cacert", default: "", "Authorities for https; without it those of the system."),
-        CommandFlag("cert", short: "c", default: "", "Certificate that is shown to the member."),
-        CommandFlag("key", short: "k", default: "", "Its key."),
+            "cacert", default: "", "CA certificates for HTTPS. Defaults to the system's CAs."),
+        CommandFlag("cert", short: "c", default: "", "TLS client certificate."),
+        CommandFlag("key", short: "k", default: "", "Private key of the client certificate."),
         CommandFlag(
             "insecure-skip-tls-verify", default: "false",
-            "Believes any member: who is between can read and change everything."),
+            "Skip verification of the server's certificate. Allows man-in-the-middle attacks."),
         CommandFlag("user", default: "", "NAME:PASSWORD, or NAME with --password."),
-        CommandFlag("password", default: "", "See --user."),
+        CommandFlag("password", default: "", "Password for --user."),
     ]
 
     private let targets: [ClientTarget]
@@ -46,7 +46,8 @@ struct EndpointFlags {
         guard tls.certificateFile.isEmpty == tls.keyFile.isEmpty else {
             throw .usage(
                 nodes == nil
-                    ? "--cert and --key go together" : "both TLS certificate and key must be given")
+                    ? "--cert and --key must be used together"
+                    : "both TLS certificate and key must be given")
         }
         guard let skips = FlagValue.boolean(text("insecure-skip-tls-verify")) else {
             throw .usage("--insecure-skip-tls-verify: expected true or false")
@@ -72,7 +73,7 @@ struct EndpointFlags {
                 throw .usage("--endpoints: \"\(word)\" is not valid: expected \(error.expected)")
             }
         }
-        guard !targets.isEmpty else { throw .usage("--endpoints names none") }
+        guard !targets.isEmpty else { throw .usage("--endpoints is empty") }
         self.targets = targets
         let (name, password) = text("user").splitOnce(at: ":")
         login =
@@ -95,12 +96,12 @@ struct EndpointFlags {
             return try Self.asking { () throws(ClientError) in
                 try client.begin(Method.authenticate.path, login.encoded())
                 guard let answer = try client.next(), try client.next() == nil else {
-                    throw .foreign(reason: "a login without an answer")
+                    throw .foreign(reason: "no response to the login request")
                 }
                 do throws(WireError) {
                     return (client, try LoginToken(decoding: answer).token)
                 } catch {
-                    throw .foreign(reason: "the answer to a login can't be read: \(error)")
+                    throw .foreign(reason: "the login response cannot be read: \(error)")
                 }
             }
         }

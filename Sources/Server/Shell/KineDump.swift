@@ -38,7 +38,7 @@ enum KineDump {
             // Revisions are its primary key.
             guard "\(error)".contains("UNIQUE") else { throw .store(error, directory: name) }
             throw .refused(
-                "a revision changed several keys, which table kine cannot hold: \"martlet snapshot save\" saves all"
+                "a revision changed several keys, which the kine table cannot represent: use \"martlet snapshot save\""
             )
         }
         // An older log would be taken for that of this file.

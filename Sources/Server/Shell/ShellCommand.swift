@@ -14,9 +14,9 @@ enum ShellCommand {
         form: CommandForm(
             usage: "shell [DATABASE] [COMMAND]",
             summary: """
-                Runs SQL that reads the store of a running member, or a command as .cluster; without COMMAND it asks
-                for them. DATABASE is there for scripts written for dqlite: any word will do. .help lists the
-                commands and the tables. Flags that are not given are taken from etcdctl's variables.
+                Runs a read-only SQL query, or a command such as .cluster, against a running member. Without COMMAND
+                it starts an interactive shell. DATABASE is ignored; it is accepted for scripts written for dqlite.
+                .help lists the commands and tables. Unset flags default to etcdctl's environment variables.
                 """,
             fileCount: 0, takesMoreFiles: true, flags: flags, shared: []),
         run: { flags in
@@ -35,14 +35,15 @@ enum ShellCommand {
         [
             CommandFlag(
                 "servers", short: "s", default: "",
-                "Addresses of nodes with commas between, or file://cluster.yaml; not --endpoints."),
-            CommandFlag("format", short: "f", default: "tabular", "tabular, json or csv."),
+                "Comma-separated node addresses, or file://cluster.yaml. Replaces --endpoints."),
+            CommandFlag(
+                "format", short: "f", default: "tabular", "Output format: tabular, json or csv."),
             CommandFlag(
                 "timeout", default: "10000",
-                "Milliseconds that each command may take, at most 60000."),
+                "Timeout for each command in milliseconds, at most 60000."),
             CommandFlag(
                 "local", default: "false",
-                "SQL reads what the member has, without a leader; else it has all that was acknowledged."
+                "Read the member's local, possibly stale data without a leader. By default, reads are linearizable."
             ),
         ] + EndpointFlags.all
 

@@ -26,10 +26,10 @@ final class ShellSession {
         (name: ".cluster", words: "", summary: "the members"),
         (name: ".leader", words: "", summary: "the address of the leader"),
         (name: ".describe", words: " ADDRESS", summary: "failure domain and weight of a member"),
-        (name: ".remove", words: " ADDRESS", summary: "takes a member out of the cluster"),
+        (name: ".remove", words: " ADDRESS", summary: "removes a member from the cluster"),
         (
             name: ".dump", words: " ADDRESS [FILE]",
-            summary: "writes table kine into a file of SQLite"
+            summary: "writes the kine table to an SQLite file"
         ),
         (name: ".help", words: "", summary: "this text"),
     ]
@@ -69,7 +69,7 @@ final class ShellSession {
         }
         let found = StorageFolder.nodes(yaml)
         guard !found.isEmpty else {
-            throw .refused("open servers store: \(path) is no list of nodes with ID and Address")
+            throw .refused("open servers store: \(path) is not a list of nodes with ID and Address")
         }
         return found.map(\.address)
     }
@@ -110,7 +110,9 @@ final class ShellSession {
         let tables = Query.tables.flatMap {
             [line($0.name, $0.summary), line("", $0.columns.joined(separator: ", "))]
         }
-        return (["Type SQL that reads, or one of these:"] + commands + ["", "Tables:"] + tables)
+        return
+            (["Type a read-only SQL query, or one of these commands:"] + commands + ["", "Tables:"]
+            + tables)
             .joined(separator: "\n")
     }
 
@@ -182,7 +184,7 @@ final class ShellSession {
                 do throws(WireError) {
                     try body(message)
                 } catch {
-                    throw .foreign(reason: "the answer can't be read: \(error)")
+                    throw .foreign(reason: "the response cannot be read: \(error)")
                 }
             }
         }

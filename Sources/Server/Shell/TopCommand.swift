@@ -10,13 +10,14 @@ enum TopCommand {
         form: CommandForm(
             usage: "top",
             summary: """
-                Shows the prefixes of keys that take most room, with their writes a second, and the clients that ask
-                the member most, in the last minute. On a terminal it goes on until Ctrl-C, else it looks once.
+                Shows the largest key prefixes with their writes per second, and the clients with the most
+                requests to this member in the last minute. On a terminal it refreshes until Ctrl-C; otherwise
+                it prints once.
                 """,
             fileCount: 0,
             flags: [
-                CommandFlag("interval", default: "5", "Seconds from one look to the next."),
-                CommandFlag("lines", default: "15", "Prefixes and clients that are shown."),
+                CommandFlag("interval", default: "5", "Refresh interval in seconds."),
+                CommandFlag("lines", default: "15", "Number of prefixes and clients to show."),
             ] + ShellCommand.flags, shared: []),
         run: run)
 

@@ -1,5 +1,5 @@
-// BoltCorruptionTests.swift: no file makes the reader trap, loop or believe what cannot be.
-// Belongs here: damage of each part of the format. Never here: files of etcd itself (Tests/Conformance).
+// BoltCorruptionTests.swift: corrupt files never make the reader trap, loop or accept invalid data.
+// Belongs here: corruption of each part of the format. Never here: files of etcd itself (Tests/Conformance).
 
 import Testing
 
@@ -33,7 +33,7 @@ import Testing
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([2], 4)]),
             BoltFiles.leaf(id: 5, [([1], [1], 0)]),
         ])
-        #expect(damaged(file) == .damaged(page: 4, reason: "it belongs to the tree twice"))
+        #expect(damaged(file) == .damaged(page: 4, reason: "it is referenced twice in the tree"))
     }
 
     @Test("damage: a page with two parents is refused")
@@ -42,7 +42,7 @@ import Testing
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([2], 5)]),
             BoltFiles.leaf(id: 5, [([1], [1], 0)]),
         ])
-        #expect(damaged(file) == .damaged(page: 5, reason: "it belongs to the tree twice"))
+        #expect(damaged(file) == .damaged(page: 5, reason: "it is referenced twice in the tree"))
     }
 
     @Test("damage: a tree without end is refused at a depth that no file has")
@@ -59,10 +59,10 @@ import Testing
         "damage: what a page says of itself is compared",
         arguments: [
             // Where in the header, what is put there, and the reason.
-            (0, [UInt8(9)], "it says that it is page"), (8, [4], "no part of a tree"),
-            (8, [3], "no part of a tree"), (8, [0], "no part of a tree"),
-            (10, [255, 255], "do not fit"), (12, [200], "would pass the file's end"),
-            (12, [255, 255, 255, 255], "would pass the file's end"),
+            (0, [UInt8(9)], "its header has page number"), (8, [4], "not a tree page"),
+            (8, [3], "not a tree page"), (8, [0], "not a tree page"),
+            (10, [255, 255], "do not fit"), (12, [200], "past the end of the file"),
+            (12, [255, 255, 255, 255], "past the end of the file"),
         ])
     func header(place: Int, bytes: [UInt8], reason: String) {
         var page = BoltFiles.page(BoltFiles.leaf(id: 4, [([1], [1], 0)]))
@@ -112,7 +112,9 @@ import Testing
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([3], 6)]),
             BoltFiles.leaf(id: 5, [([7], [], 0)]), BoltFiles.leaf(id: 6, [([8], [], 0)]),
         ])
-        #expect(damaged(beyond) == .damaged(page: 4, reason: "key 1 is not above the one before"))
+        #expect(
+            damaged(beyond)
+                == .damaged(page: 4, reason: "key 1 is not greater than the previous key"))
     }
 
     @Test("damage: children outside of the file, and branches without any, are refused")

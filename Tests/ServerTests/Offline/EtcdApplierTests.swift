@@ -56,7 +56,7 @@ import Testing
         return reason
     }
 
-    private static let varying = "releases of etcd differ in whether its user may do that"
+    private static let varying = "etcd releases differ in whether its user is authorized"
 
     // MARK: transactions
 
@@ -96,7 +96,7 @@ import Testing
         let revision = rig.executor.keys.revision
         for operations in [[read, put], [put, read]] {
             let body = ReplicaRequest.Body.txn(TxnRequest(success: operations))
-            #expect(reason(try applier.apply(body, by: .member)).contains("can't be read"))
+            #expect(reason(try applier.apply(body, by: .member)).contains("unavailable revision"))
         }
         #expect(try applier.apply(txn(read), by: .member) == .refused)
         #expect(rig.executor.keys.revision == revision)
@@ -197,13 +197,13 @@ import Testing
             WirePermission(kind: 2, key: "/z", rangeEnd: "/z"),
             WirePermission(kind: 2, key: "", rangeEnd: [0]),
         ] {
-            #expect(reason(try outcome(permission)).contains("a permission on no key"))
+            #expect(reason(try outcome(permission)).contains("without a key"))
             #expect(try outcome(permission, role: "none") == .refused)
         }
-        #expect(reason(try outcome(WirePermission(kind: 9, key: "/z"))).contains("not known"))
+        #expect(reason(try outcome(WirePermission(kind: 9, key: "/z"))).contains("unknown"))
         #expect(try outcome(WirePermission(kind: 2, key: "/a")) == .applied)
         #expect(try outcome(WirePermission(kind: 2, key: "/a", rangeEnd: "/b")) == .applied)
-        #expect(reason(try outcome(WirePermission(kind: 0, key: "/a"))).contains("beside one"))
+        #expect(reason(try outcome(WirePermission(kind: 0, key: "/a"))).contains("duplicate"))
         #expect(
             try applier.apply(
                 .auth(.grantPermission(Self.grant(WirePermission(key: "/z", rangeEnd: "/y")))),

@@ -139,7 +139,7 @@ import Testing
             reason {
                 _ = try EtcdLog(
                     [EtcdLogFile(path: "w", sequence: 0, firstIndex: 0, bytes: bytes)], after: 0)
-            }.contains("damaged at offset"))
+            }.contains("corrupt at offset"))
     }
 
     @Test(
@@ -162,7 +162,7 @@ import Testing
         let torn = EtcdLogFile(
             path: "w", sequence: 0, firstIndex: 0, bytes: Array(writer.bytes[..<(whole + 12)]))
         #expect(
-            reason { _ = try EtcdLog([torn, last.file], after: 0) }.contains("damaged at offset"))
+            reason { _ = try EtcdLog([torn, last.file], after: 0) }.contains("corrupt at offset"))
     }
 
     @Test("log: a flipped byte before the end is damage, with its offset")
@@ -202,7 +202,7 @@ import Testing
                     let file = EtcdLogFile(path: "w", sequence: 0, firstIndex: 0, bytes: bytes)
                     let text = reason { _ = try EtcdLog([file], after: 0) }
                     #expect(
-                        text.contains("damaged at offset \(record)"), "\(record) \(byte) \(bit)")
+                        text.contains("corrupt at offset \(record)"), "\(record) \(byte) \(bit)")
                 }
             }
         }
@@ -420,7 +420,7 @@ import Testing
             try Schema.create(on: connection)
         }
         let text = reason { try replay.run(on: builder, cluster: cluster) }
-        #expect(text.contains("wal: entry 12 can't be carried out as by etcd"), "\(text)")
+        #expect(text.contains("wal: entry 12 cannot be applied exactly"), "\(text)")
         #expect(text.contains("Start etcd on this directory once"), "\(text)")
         // All before it was carried out: one revision for each put, and none for the one that was refused.
         let keys = try KeyReader(connection: builder.openConnection())

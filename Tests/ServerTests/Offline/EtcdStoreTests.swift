@@ -174,14 +174,14 @@ import Testing
                     "key": [],
                     "meta": [meta("scheduledCompactRev", EtcdRevision(main: 1 << 43).bytes)],
                 ],
-                "a compacted revision is not one"
+                "a compacted revision is malformed"
             ),
             (
                 ["key": [], "meta": [meta("consistent_index", EtcdNumber.bytes(.max))]],
                 "the consistent index is not a number"
             ),
-            (["key": [put(5), tombstone(5)]], "a change of revision 5 does not follow"),
-            (["key": [tombstone(0)]], "a change of revision 0 does not follow"),
+            (["key": [put(5), tombstone(5)]], "a change of revision 5 is out of sequence"),
+            (["key": [tombstone(0)]], "a change of revision 0 is out of sequence"),
         ]
 
     @Test(

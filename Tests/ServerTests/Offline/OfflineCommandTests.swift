@@ -73,8 +73,8 @@ import Testing
         }
         let later: [([String], String)] = [
             (["a", "--bump-revision=x"], "expected a whole number"),
-            (["a", "--mark-compacted=false"], "belong together"),
-            (["a", "--bump-revision=0", "--mark-compacted"], "belong together"),
+            (["a", "--mark-compacted=false"], "must be used together"),
+            (["a", "--bump-revision=0", "--mark-compacted"], "must be used together"),
             (["a", "--mark-compacted=perhaps"], "expected true or false"),
         ]
         for (words, text) in later {
@@ -102,7 +102,7 @@ import Testing
         #expect(try bump(ImportCommand.command) == RevisionBump())
         for flag in ["--bump-revision=5", "--mark-compacted"] {
             let found = reason { _ = try bump(ImportCommand.command, flag) }
-            #expect(found.contains("belong together"))
+            #expect(found.contains("must be used together"))
         }
     }
 

@@ -257,7 +257,7 @@ import Testing
         #expect(error?.description.contains("the newest is 6") == true)
         try PosixDisk().remove("\(node.folder.path)/snapshot-1-4-1000")
         let gone = #expect(throws: OfflineError.self) { try state(3) }
-        #expect(gone?.description.contains("that it has is that of revision 4") == true)
+        #expect(gone?.description.contains("oldest available revision is 4") == true)
     }
 
     @Test("nodes: the one with the last entry of the greatest term is taken")
@@ -295,7 +295,7 @@ import Testing
         let text = refusal([nodes[0], nodes[1], nodes[4]])
         #expect(
             text.contains(
-                "\(nodes[1].folder.path) and \(nodes[0].folder.path) are not of one cluster: entry 9 is not"
+                "\(nodes[1].folder.path) and \(nodes[0].folder.path) belong to different clusters: entry 9 differs"
             ))
         #expect(refusal([nodes[1], nodes[2]]).contains("entry 9"))
         // In another term such entries can be ones that were never committed, but not so many.
@@ -310,7 +310,7 @@ import Testing
         try nodes[1].run(KineTable.make("/k7", "v7"))
         try nodes[1].close(7...9)
         let text = refusal(nodes)
-        #expect(text.contains("can't be told") && text.contains("the node that ran last alone"))
+        #expect(text.contains("cannot tell") && text.contains("the node that ran last"))
     }
 
     @Test("damage: whichever byte is changed, keys are the same or the damage is named")

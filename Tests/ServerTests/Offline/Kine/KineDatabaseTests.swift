@@ -113,7 +113,7 @@ import Testing
         let whole = try folder.bytes("state.db")
         // The log has the newest version of the other pages.
         try folder.write(Array(whole[..<1000]), to: "state.db")
-        #expect(folder.refusal().contains("cut off"))
+        #expect(folder.refusal().contains("truncated"))
         try folder.make("other", [KineTable.create, KineTable.make("/key", "1")])
         var bytes = try folder.bytes("other")
         let places = bytes.indices.filter { bytes[$0...].starts(with: Array("/key".utf8)) }
@@ -162,14 +162,14 @@ import Testing
         try other.append([0], to: "state.db-wal")
         #expect(throws: OfflineError.self) { try source.checkUnchanged() }
         try other.write([1], to: "state.db-journal")
-        #expect(other.refusal().contains("was not finished"))
+        #expect(other.refusal().contains("unfinished transaction"))
     }
 
     @Test("database: one of its files alone is refused, and the other named")
     func parts() throws {
         let folder = try killed()
         for suffix in ["-wal", "-shm"] {
-            #expect(folder.refusal("state.db\(suffix)").contains("is a part of"))
+            #expect(folder.refusal("state.db\(suffix)").contains("pass that file"))
         }
         try PosixDisk().remove("\(folder.path)/state.db")
         #expect(folder.refusal().contains("state.db is missing"))
@@ -220,7 +220,7 @@ import Testing
         #expect(try folder.open("backup.tar")?.summary.damage.losses.count == 1)
         archive[4] ^= 1
         try folder.write(archive + end, to: "backup.tar")
-        #expect(folder.refusal("backup.tar").contains("no whole file"))
+        #expect(folder.refusal("backup.tar").contains("no complete file"))
         try folder.write(Self.entry("", []) + end, to: "backup.tar")
         #expect(folder.refusal("backup.tar").contains("it has no keys"))
     }
