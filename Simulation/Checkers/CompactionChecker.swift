@@ -97,19 +97,19 @@ package struct CompactionChecker {
             if revision > response.revision {
                 return violation(
                     operation,
-                    "was answered, but the store is at"
+                    "succeeded, but the store is at"
                         + " \(response.revision)")
             }
             guard let done = times.done(before: operation.invoked), done >= revision else {
                 return nil
             }
-            return violation(operation, "was answered, but \(done) was compacted already")
+            return violation(operation, "succeeded, but \(done) was already compacted")
         case .range, .txn:
             guard operation.isLinearizable, let done = times.done(before: operation.invoked),
                 let old = Self.oldReads(operation.request, response.body).first(where: { $0 < done }
                 )
             else { return nil }
-            return violation(operation, "read revision \(old), but \(done) was compacted already")
+            return violation(operation, "read revision \(old), but \(done) was already compacted")
         case .put, .deleteRange, .leaseGrant, .leaseRevoke, .leaseKeepAlive, .leaseTimeToLive:
             return nil
         }
@@ -129,7 +129,7 @@ package struct CompactionChecker {
             }
             return violation(
                 operation,
-                "was refused as compacted, but"
+                "was rejected as compacted, but"
                     + (begun.map { " at most \($0) was" } ?? " nothing was"))
         case .futureRevision:
             guard operation.isLinearizable else { return nil }
@@ -137,7 +137,8 @@ package struct CompactionChecker {
             // A transaction reads before its own change: one above the present is future.
             if case .compact(let revision) = operation.request, revision > known { return nil }
             if asked.contains(where: { $0 > known }) { return nil }
-            return violation(operation, "was refused as of the future, but \(known) was reached")
+            return violation(
+                operation, "was rejected as a future revision, but \(known) was reached")
         case .leaseNotFound, .leaseExists, .keyNotFound, .other: return nil
         }
     }

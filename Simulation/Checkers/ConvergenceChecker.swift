@@ -12,7 +12,7 @@ package enum ConvergenceChecker {
             if first.revision != other.revision {
                 return Violation(
                     .divergence,
-                    "\(names) end at the revisions \(first.revision) and \(other.revision)")
+                    "\(names) end at revisions \(first.revision) and \(other.revision)")
             }
             let pairs = zip(first.keyValues, other.keyValues)
             if let (one, two) = pairs.first(where: { $0 != $1 }) {

@@ -29,7 +29,7 @@ enum Describe {
     }
 
     static func list(_ items: [String]) -> String {
-        let rest = items.count > itemsMax ? ", … \(items.count) in all" : ""
+        let rest = items.count > itemsMax ? ", … \(items.count) in total" : ""
         return "[" + items.prefix(itemsMax).joined(separator: ", ") + rest + "]"
     }
 
@@ -73,12 +73,12 @@ enum Describe {
         guard case .range(let one)? = given, case .range(let other)? = expected,
             one.keyValues != other.keyValues
         else {
-            return "\(given.map(body) ?? "nothing"), but the store then gives"
-                + " \(expected.map(body) ?? "a refusal")"
+            return "\(given.map(body) ?? "nothing"), but the model returns"
+                + " \(expected.map(body) ?? "an error")"
         }
         let more = one.keyValues.filter { !other.keyValues.contains($0) }
         let less = other.keyValues.filter { !one.keyValues.contains($0) }
-        return "\(one.count) keys, \(list(more.map(keyValue))) among them, but the store then gives"
+        return "\(one.count) keys, \(list(more.map(keyValue))) among them, but the model returns"
             + " \(other.count), and \(list(less.map(keyValue))) among them"
     }
 

@@ -96,7 +96,8 @@ package struct DurabilityChecker {
                 violations.append(
                     Violation(
                         .durability,
-                        "member \(content.member) has \(Describe.keyValue(item)), which nobody put")
+                        "member \(content.member) has \(Describe.keyValue(item)), which no client wrote"
+                    )
                 )
                 continue
             }
@@ -114,23 +115,23 @@ package struct DurabilityChecker {
 
     private func problem(_ key: Int, _ found: KeyValue?) -> String? {
         guard let last = last[key] else {
-            return found != nil && !isOpen[key] ? "is there, but no put was acknowledged" : nil
+            return found != nil && !isOpen[key] ? "exists, but no put was acknowledged" : nil
         }
         let who = "call \(last.operation) at revision \(last.revision)"
         guard let found else {
             if last.isDelete || isOpen[key] || last.lease != 0 { return nil }
-            return "is gone, but was put by \(who)"
+            return "is missing, but was written by \(who)"
         }
         if found.modRevision < last.revision {
-            return "is of revision \(found.modRevision), but was changed by \(who)"
+            return "has revision \(found.modRevision), but was changed by \(who)"
         }
         if found.modRevision == last.revision {
-            if last.isDelete { return "is there, but was deleted by \(who)" }
+            if last.isDelete { return "exists, but was deleted by \(who)" }
             if let value = last.value, value != found.value {
                 return "is \(Describe.bytes(found.value)), but \(who) put \(Describe.bytes(value))"
             }
             return nil
         }
-        return isOpen[key] ? nil : "is of revision \(found.modRevision), later than \(who)"
+        return isOpen[key] ? nil : "has revision \(found.modRevision), later than \(who)"
     }
 }

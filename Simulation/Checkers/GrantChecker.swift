@@ -31,8 +31,8 @@ package struct GrantChecker {
         guard !wasOff, login.ended - login.asked < Self.loginMicroseconds else { return nil }
         return Violation(
             .access,
-            "the token of user u\(login.user), who logged in at \(login.asked) us, was refused at "
-                + "\(login.ended) us, though nothing had ended it")
+            "the token of user u\(login.user), who logged in at \(login.asked) us, was rejected at "
+                + "\(login.ended) us, although it was still valid")
     }
 
     private func check(_ use: GrantHistory.Use) -> Violation? {
@@ -42,7 +42,8 @@ package struct GrantChecker {
         guard let revision = use.revision else {
             guard isCovered, isHeld(grant, throughout: use) else { return nil }
             return Violation(
-                .access, "\(describe(use)) was refused, though it had the permission all the time")
+                .access,
+                "\(describe(use)) was denied although the user had the permission throughout")
         }
         guard isCovered else {
             return Violation(.access, "\(describe(use)) was served without any permission")
@@ -51,12 +52,12 @@ package struct GrantChecker {
         if let taken = grant.takenRevision, revision > taken {
             return Violation(
                 .access,
-                "\(describe(use)) was served at revision \(revision), but the permission was taken away "
+                "\(describe(use)) was served at revision \(revision), but the permission was revoked "
                     + "at \(taken)")
         }
         if let taken = grant.taken, use.invoked > taken, !use.isLocal {
             return Violation(
-                .access, "\(describe(use)) was served after the permission was taken away")
+                .access, "\(describe(use)) was served after the permission was revoked")
         }
         return nil
     }

@@ -59,14 +59,14 @@ package struct LeaseChecker {
                 violations.append(
                     Violation(
                         .leaseEarly,
-                        "lease \(lease) must live until \(must), but its keys were gone with"
+                        "lease \(lease) must live until \(must), but its keys were deleted at"
                             + " revision \(revision), seen at \(seen)"))
             }
             if !whole {
                 violations.append(
                     Violation(
                         .leaseTorn,
-                        "only some keys of lease \(lease) went with revision \(revision)"))
+                        "only some keys of lease \(lease) were deleted at revision \(revision)"))
             }
         }
         return violations
@@ -108,7 +108,7 @@ package struct LeaseChecker {
         return [
             violation(
                 .leaseTime, operation,
-                "was told of \(seconds) s, but lease \(lease) was granted for \(granted) s")
+                "returned a TTL of \(seconds) s, but lease \(lease) was granted for \(granted) s")
         ]
     }
 
@@ -119,7 +119,7 @@ package struct LeaseChecker {
         guard seconds <= granted + graceSeconds else {
             return [
                 violation(
-                    .leaseTime, operation, "was told that \(seconds) s of \(granted) s are left")
+                    .leaseTime, operation, "reported \(seconds) s of \(granted) s remaining")
             ]
         }
         let asked = operation.invoked
@@ -129,7 +129,7 @@ package struct LeaseChecker {
         return [
             violation(
                 .leaseLate, operation,
-                "was told at \(asked) that \(seconds) s are left, but it must be gone by \(end)")
+                "reported \(seconds) s remaining at \(asked), but the lease must expire by \(end)")
         ]
     }
 
@@ -151,7 +151,7 @@ package struct LeaseChecker {
         return [
             violation(
                 .leaseDead, operation,
-                "used lease \(lease) at \(answered) or later, which was gone by \(gone)")
+                "used lease \(lease) at \(answered) or later, which had ended by \(gone)")
         ]
     }
 
@@ -167,7 +167,8 @@ package struct LeaseChecker {
         return [
             violation(
                 .leaseLost, operation,
-                "did not find a lease of \(leases), though it ended at \(time) and each lives on")
+                "did not find a lease of \(leases), although all were still alive when it ended at \(time)"
+            )
         ]
     }
 
@@ -179,7 +180,7 @@ package struct LeaseChecker {
             let others = lives.mayExist(id, by: time)
             return others
                 ? []
-                : [violation(.refusal, operation, "was refused, but nobody has lease \(id)")]
+                : [violation(.refusal, operation, "was rejected, but lease \(id) does not exist")]
         case (.leaseNotFound, .leaseRevoke(let id)), (.leaseNotFound, .leaseKeepAlive(let id)):
             return checkGone([id], operation, time)
         case (.leaseNotFound, _):
@@ -205,7 +206,7 @@ package struct LeaseChecker {
                 violation(
                     .leaseLate, operation,
                     "began at \(operation.invoked) and saw \(Describe.bytes(item.key)) of lease"
-                        + " \(item.lease), which must be gone by \(end)"))
+                        + " \(item.lease), which must expire by \(end)"))
         }
         return violations
     }

@@ -97,8 +97,8 @@ package struct LinearizabilityChecker {
             violations.append(
                 Violation(
                     .revisionRange, operations: [operation.number],
-                    "\(Describe.operation(operation)) was answered with revision \(revision);"
-                        + " all calls together can reach 2 to \(revisionLimit)"))
+                    "\(Describe.operation(operation)) returned revision \(revision);"
+                        + " the history allows only revisions 2 to \(revisionLimit)"))
         }
         return violations
     }
@@ -120,7 +120,7 @@ package struct LinearizabilityChecker {
             violations.append(
                 Violation(
                     .revisionTwice, operations: [first.number, operation.number],
-                    "two writes were answered with revision \(revision):"
+                    "two writes returned revision \(revision):"
                         + " \(Describe.operation(first)); \(Describe.operation(operation))"))
         }
         return violations
@@ -166,8 +166,8 @@ package struct LinearizabilityChecker {
                 Violation(
                     isWriter ? .realTime : .stale,
                     operations: [operation.number] + (seen.operation.map { [$0] } ?? []),
-                    "\(Describe.operation(operation)) began at \(operation.invoked) and was"
-                        + " answered with revision \(revision), but \(witness) had shown revision"
+                    "\(Describe.operation(operation)) began at \(operation.invoked) and"
+                        + " returned revision \(revision), but \(witness) had shown revision"
                         + " \(seen.revision) at \(seen.at)"))
         }
         return violations

@@ -71,7 +71,7 @@ package struct RefusalChecker {
         return Violation(
             .refusal, operations: [operation.number],
             "\(Describe.operation(operation)) found no key, but from revision \(from) to"
-                + " \(through) each key it keeps was there")
+                + " \(through) every key that it preserves existed")
     }
 
     private func checkReason(
@@ -80,7 +80,8 @@ package struct RefusalChecker {
         guard !mayRefuse(operation.request, text, at: time) else { return nil }
         return Violation(
             .refusal, operations: [operation.number],
-            "\(Describe.operation(operation)) was refused at \(time) without any reason: \(text)")
+            "\(Describe.operation(operation)) was rejected at \(time) without a valid reason: \(text)"
+        )
     }
 
     /// Whether there may have been a reason that depends on no key.

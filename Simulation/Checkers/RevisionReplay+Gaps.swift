@@ -190,7 +190,7 @@ extension RevisionReplay {
         }
         return Violation(
             .unexplained,
-            "no call and no lease's end explains revision \(revision), first seen by"
-                + " \(knowledge.firstSeen(revision)); seen of it: \(Describe.list(seen))")
+            "no request or lease expiry explains revision \(revision), first seen by"
+                + " \(knowledge.firstSeen(revision)); observed: \(Describe.list(seen))")
     }
 }

@@ -92,7 +92,7 @@ struct RevisionReplay {
                 if trials > trialsMax {
                     return Violation(
                         .undecided,
-                        "no explanation among \(trials) tried; the walk came to this:"
+                        "no valid order found in \(trials) attempts; the search ended at:"
                             + " \(furthest?.violation.description ?? "")")
                 }
                 contradiction = checkReaders(at: resumed)
@@ -126,7 +126,9 @@ struct RevisionReplay {
             return Contradiction(
                 revision: revision,
                 violation: Violation(
-                    .answer, "\(Describe.bytes(keys.keys[key])) at \(revision) is not as watched"),
+                    .answer,
+                    "\(Describe.bytes(keys.keys[key])) at \(revision) differs from what watches received"
+                ),
                 keys: Footprint([key..<key + 1]))
         }
         for index in readerStarts[Int(revision)]..<readerStarts[Int(revision) + 1] {
@@ -147,8 +149,8 @@ struct RevisionReplay {
                     revision: revision,
                     violation: Violation(
                         .answer, operations: [operation.number],
-                        "\(Describe.operation(operation)) was answered at revision \(revision),"
-                            + " where the keys \(Describe.list(left)) still hang on it"),
+                        "\(Describe.operation(operation)) completed at revision \(revision),"
+                            + " where keys \(Describe.list(left)) are still attached to it"),
                     keys: leasedKeys)
             case .compact, .leaseGrant, .leaseKeepAlive, .leaseTimeToLive: continue
             }
@@ -164,7 +166,7 @@ struct RevisionReplay {
             revision: revision,
             violation: Violation(
                 .answer, operations: [operation.number],
-                "\(Describe.operation(operation)) was answered at revision \(revision) with"
+                "\(Describe.operation(operation)) completed at revision \(revision) with"
                     + " \(Describe.difference(given, expected))"),
             keys: cause(operation.request, expected, given))
     }

@@ -69,12 +69,12 @@ package struct TreeChecker {
                 texts.append(text)
                 apply(event, text)
             } catch {
-                return report("change \(event.index) can't be read: \(error)")
+                return report("change \(event.index) cannot be read: \(error)")
             }
             answer(&questions, through: last)
         }
         if let beyond = questions.first {
-            report("\(Self.text(beyond.call)) was answered at \(beyond.index), after all changes")
+            report("\(Self.text(beyond.call)) completed at \(beyond.index), after all changes")
         }
         checkOrder()
         checkWaits()
@@ -85,7 +85,7 @@ package struct TreeChecker {
     /// Holds a change against the state before it, and makes it.
     private mutating func apply(_ event: TreeHistory.Event, _ text: TreeEventText) {
         guard let node = text.node, node.modified == event.index else {
-            return report("change \(event.index) names another index")
+            return report("change \(event.index) reports a different index")
         }
         let former = model.keys[node.key]
         let isThere = former != nil || model.directories.contains(node.key)
@@ -94,37 +94,42 @@ package struct TreeChecker {
             let kept = former.map { [$0.value, "\($0.created)", "\($0.modified)"] }
             if kept != shown {
                 report(
-                    "change \(event.index) of \(node.key) shows \(shown) in the place of \(kept ?? [])"
+                    "change \(event.index) of \(node.key) shows \(shown) instead of \(kept ?? [])"
                 )
             }
         } else if text.previous == nil, isThere {
-            report("change \(event.index) of \(node.key) does not show what was there")
+            report("change \(event.index) of \(node.key) has the wrong previous value")
         }
         guard !["delete", "expire", "compareAndDelete"].contains(text.action) else {
-            if !isThere { report("change \(event.index) removes \(node.key), which is not there") }
+            if !isThere {
+                report("change \(event.index) removes \(node.key), which does not exist")
+            }
             if text.action == "expire" {
                 checkTime(event, node.key, former)
             } else if !removers[node.key, default: []].contains(where: {
                 $0.mayHaveRemoved(node.key, by: event)
             }) {
-                report("nobody asked for change \(event.index), which removes \(node.key)")
+                report("no client requested change \(event.index), which removes \(node.key)")
             }
             return model.remove(node.key)
         }
         let value = node.value ?? ""
         guard let call = writers[value], call.mayHaveStored(value, at: node.key, as: text.action)
-        else { return report("nobody asked for change \(event.index) of \(node.key) to \(value)") }
+        else {
+            return report("no client requested change \(event.index) of \(node.key) to \(value)")
+        }
         guard stored.insert(value).inserted else {
-            return report("change \(event.index) of \(node.key) happened a second time")
+            return report("change \(event.index) of \(node.key) was applied twice")
         }
         if case .answered(let index, _) = call.outcome, index != event.index {
-            report("\(Self.text(call)) was answered at \(index), and happened at \(event.index)")
+            report("\(Self.text(call)) returned index \(index), but was applied at \(event.index)")
         }
         if case .swap(_, let expected) = call.request, former?.value != expected {
-            report("change \(event.index) of \(node.key) happened though its value was another one")
+            report(
+                "change \(event.index) of \(node.key) was applied although its comparison failed")
         }
         if text.action == "create", isThere {
-            report("change \(event.index) created \(node.key), which was there")
+            report("change \(event.index) created \(node.key), which already existed")
         }
         var livesUntil: UInt64?
         if case .set(_, let seconds?) = call.request {
@@ -134,7 +139,7 @@ package struct TreeChecker {
         let keeps = text.action == "update" || text.action == "compareAndSwap"
         let created = keeps ? former?.created ?? 0 : event.index
         if node.created != created {
-            report("change \(event.index) of \(node.key) names another begin")
+            report("change \(event.index) of \(node.key) has the wrong creation index")
         }
         model.store(
             TreeModel.Key(
@@ -146,10 +151,10 @@ package struct TreeChecker {
         _ event: TreeHistory.Event, _ path: String, _ key: TreeModel.Key?
     ) {
         guard let end = key?.livesUntil else {
-            return report("change \(event.index) ended \(path), which lives for ever")
+            return report("change \(event.index) expired \(path), which has no TTL")
         }
         guard event.seen < end else { return }
-        report("\(path) ended \(end - event.seen) us before its time, by change \(event.index)")
+        report("\(path) expired \(end - event.seen) us early, in change \(event.index)")
     }
 
     // MARK: questions and refusals
@@ -161,9 +166,9 @@ package struct TreeChecker {
             questions.removeFirst()
             do throws(JSONError) {
                 guard try !isRight(next.call) else { continue }
-                report("\(Self.text(next.call)) was answered wrongly at \(next.index)")
+                report("\(Self.text(next.call)) got a wrong response at \(next.index)")
             } catch {
-                report("the answer to \(Self.text(next.call)) can't be read: \(error)")
+                report("the response to \(Self.text(next.call)) cannot be read: \(error)")
             }
         }
     }
@@ -210,7 +215,7 @@ package struct TreeChecker {
             }
             begunHere.latest = max(begunHere.latest, call.invoked)
             if let ended = call.ended, ended < lastBegun {
-                return report("\(Self.text(call)) was answered, and then came before a later call")
+                return report("\(Self.text(call)) violates the real-time order of calls")
             }
         }
         // An answer to a change is the change.
@@ -219,7 +224,8 @@ package struct TreeChecker {
             let first = history.events.first?.index ?? 0
             let place = Int(index - first)
             guard history.events.indices.contains(place), history.events[place].body == body else {
-                return report("\(Self.text(call)) was answered at \(index), and is not there")
+                return report(
+                    "\(Self.text(call)) returned index \(index), but that change is missing")
             }
         }
     }
@@ -233,7 +239,7 @@ package struct TreeChecker {
             let expected = place.map { history.events[$0] }
             guard expected?.body != wait.body else { continue }
             report(
-                "client \(wait.client) waited for \(wait.path) from \(wait.from) on, and was told of "
+                "client \(wait.client) waited for \(wait.path) from index \(wait.from) and received "
                     + "\(String(decoding: wait.body.prefix(200), as: UTF8.self)) instead of change "
                     + "\(expected?.index ?? 0)")
         }

@@ -74,7 +74,7 @@ package struct WatchChecker {
             {
                 report(
                     .watchResume,
-                    "was resumed from \(attempt.startRevision), but had all only below"
+                    "was resumed from \(attempt.startRevision), but had all events only below"
                         + " \(resumeFrom)")
             }
             isCreated = false
@@ -99,7 +99,7 @@ package struct WatchChecker {
             if receipt.revision > truth.store.revision {
                 report(
                     .watchHeader,
-                    "got the header \(receipt.revision), beyond all that was written, at"
+                    "got header revision \(receipt.revision), beyond the last write, at"
                         + " \(receipt.at)")
             }
             switch receipt.content {
@@ -160,9 +160,9 @@ package struct WatchChecker {
             let keys = Describe.list(group.map { Describe.bytes($0.key) })
             let what = "got \(keys) of revision \(revision)"
             if revision <= progressed, revision > lastRevision {
-                report(.watchProgress, "\(what) after progress was told up to \(progressed)")
+                report(.watchProgress, "\(what) after a progress notification for \(progressed)")
             } else if lastRevision == 0 {
-                report(.watchWrong, "\(what), but wanted nothing before \(next)")
+                report(.watchWrong, "\(what), but requested nothing before \(next)")
             } else if comparison.wants(group, revision) {
                 let isPart = revision == lastRevision
                 let isWhole = group.count == comparison.expected(at: revision).count
@@ -181,13 +181,15 @@ package struct WatchChecker {
             if receipt.revision < max(lastRevision, progressed) {
                 report(
                     .watchProgress,
-                    "was told progress \(receipt.revision) after \(max(lastRevision, progressed))")
+                    "got a progress notification for \(receipt.revision) after \(max(lastRevision, progressed))"
+                )
             } else if receipt.revision + 1 < start {
                 report(
                     .watchProgress,
-                    "was told progress \(receipt.revision), but begins only at \(start)")
+                    "got a progress notification for \(receipt.revision), but begins only at \(start)"
+                )
             }
-            requireNothing(through: receipt.revision, .watchProgress, "yet progress was told")
+            requireNothing(through: receipt.revision, .watchProgress, "yet progress was reported")
             progressed = max(progressed, receipt.revision)
             next = max(next, receipt.revision + 1)
             floor = nil
@@ -197,18 +199,19 @@ package struct WatchChecker {
             isCanceled = true
             guard compacted != 0 else {
                 if !isCancelAsked {
-                    report(.watchCancel, "was canceled at \(receipt.at), and nobody wanted that")
+                    report(.watchCancel, "was canceled at \(receipt.at) without a cancel request")
                 }
                 return
             }
             if !compactions.wasBegun(compacted, by: receipt.at) {
                 report(
                     .watchCancel,
-                    "was canceled for compaction at \(compacted), which nobody asked for")
+                    "was canceled for compaction at \(compacted), which no client requested")
             } else if floor == nil, next >= compacted {
                 report(
                     .watchCancel,
-                    "was canceled for compaction at \(compacted), but needs only \(next) on")
+                    "was canceled for compaction at \(compacted), but only needs revisions from \(next)"
+                )
             }
             resumeFrom = max(resumeFrom, compacted)
         }

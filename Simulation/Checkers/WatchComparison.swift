@@ -96,7 +96,7 @@ struct WatchComparison {
     ) -> Violation? {
         guard watch.previous else {
             guard event.previous != nil else { return nil }
-            return violation(.watchPrevious, "a previous value not asked for: \(describe(event))")
+            return violation(.watchPrevious, "an unrequested previous value: \(describe(event))")
         }
         var before: KeyValue?
         if let key = truth.store.keys.number(of: event.key),

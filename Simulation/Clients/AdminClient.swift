@@ -156,7 +156,7 @@ final class AdminClient: SimulatedClient {
         do throws(WireError) {
             return try DecodedPlain(decoding: bytes).revision
         } catch {
-            world.fail("codec", "the answer to a change of users can't be read: \(error)")
+            world.fail("codec", "the response to an auth change cannot be read: \(error)")
             return nil
         }
     }

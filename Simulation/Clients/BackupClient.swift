@@ -52,7 +52,7 @@ final class BackupClient: SimulatedClient {
             do throws(WireError) {
                 backup.add(try DecodedSnapshot(decoding: bytes).blob.array)
             } catch {
-                world.fail("codec", "a part of a backup can't be read: \(error)")
+                world.fail("codec", "a part of a backup cannot be read: \(error)")
             }
         } onEnd: {
             end($0)
@@ -63,7 +63,7 @@ final class BackupClient: SimulatedClient {
     private func judge(_ backup: BackupSum, of place: Int) {
         world.marks.reach(.backupTaken)
         guard !backup.isWhole || !world.invariants.hasStood(at: backup.databaseHash) else { return }
-        let what = backup.isWhole ? "is no state that the store ever had" : "is not whole"
+        let what = backup.isWhole ? "matches no state that the store ever had" : "is incomplete"
         world.fail("backup", "a backup of n\(place), \(backup.pageCount) pages, \(what)")
     }
 }

@@ -243,7 +243,7 @@ public final class ClientGroup {
         guard isPartOfRun(client) else {
             // No member ever hears of it, so the history does not either.
             return world.schedule(after: Self.refusalMicroseconds) { [self] in
-                done(.refused(at: world.now.microseconds, .other("left out of the run")))
+                done(.refused(at: world.now.microseconds, .other("excluded from the run")))
             }
         }
         let number = history.operations.count
@@ -321,7 +321,7 @@ public final class ClientGroup {
             do throws(WireError) {
                 return .answered(at: world.now.microseconds, try Response(to: request, bytes))
             } catch {
-                world.fail("codec", "an answer can't be read: \(error)")
+                world.fail("codec", "a response cannot be read: \(error)")
                 return .unknown
             }
         case .status(let status):

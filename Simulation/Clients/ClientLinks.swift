@@ -1,9 +1,9 @@
-// ClientLinks.swift: clients that stall, and ways between clients and machines that are slow or cut.
-// Belongs here: when something gets through, and what waits for a client. Never here: when that is so
-// (Faults/FaultPlan+Clients.swift), what clients do.
-// A stalled client finds all that came meanwhile when it goes on, in its order: its answers, and the ends of its waits.
+// ClientLinks.swift: paused clients, and slow or partitioned links between clients and machines.
+// Belongs here: delivery times and queued events. Never here: when faults occur (Faults/FaultPlan+Clients.swift),
+// client behavior.
+// A paused client receives its pending responses and timers in order when it resumes.
 
-/// What faults do to the clients of a world.
+/// The effects of faults on a world's clients.
 final class ClientLinks {
     /// What one client suffers.
     private struct Lot {

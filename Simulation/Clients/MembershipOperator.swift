@@ -1,6 +1,6 @@
-// MembershipOperator.swift: whoever founds a cluster whose members organise themselves, and says how many there are to be.
-// Belongs here: `martlet found`, a StatefulSet that is scaled and the `martlet leave` of its pods, lost disks, what the
-// members have to be in the end. Never here: the decisions (Member/Bootstrap, DesiredMembership.swift), members without data
+// MembershipOperator.swift: bootstraps and scales a cluster that uses automatic membership.
+// Belongs here: `martlet bootstrap`, StatefulSet scaling with `martlet leave`, lost disks, the expected final
+// membership. Never here: the decisions (Member/Bootstrap, DesiredMembership.swift), members without data
 // (ClusterSearchAgent.swift).
 // Source: Server/Commands/MembersCommand.swift.
 
@@ -10,7 +10,7 @@ import Storage
 @testable import Etcd
 @testable import Member
 
-/// The operator of a world in which members organise themselves; machines are named as pods are, from 0 on.
+/// The operator of a world with automatic membership. Machines are numbered from 0, like pods.
 final class MembershipOperator {
     /// The most members there are to be.
     static let machinesMax = 6
@@ -248,7 +248,9 @@ final class MembershipOperator {
         let own = process.status.incarnation
         if incarnation == 0 { incarnation = own }
         if own != 0, own != incarnation {
-            world.fail("one cluster", "\(process.node.name) serves another cluster than the others")
+            world.fail(
+                "one cluster",
+                "\(process.node.name) serves a different cluster than the other members")
         }
         let index = process.store.pages.committedState.index
         guard index > known.index else { return }
@@ -261,8 +263,8 @@ final class MembershipOperator {
                 !numbers.contains(where: { place >= $0 })
             else { continue }
             world.fail(
-                "declared number",
-                "n\(place) was removed, and there were to be \(numbers) members all the time")
+                "desired cluster size",
+                "n\(place) was removed although the desired cluster size was \(numbers) throughout")
         }
         known = (index, rows, number)
         news = isScaling ? [declared] : []
@@ -285,9 +287,10 @@ final class MembershipOperator {
     var state: String {
         let membership = world.clients.operators.leader?.process?.replica.node.membership
         let seekers = world.nodes.filter { $0.seeker != nil }.map(\.name)
-        return "\(declared) members were declared\(isFounded ? "" : " and not founded"), there are "
+        return
+            "the desired size is \(declared)\(isFounded ? "" : " (not bootstrapped)"); there are "
             + "\(membership?.voters.count ?? 0) voters and \(membership?.learners.count ?? 0) learners; "
-            + "\(seekers) look for a cluster\(isScaling ? ", and some are to leave" : "")"
+            + "\(seekers) are searching for a cluster\(isScaling ? ", and a scale-down is pending" : "")"
     }
 }
 
@@ -311,7 +314,7 @@ extension World {
         do throws(StorageError) {
             try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk).noteRemoval()
         } catch {
-            fail("founding", "\(node.name) can't note its removal: \(error)")
+            fail("bootstrap", "\(node.name) cannot persist its removal: \(error)")
         }
         node.disk.processEnded()
         startLater(node, after: .milliseconds(10))

@@ -145,7 +145,7 @@ final class Operators {
                 let answer = try MemberAddResponse(decoding: bytes)
                 join(answer, cluster: world.nodes[place].identity.clusterID, url: url)
             } catch {
-                world.fail("codec", "the answer to a member's addition can't be read: \(error)")
+                world.fail("codec", "the response to MemberAdd cannot be read: \(error)")
             }
         }
     }

@@ -237,7 +237,7 @@ final class SimulatedCall: ServiceCall {
         if status.code == .ok {
             world.fail(
                 "whole message",
-                "n\(place) ends its answer to \(method) \(partBytesLeft) bytes before the end")
+                "n\(place) truncated its response to \(method) by \(partBytesLeft) bytes")
         }
         // Of a message that breaks off a client learns no more than that.
         end(RPCStatus(.internal, "stream reset"))

@@ -1,13 +1,13 @@
-// TreeRecorder.swift: writes down what happens to the tree of API v2, and has members look for keys that are due.
-// Belongs here: what the server's loops do for API v2 besides answering, and the record. Never here: clients.
-// Members keep the last thousand changes; a run makes more.
+// TreeRecorder.swift: records changes to the API v2 tree and triggers key expiry on members.
+// Belongs here: the background work of API v2, and the record of changes. Never here: clients.
+// Members keep only the last thousand changes, and a run produces more.
 
 import Storage
 
 @testable import Member
 @testable import Services
 
-/// Notes each change as soon as any member shows it.
+/// Records each change as soon as it is visible on any member.
 final class TreeRecorder: SimulatedClient {
     private unowned(unsafe) let world: World
     private var next: Int64 = 0

@@ -92,7 +92,7 @@ final class UserClient: SimulatedClient {
             token = try DecodedLogin(decoding: bytes).token
             world.marks.reach(.loggedIn)
         } catch {
-            world.fail("codec", "the answer to a login can't be read: \(error)")
+            world.fail("codec", "the response to a login cannot be read: \(error)")
         }
     }
 
@@ -243,7 +243,7 @@ final class UserClient: SimulatedClient {
             do throws(WireError) {
                 end(try DecodedWatch(decoding: bytes))
             } catch {
-                world.fail("codec", "a watch response can't be read: \(error)")
+                world.fail("codec", "a watch response cannot be read: \(error)")
             }
         } onEnd: { _ in
             end(nil)

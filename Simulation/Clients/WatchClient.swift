@@ -193,7 +193,7 @@ final class WatchClient: SimulatedClient {
         do throws(WireError) {
             note(try DecodedWatch(decoding: bytes))
         } catch {
-            world.fail("codec", "a watch response can't be read: \(error)")
+            world.fail("codec", "a watch response cannot be read: \(error)")
         }
     }
 
@@ -233,7 +233,7 @@ final class WatchClient: SimulatedClient {
         if node.disk.isSound {
             world.fail(
                 Violation.Rule.watchCancel.rawValue,
-                "\(node.name) refuses a watch of client \(number), though its disk never failed")
+                "\(node.name) rejected a watch of client \(number), although its disk never failed")
         }
         reopen()
     }

@@ -33,7 +33,7 @@ final class Lock {
         lock.clients = (100..<104).map { LockClient(world, number: $0, lock) }
         lock.clients.forEach(world.clients.add)
         world.checks.append { _, _ in
-            lock.takes > 0 ? nil : Failure(rule: "lock", text: "nobody ever had it")
+            lock.takes > 0 ? nil : Failure(rule: "lock", text: "no client ever acquired the lock")
         }
     }
 
@@ -45,7 +45,8 @@ final class Lock {
         for other in clients where other !== client && other.microsecondsLeft > 0 {
             world.conclude(
                 with: Failure(
-                    rule: "lock", text: "clients \(other.number) and \(client.number) both have it")
+                    rule: "lock",
+                    text: "clients \(other.number) and \(client.number) both hold the lock")
             )
         }
     }

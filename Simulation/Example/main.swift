@@ -1,6 +1,6 @@
 // main.swift: a simulation with clients of its own: a lock under a lease. `make harness` runs it.
 // Belongs here: who takes part. Never here: what a client does (LockClient.swift), the faults (lock.txt).
-// Documentation/Simulation.md, "Your own failing seed", begins with this.
+// Documentation/Simulation.md, "Quick start", begins with this.
 
 import SimulationCommand
 

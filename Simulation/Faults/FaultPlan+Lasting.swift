@@ -18,7 +18,7 @@ extension FaultPlan {
         // As long as the proof of liveness may take; `mend` ends it earlier.
         band(.brokenForGood, [node.place], world.setup.livenessMicroseconds)
         world.note(
-            .fault, node.place, UInt64(FaultKind.brokenForGood.rawValue), 0, "for good: \(kind)")
+            .fault, node.place, UInt64(FaultKind.brokenForGood.rawValue), 0, "permanent: \(kind)")
         switch kind {
         case .down:
             node.isHeldDown = true

@@ -72,7 +72,7 @@ extension FaultPlan {
     func losePowerAtStart(_ node: SimulatedNode) {
         world.faults.count(.tornWrite)
         world.marks.reach(.startCutShort)
-        world.note(.ended, node.place, 1, 0, "the power went while it started")
+        world.note(.ended, node.place, 1, 0, "power loss during startup")
         let loss = world.faultDice.pick(PowerLoss.allCases) ?? .nothing
         let duration = world.faultDice.within(UInt64.milliseconds(1)...UInt64.milliseconds(100))
         band(.powerLoss, [node.place], duration)

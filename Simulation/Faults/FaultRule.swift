@@ -10,7 +10,7 @@ enum FaultKeyword: String, CaseIterable {
     /// One way between two machines is cut.
     case oneway
     /// One machine hears nobody, or is heard by nobody.
-    case deaf
+    case deaf = "asymmetric"
     /// The way between two machines comes and goes quickly.
     case flap
     /// One way between two machines is slow.
@@ -53,11 +53,11 @@ enum FaultKeyword: String, CaseIterable {
     /// A machine loses its disk and starts again under its old address: the members give it a new identity.
     case lostdisk
     /// Leadership is moved by request.
-    case move
+    case move = "transfer"
     /// A member is added as a learner and promoted, or removed.
     case churn
     /// Several changes of the members are asked for at the same time.
-    case rush
+    case rush = "concurrent-churn"
     /// There are to be more members, or fewer, where they organise themselves.
     case scale
     /// A client is cut off from some machines or all.

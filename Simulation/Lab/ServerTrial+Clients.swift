@@ -150,7 +150,7 @@ extension ServerTrial {
                     ended: Int(world.now.microseconds))
             }
         } catch {
-            world.fail("codec", "a watch response can't be read: \(error)")
+            world.fail("codec", "a watch response cannot be read: \(error)")
         }
     }
 }

@@ -79,16 +79,16 @@ final class Network {
         let link = link(from, to, .log)
         guard link.isUp else { return noteUnsent(message, .lost, from, to, "no connection") }
         guard link.underWay < settings.capacity else {
-            noteUnsent(message, .lost, from, to, "the path is full")
+            noteUnsent(message, .lost, from, to, "the link is full")
             return world.faults.count(.pathFull)
         }
         let way = Self.way(from, to)
         if !filters[way].isEmpty, filters[way].contains(where: { $0.stops(message.body) }) {
-            noteUnsent(message, .filtered, from, to, "a fault stops its kind")
+            noteUnsent(message, .filtered, from, to, "dropped by a message filter")
             return world.faults.count(.messageLost)
         }
         if dice.chance(perMillion: settings.losses) {
-            noteUnsent(message, .lost, from, to, "by chance")
+            noteUnsent(message, .lost, from, to, "random loss")
             return world.faults.count(.messageLost)
         }
         let stamp = process.status.stamp(for: message.to)
@@ -219,7 +219,7 @@ final class Network {
             case .raft(let bytes, _):
                 let fields = try RaftMessageFields(decoding: bytes)
                 guard let message = fields.message else {
-                    return world.fail("codec", "a message of the core can't be read back")
+                    return world.fail("codec", "a Raft message cannot be decoded")
                 }
                 guard message.to.rawValue == process.node.identity.memberID else { return }
                 process.add(message, stamp: fields.stamp, byteCount: bytes.count)
@@ -230,7 +230,7 @@ final class Network {
                 process.add(.answers(list.elements.compactMap(\.answer)))
             }
         } catch {
-            world.fail("codec", "what was encoded can't be decoded: \(error)")
+            world.fail("codec", "an encoded message cannot be decoded: \(error)")
         }
     }
 

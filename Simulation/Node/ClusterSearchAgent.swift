@@ -1,6 +1,6 @@
-// ClusterSearchAgent.swift: the process of a machine without data, started with --martlet-members, until it belongs to a cluster.
-// Belongs here: when it asks, whom names lead to, its death. Never here: what answers mean and what is written down
-// (Member/Bootstrap/ClusterSearch.swift), which machines are to run (MembershipOperator.swift).
+// ClusterSearchAgent.swift: a process started with --martlet-members and no data, until it joins a cluster.
+// Belongs here: probe timing, name resolution, crashes. Never here: interpreting responses and persisting state
+// (Member/Bootstrap/ClusterSearch.swift), the desired cluster size (MembershipOperator.swift).
 // Source: Server/Bootstrap/AutomaticJoin.swift.
 
 import Storage
@@ -8,7 +8,7 @@ import Storage
 @testable import Etcd
 @testable import Member
 
-/// A member that looks for its cluster.
+/// A member that is searching for its cluster.
 final class ClusterSearchAgent {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
@@ -136,12 +136,12 @@ extension World {
             stored = try directory.identity()
         } catch {
             node.disk.processEnded()
-            fail("founding", "\(node.name) can't read whose its directory is: \(error)")
+            fail("bootstrap", "\(node.name) cannot read its identity: \(error)")
             return false
         }
         node.disk.processEnded()
         guard let stored else {
-            fail("founding", "\(node.name) has data that is nobody's")
+            fail("bootstrap", "\(node.name) has data but no identity")
             return false
         }
         let isNew = node.identity != stored.identity

@@ -1,13 +1,13 @@
-// EtcdClusterData.swift: what the members of an etcd cluster left on the machines of a world when they stopped.
-// Belongs here: who has which entries and names which members, and what must hold whatever becomes of that. Never here:
-// how machines agree on it (MigrationAgent.swift).
+// EtcdClusterData.swift: the data that a stopped etcd cluster left on the machines of a world.
+// Belongs here: each member's entries and membership, and the invariants of migration. Never here: how machines
+// agree on the data (MigrationAgent.swift).
 
 import Storage
 
 @testable import Etcd
 @testable import Member
 
-/// What one machine has.
+/// The etcd data on one machine.
 struct EtcdMemberData {
     /// Whose entries these are.
     enum Past: CaseIterable {
@@ -35,7 +35,7 @@ struct EtcdMemberData {
     }
 }
 
-/// What all of them had, the pages made of that, and what may become of it.
+/// The etcd data of all machines, the pages built from it, and the checks on the outcome.
 final class EtcdClusterData {
     /// The pages of a new store, and what they were made of.
     struct Pages {
@@ -78,20 +78,22 @@ final class EtcdClusterData {
     func judge(_ answer: MigrationResponse, of one: EtcdMemberData, to other: EtcdMemberData) {
         guard answer.isYes, one.past != other.past else { return }
         world.fail(
-            "takeover",
-            "member \(answer.from.idText) has data of the past \"\(one.past)\", and votes for one of \"\(other.past)\""
+            "migration",
+            "member \(answer.from.idText) with history \"\(one.past)\" voted for one with history \"\(other.past)\""
         )
     }
 
     /// A machine goes on as a member of the cluster that was founded on some pages.
     func judge(_ digest: String, _ pages: Pages, for legacy: EtcdMemberData) {
-        func fail(_ text: String) { world.fail("takeover", "the cluster was founded \(text)") }
+        func fail(_ text: String) {
+            world.fail("migration", "the cluster was bootstrapped \(text)")
+        }
         guard legacy.past == .common, pages.legacy.past == .common else {
             return fail("on data of \"\(pages.legacy.past)\" by a member with \"\(legacy.past)\"")
         }
         guard pages.legacy.outline.last >= committed else {
             return fail(
-                "on entries through \(pages.legacy.outline.last), and \(committed) were agreed")
+                "on entries through \(pages.legacy.outline.last), but \(committed) were committed")
         }
         guard founded ?? digest == digest else { return fail("twice, on different pages") }
         founded = digest

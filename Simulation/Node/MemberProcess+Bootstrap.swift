@@ -1,6 +1,6 @@
-// MemberProcess+Bootstrap.swift: a founder without data asks the others whether they found the cluster too.
-// Belongs here: whom it asks, and when again. Never here: what an answer means (BootstrapVerdict), what is held back
-// meanwhile (Replica). Source: Server/Bootstrap/InitialMemberCheck.swift.
+// MemberProcess+Bootstrap.swift: an initial member without data asks its peers whether it may bootstrap.
+// Belongs here: which peers it asks, and retries. Never here: interpreting responses (BootstrapVerdict), what is
+// held back meanwhile (Replica). Source: Server/Bootstrap/InitialMemberCheck.swift.
 
 import Storage
 
@@ -35,7 +35,8 @@ extension MemberProcess {
         else { return .none }
         if response.hasTakenPart, !node.isEmptied {
             world.fail(
-                "founding", "\(node.name) took part, lost no disk, and began again without data")
+                "bootstrap",
+                "\(node.name) restarted without data although it had participated and lost no disk")
         }
         return BootstrapVerdict(response, to: node.identity)
     }
@@ -47,7 +48,7 @@ extension MemberProcess {
             guard let answer = directory.answer(to: asked, by: node.identity) else { return nil }
             return try BootstrapResponse(decoding: answer.encoded())
         } catch {
-            world.fail("codec", "what founders ask or answer can't be read back: \(error)")
+            world.fail("codec", "a bootstrap message cannot be decoded: \(error)")
             return nil
         }
     }
@@ -84,7 +85,7 @@ extension MemberProcess {
             try DataDirectory(path: Self.directoryPath, disk: node.disk)
                 .disown(because: "\(reason)")
         } catch {
-            world.fail("founding", "\(node.name) can't write down why it was refused: \(error)")
+            world.fail("bootstrap", "\(node.name) cannot persist why it was rejected: \(error)")
         }
         node.disk.processEnded()
         world.startLater(node, after: .seconds(1))

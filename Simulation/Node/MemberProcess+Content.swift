@@ -57,7 +57,7 @@ extension MemberProcess {
         var sums: [UInt64] = []
         for page in 0..<store.pages.committedState.pageCount {
             guard let image = try store.pages.image(of: page + 1) else {
-                throw .corruptPage(page: page + 1, reason: "it is not there")
+                throw .corruptPage(page: page + 1, reason: "the page is missing")
             }
             sums.append(
                 image.bytes.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 })

@@ -183,7 +183,7 @@ extension MemberProcess {
             }
             if !isLogSealed, let report = write() { take(report) }
         }
-        world.fail("stop", "\(node.name) waits for its log, and never ends")
+        world.fail("stop", "\(node.name) waits for its log and never exits")
     }
 
     /// How often the checkpointer may wait at the end: for its intent, and for space that does not come.

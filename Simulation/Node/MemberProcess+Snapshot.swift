@@ -117,7 +117,7 @@ final class SnapshotTransfer {
             world.note(.snapshotFetched, target.node.place, state.index, 0)
             world.marks.reach(.snapshotFetched)
             world.end(target.node, .reinstall)
-        case .outOfPlace: world.fail("snapshot", "a piece came that nobody waits for")
+        case .outOfPlace: world.fail("snapshot", "received an unexpected snapshot chunk")
         }
     }
 

@@ -1,6 +1,7 @@
 // MemberProcess.swift: a running member, hosted by events instead of threads.
 // Belongs here: opening, when the replica takes turns, its inbox. Elsewhere: ProcessOutput (what the replica says),
-// +Disk (the log's writer and the checkpointer), +Snapshot. Never here: any decision of the server (Replica, RequestRouter).
+// +Disk (the log's writer and the checkpointer), +Snapshot. Never here: any decision of the server (Replica,
+// RequestRouter).
 // Source: Server/Node/ServerNode.swift and ReplicaLoop.swift, which host a member on threads.
 
 import Raft

@@ -1,5 +1,5 @@
-// MigrationAgent+Pages.swift: the pages that machines with an etcd member's data make, fetch, and go on with.
-// Belongs here: how long that takes, what is in them. Never here: whose pages count (Member/Takeover).
+// MigrationAgent+Pages.swift: builds, fetches and adopts the pages converted from etcd data.
+// Belongs here: their content and timing. Never here: whose pages are chosen (Member/Migration).
 
 import Storage
 
@@ -60,7 +60,7 @@ extension MigrationAgent {
                 bytes: bytes, header: header, legacy: legacy)
             return image
         } catch {
-            world.fail("takeover", "no pages can be made on a sound disk: \(error)")
+            world.fail("migration", "cannot build pages on a healthy disk: \(error)")
             return nil
         }
     }

@@ -1,7 +1,7 @@
-// MigrationAgent.swift: a machine whose disk has an etcd member's data, until the cluster is founded on somebody's.
-// Belongs here: asking, answering, dying. Elsewhere: +Pages. Never here: the decision (Member/Takeover), what etcd left
-// (EtcdClusterData.swift).
-// Source: MigrationSession.swift and EtcdMigration.swift, whose order of steps this keeps.
+// MigrationAgent.swift: a machine with an etcd member's data, until the in-place migration completes.
+// Belongs here: requests, responses, crashes. Elsewhere: +Pages. Never here: the decision (Member/Migration), the
+// etcd data (EtcdClusterData.swift).
+// Source: MigrationSession.swift and EtcdMigration.swift, whose order of steps this follows.
 
 import Raft
 import Storage
@@ -10,7 +10,7 @@ import Storage
 @testable import Member
 @testable import Offline
 
-/// One machine's part in the founding.
+/// One machine's part in the migration.
 final class MigrationAgent {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
@@ -169,7 +169,7 @@ extension SimulatedNode {
             return try MigrationResponse(decoding: bytes)
         } catch {
             process.world.fail(
-                "codec", "what members from etcd ask or answer can't be read: \(error)")
+                "codec", "a migration message cannot be decoded: \(error)")
             return nil
         }
     }

@@ -91,7 +91,7 @@ final class ProcessOutput: ReplicaOutput {
             world.note(.reported, process.node.place, 0, 0, "\(event)")
         case .otherIncarnation:
             world.fail(
-                "incarnation", "a member takes another one's data for that of a cluster begun anew")
+                "incarnation", "a member mistook a peer's data for another cluster incarnation")
         case .logWentBackwards(let member, _, _):
             process.node.regressionsSeen += 1
             guard world.place(of: member).map({ world.nodes[$0].isEmptied }) == false else { break }
@@ -148,7 +148,7 @@ final class ProcessOutput: ReplicaOutput {
         }
         guard node.disk.isSound else { return }
         process?.world.fail(
-            "sound disk", "\(node.name) gives up on a disk that has never failed: \(event)")
+            "healthy disk", "\(node.name) reported a failure on a disk that never failed: \(event)")
     }
 
     private func place(of member: UInt64) -> Int {

@@ -22,36 +22,37 @@ public struct EtcdMistake: Sendable {
         EtcdMistake(
             13766, "a crash under load leaves a member that skips entries", ["redoSkipsEntry"]),
         EtcdMistake(
-            14370, "a cluster of one answers writes that a crash then loses", ["soleVoterUnsaved"]),
+            14370, "a single-node cluster loses acknowledged writes in a crash",
+            ["soleVoterUnsaved"]),
         EtcdMistake(
             14571, "members that check permissions differently apply different writes", [],
-            reason: "only the leader checks; the others get pages"),
+            reason: "only the leader checks; followers receive pages"),
         EtcdMistake(
             14685, "a crash during defragmentation leaves a member that skips entries",
             ["redoSkipsEntry"]),
         EtcdMistake(
-            15220, "a client is told that its watches have seen what is yet to come",
+            15220, "a progress notification arrives before the events that it covers",
             ["progressOvertakes"]),
         EtcdMistake(
-            15271, "a watch that goes on on a member that was cut off goes back in time",
+            15271, "a watch resumed on a partitioned member goes back in time",
             ["futureWatchRewound"]),
         EtcdMistake(17247, "a watch gets an event twice", ["sharedReadRepeats"]),
         EtcdMistake(
-            17529, "a watch whose stream has no room loses events", ["congestedWatchSkips"]),
+            17529, "a watch whose stream is congested loses events", ["congestedWatchSkips"]),
         EtcdMistake(
-            17780, "the revision is smaller after a compaction and a crash",
+            17780, "the revision decreases after a compaction and a crash",
             ["newestDeletionCompacted"]),
         EtcdMistake(
-            18089, "a compaction takes a deletion from those who watch",
+            18089, "watches miss a delete event after a compaction",
             ["newestDeletionCompacted"]),
         EtcdMistake(
-            18667, "transactions that read compacted revisions leave members that differ",
+            18667, "transactions that read compacted revisions make members diverge",
             ["txnReadsCompacted"]),
         EtcdMistake(
-            19179, "a watch from the compacted revision on lacks its deletion",
+            19179, "a watch from the compacted revision misses its delete event",
             ["newestDeletionCompacted"]),
         EtcdMistake(
-            20221, "a watch on the future gets events or progress of the past",
+            20221, "a watch from a future revision gets earlier events or progress",
             ["watchIgnoresStart", "futureWatchTold"]),
     ]
 }

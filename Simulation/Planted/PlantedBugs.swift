@@ -105,244 +105,253 @@ public struct PlantedBug: Sendable {
         private static let summaries: [(name: String, summary: String)] = [
             (
                 "oldTermCommit",
-                "An entry of an older term commits by counting copies alone (paper figure 8)."
+                "An entry from an older term is committed by counting replicas (Raft paper, figure 8)."
             ),
             ("commitByMinority", "One voter fewer than a quorum is enough to commit."),
             ("electedByMinority", "One voter fewer than a quorum is enough to be elected."),
             (
                 "readWithoutQuorum",
-                "A leader answers a read index without asking whether it still leads."
+                "A leader returns a read index without confirming its leadership."
             ),
-            ("votesTwice", "A member votes for whoever asks, as often as they ask."),
-            ("votesForShorterLog", "A member votes without comparing logs (paper section 5.4.1)."),
+            ("votesTwice", "A member grants every vote request, even several in one term."),
+            (
+                "votesForShorterLog",
+                "A member votes without comparing logs (Raft paper, section 5.4.1)."
+            ),
             (
                 "acknowledgedBeforeSave",
-                "A follower acknowledges entries before they are on its disk."
+                "A follower acknowledges entries before persisting them."
             ),
             (
                 "commitPastMatch",
-                "A follower takes over the commit index of an append before it compares the logs."
+                "A follower adopts an append's commit index before comparing logs."
             ),
-            ("conflictKept", "An entry that conflicts with the leader's stays."),
+            ("conflictKept", "An entry that conflicts with the leader's log is not truncated."),
             (
                 "heartbeatCommitsUnproven",
-                "A heartbeat commits what the follower has not proved to have."
+                "A heartbeat commits entries beyond the follower's match index."
             ),
-            ("quorumOfOldMembers", "A leader goes on counting the members from before a change."),
-            ("leadsBeforeOwnVote", "A candidate leads before its own vote is on its disk."),
-            ("durableNotLowered", "Entries that were cut off still count as being on the disk."),
-            ("voteNotSaved", "The vote is left out of what is saved."),
-            ("timeoutDrawnOnce", "Election timeouts are the same for all and for ever."),
-            ("standsLate", "A follower waits four times as long for a leader that is gone."),
+            (
+                "quorumOfOldMembers",
+                "A leader keeps using the old quorum after a membership change."
+            ),
+            ("leadsBeforeOwnVote", "A candidate becomes leader before persisting its own vote."),
+            ("durableNotLowered", "Truncated entries still count as durable."),
+            ("voteNotSaved", "The vote is not persisted."),
+            ("timeoutDrawnOnce", "Election timeouts are not randomized."),
+            ("standsLate", "A follower waits four times too long before it campaigns."),
             (
                 "hintIgnored",
-                "A follower does not heed that its connection with the leader broke."
+                "A follower ignores that its connection to the leader closed."
             ),
             (
                 "readJoinsRound",
-                "A read joins a round of heartbeats that began before the read came."
+                "A read joins a heartbeat round that began before the read arrived."
             ),
-            ("learnerCounts", "A learner's copies and votes count as a voter's do."),
+            ("learnerCounts", "A learner's acknowledgments and votes count toward the quorum."),
             (
                 "changeUnderway",
-                "A change of the members begins before the one before is agreed."
+                "A membership change starts before the previous one is committed."
             ),
-            ("logNotSynced", "The log is written and never synced."),
+            ("logNotSynced", "The log is written but never synced."),
             (
                 "pageChecksumIgnored",
-                "Pages are not compared with their checksums when they are read."
+                "Page checksums are not verified on read."
             ),
-            ("tipNotCut", "Speculative pages stay when leadership is lost."),
+            ("tipNotCut", "Speculative pages are kept after leadership is lost."),
             (
                 "committedNotKept",
-                "Pages of the committed state are let go once the tip has newer ones."
+                "Committed pages are released once the tip has newer ones."
             ),
-            ("versionNotReset", "A key that was deleted goes on counting its versions."),
+            ("versionNotReset", "Deleting a key does not reset its version."),
             ("createRevisionMoves", "Each put gives the key a new create revision."),
-            ("snapshotNotProved", "A snapshot is installed whatever became of the file meanwhile."),
-            ("logReleasedEarly", "The log is let go beyond the checkpoint."),
-            ("voteForgotten", "A member forgets at a restart whom it voted for."),
-            ("answeredBeforeCommit", "Answers leave before their entry is agreed."),
-            ("answeredWithFormer", "A batch is answered together with the one before it."),
-            ("forwardedTwice", "What was forwarded on a connection that broke is forwarded again."),
+            ("snapshotNotProved", "A snapshot is installed without verifying the resulting file."),
+            ("logReleasedEarly", "The log is released beyond the checkpoint."),
+            ("voteForgotten", "A member forgets its vote on restart."),
+            ("answeredBeforeCommit", "Responses are sent before their entry is committed."),
+            ("answeredWithFormer", "A batch is acknowledged together with the previous one."),
+            ("forwardedTwice", "A forwarded request is sent again after its connection breaks."),
             (
                 "readBeforeApplied",
                 "A read does not wait until the member has applied its read index."
             ),
-            ("watchStartsLive", "A watch on the past is taken for one on the present."),
-            ("watchLosesSwitch", "A watch loses a revision when it has caught up."),
-            ("watchIgnoresStart", "A live watch gets events from before its first revision."),
-            ("watchBeginsEarly", "A watch that is resumed gets its last revision again."),
-            ("watchPreviousLost", "Events of the past come without what was there before."),
-            ("progressTooEarly", "Progress is told for the revision after the newest."),
-            ("txnInTwoRevisions", "Each operation of a transaction makes a revision of its own."),
-            ("leaseHalved", "A lease runs out after half its time."),
-            ("leaseRenewalIgnored", "A renewal is answered and forgotten."),
+            ("watchStartsLive", "A watch from a past revision starts at the current revision."),
+            ("watchLosesSwitch", "A watch loses a revision when it finishes catching up."),
+            ("watchIgnoresStart", "A live watch gets events from before its start revision."),
+            ("watchBeginsEarly", "A resumed watch gets its last revision again."),
+            ("watchPreviousLost", "Historical events lack their previous values."),
+            ("progressTooEarly", "A progress notification reports the revision after the newest."),
+            ("txnInTwoRevisions", "Each operation of a transaction gets its own revision."),
+            ("leaseHalved", "A lease expires after half its TTL."),
+            ("leaseRenewalIgnored", "A lease renewal is acknowledged but not applied."),
             (
                 "leaseAnsweredLate",
-                "A renewal counts from when its request came, however late the answer leaves."
+                "A renewal counts from the request's arrival, however late the response is."
             ),
-            ("leaseEndsTorn", "Each key of a lease goes in a revision of its own."),
-            ("leaseKeysForgotten", "A lease ends and its keys stay."),
+            ("leaseEndsTorn", "Each key of a lease is deleted in its own revision."),
+            ("leaseKeysForgotten", "A lease ends but its keys are not deleted."),
             (
                 "compactedServed",
-                "What lies below the compacted revision is read as if it were whole."
+                "Reads below the compacted revision are served."
             ),
-            ("compactsOneMore", "A compaction forgets one revision too many."),
+            ("compactsOneMore", "A compaction removes one revision too many."),
             (
                 "orphanAnswered",
-                "Batches of a lost leadership are answered though others took their place."
+                "A deposed leader acknowledges batches whose entries were replaced."
             ),
-            ("localRead", "A linearizable read asks nobody."),
-            ("compareOff", "\"Greater\" lets equal pass."),
+            ("localRead", "A linearizable read is served locally, without a read index."),
+            ("compareOff", "A greater-than comparison accepts equal values."),
             ("recoveryWithoutIntent", "A checkpoint that a crash interrupted is not redone."),
-            ("leaseEndsWithLeader", "A new leader lets every lease run out at once."),
-            ("leaseOverstays", "A lease lives on for a minute when its time is over."),
-            ("followerSkipsEvents", "A follower hands on the events of the newest revision alone."),
+            ("leaseEndsWithLeader", "A new leader expires every lease immediately."),
+            ("leaseOverstays", "A lease outlives its TTL by a minute."),
+            ("followerSkipsEvents", "A follower delivers only the events of the newest revision."),
             (
                 "skipUntold",
-                "An event loop with too many events waiting is not told which ones it has to read."
+                "A backlogged event loop is not told which events to read from the store."
             ),
-            ("congestedWatchEnds", "A watch ends whose client takes its events too slowly."),
+            ("congestedWatchEnds", "A watch is canceled when its client reads too slowly."),
             (
                 "leaderlessWatchStays",
-                "Watches stay open whose clients need a leader, though there is none."
+                "Watches that require a leader stay open without one."
             ),
             (
                 "progressNeverTold",
-                "No watch is told from time to time how far it has seen everything."
+                "Periodic progress notifications are never sent."
             ),
-            ("watchFilterIgnored", "A watch gets the kinds of changes that it did not want."),
+            ("watchFilterIgnored", "A watch gets event types that it filtered out."),
             (
                 "permissionOfOldRevision",
-                "Access is decided by the permissions from before the batch."
+                "Authorization uses the permissions from before the batch."
             ),
-            ("rangeEndIgnored", "A range that begins within a permission may end anywhere."),
+            ("rangeEndIgnored", "Authorization checks only the start of a range."),
             (
                 "answerDropped",
-                "A member loses every 50th answer to what it passed on to the leader."
+                "A member drops every 50th response to a forwarded request."
             ),
             (
                 "nestedTxnUnchecked",
-                "What a nested transaction does is not held against permissions."
+                "Nested transactions are not checked against permissions."
             ),
             (
                 "deposedEndsLeases",
-                "A deposed leader has the leases end that would run out during the election."
+                "A deposed leader revokes leases that would expire during the election."
             ),
             (
                 "compactionEatsPrevious",
-                "Events come without what was there before if that is older than a compaction."
+                "Events lack their previous value if it predates a compaction."
             ),
-            ("hashCountsReplaced", "HashKV counts what a compaction removes."),
-            ("cacheOvergrows", "The cache takes another page however many it has."),
+            ("hashCountsReplaced", "HashKV includes rows that a compaction removes."),
+            ("cacheOvergrows", "The page cache ignores its size limit."),
             (
                 "staleCache",
-                "A member that leads again writes with the cache of pages from the time before."
+                "A reelected leader writes with the page cache of its earlier term."
             ),
             (
                 "readContextReused",
-                "All rounds of heartbeats have the same name: old answers confirm later reads."
+                "All heartbeat rounds share one ID, so old responses confirm later reads."
             ),
-            ("parentNotSynced", "A new data directory is not synced with its parent."),
-            ("stopsForNothing", "A member stops with an error now and then, without any."),
+            ("parentNotSynced", "The parent of a new data directory is not synced."),
+            ("stopsForNothing", "A member occasionally exits with a spurious error."),
             (
                 "lastBlockNotLogged",
-                "What changes in the last block of a page is left out of its entry."
+                "Changes to the last block of a page are missing from its log entry."
             ),
             (
                 "startNeedsSpace",
-                "A start waits for the next segment of the log, and fails without space for it."
+                "Startup waits for the next log segment and fails if the disk is full."
             ),
             (
                 "twoPutsRefused",
-                "A transaction that puts two keys is refused as if it put one twice."
+                "A transaction that puts two different keys is rejected as a duplicate."
             ),
-            ("deletionNeedsSpace", "Deletions are refused where space is short."),
+            ("deletionNeedsSpace", "Deletes are rejected when free space is low."),
             (
                 "quotaCauseForgotten",
                 "A new leader does not know that the quota raised the alarm, and never clears it."
             ),
-            ("backupNotPinned", "A backup has each page as it is when it is read."),
-            ("partLosesRow", "A list that comes in parts lacks a row behind each."),
-            ("anyPassword", "Any password is the right one."),
-            ("loginsEndWithLeader", "A new leader ends all logins."),
-            ("watchOfUsersRefused", "Users may watch nothing, whatever they may read."),
+            ("backupNotPinned", "A backup reads live pages instead of a consistent snapshot."),
+            ("partLosesRow", "A response that is sent in parts loses a row after each part."),
+            ("anyPassword", "Any password is accepted."),
+            ("loginsEndWithLeader", "A new leader invalidates all auth tokens."),
+            ("watchOfUsersRefused", "Watches are denied even to users with read permission."),
             (
                 "compactionCutShort",
-                "A compaction passes over what the one before had yet to look at."
+                "A compaction skips the rows that the previous one had not yet processed."
             ),
-            ("leaseCutShort", "A lease is granted for the shortest time there is."),
-            ("leaseTimeStands", "All of its time is left of a lease, whenever it is asked for."),
+            ("leaseCutShort", "Every lease is granted with the minimum TTL."),
+            ("leaseTimeStands", "A lease always reports its full TTL as remaining."),
             (
                 "pagesBeforeIntent",
-                "A checkpoint writes pages before the log has saved what it is about to do."
+                "A checkpoint writes pages before its intent is persisted in the log."
             ),
             (
                 "logReleasedAtIntent",
-                "The log is given back when a checkpoint begins to write, not when it is complete."
+                "The log is released when a checkpoint starts writing, not when it completes."
             ),
             (
                 "foundsUnasked",
-                "A founder without data takes part before the others have said that it may."
+                "An initial member without data participates before its peers allow it."
             ),
             (
                 "foundsAlone",
-                "A member without data that sees nobody founds a cluster by itself."
+                "A member without data that reaches no peer bootstraps a cluster on its own."
             ),
-            ("lostIDKept", "A member that lost its disk goes on under the id that it had."),
+            ("lostIDKept", "A member that lost its disk keeps its old ID."),
             (
                 "silentRemoved",
-                "The leader has members leave that it does not hear, whatever number was declared."
+                "The leader removes unresponsive members regardless of the desired cluster size."
             ),
-            ("logSealedFirst", "A member that stops ends its log before its last checkpoint."),
+            ("logSealedFirst", "On shutdown, a member seals its log before its last checkpoint."),
             (
                 "redoSkipsEntry",
-                "A start takes one entry for applied that the database file lacks."
+                "Recovery treats an entry as applied that the database file lacks."
             ),
-            ("soleVoterUnsaved", "The only voter commits before its disk has the entry."),
+            ("soleVoterUnsaved", "The only voter commits an entry before persisting it."),
             (
                 "progressOvertakes",
-                "Progress is told to a client whose watches have yet to catch up."
+                "A progress notification is sent while watches are still catching up."
             ),
             (
                 "futureWatchRewound",
-                "A watch on the future gets what comes before it, where events were skipped."
+                "A watch from a future revision gets earlier events after events were skipped."
             ),
             (
                 "sharedReadRepeats",
-                "Watches that read the history together get their last event again."
+                "Watches that share a history read get their last event again."
             ),
             (
                 "congestedWatchSkips",
-                "A watch goes on behind the events for which its stream had no room."
+                "A watch skips the events that did not fit into its stream."
             ),
             (
                 "newestDeletionCompacted",
-                "A compaction removes the deletion that it was asked to keep up to."
+                "A compaction removes a deletion at the compacted revision."
             ),
-            ("txnReadsCompacted", "A transaction reads revisions that are compacted."),
-            ("futureWatchTold", "A watch on the future is told of progress before it begins."),
+            ("txnReadsCompacted", "A transaction reads compacted revisions."),
+            (
+                "futureWatchTold",
+                "A watch from a future revision gets progress notifications before it starts."
+            ),
             (
                 "takeoverIgnoresLog",
-                "A member that comes from etcd votes for one whose log ends before its own."
+                "During migration, a member votes for one whose etcd log is behind its own."
             ),
             (
                 "takeoverMakesAnew",
-                "An elected member makes new pages, though it holds some that a majority may hold."
+                "During migration, the elected member rebuilds pages that a majority may hold."
             ),
             (
                 "takeoverIgnoresPast",
-                "A member that comes from etcd takes any other one's data for its own cluster's."
+                "During migration, a member accepts any peer's data as its own cluster's."
             ),
             (
                 "takeoverCountsLearners",
-                "A member that comes from etcd counts whoever answers, learners too."
+                "During migration, a member counts every response, including those of learners."
             ),
-            ("treeKeyHalved", "A key of API v2 ends after half of its time."),
+            ("treeKeyHalved", "An API v2 key expires after half its TTL."),
             (
                 "treeWaitForgetsPast",
-                "A wait over API v2 that begins in the past hears of what comes alone."
+                "An API v2 wait from a past index sees only new changes."
             ),
         ]
     #endif

@@ -52,7 +52,7 @@ public enum Picture {
         let width = x(lanes) + letterWidth * (texts.map(\.utf8.count).max() ?? 0)
         let height = y(rows.events.count + 1)
         let names = (0..<lanes).map { "<b style='left:\(x($0) - 8)px'>n\($0)</b>" }.joined()
-        let link = rows.brokenRow.map { _ in "<a href='#\(name)-broken'>where the rule broke</a> " }
+        let link = rows.brokenRow.map { _ in "<a href='#\(name)-broken'>go to the violation</a> " }
         return """
             <section id='\(name)'><p>\(omissions(rows))</p>
             <nav style='width:\(width)px'>\(names)\
@@ -68,12 +68,12 @@ public enum Picture {
         var text = ""
         if rows.olderCount > 0 {
             text = """
-                \(rows.olderCount) older lines are left out; faults among them that had not ended stand above the \
-                dashed rule. 
+                \(rows.olderCount) older lines are omitted; faults among them that were still active are above the \
+                dashed line. 
                 """
         }
         if rows.laterCount > 0 {
-            text += "\(rows.laterCount) lines from long after the rule broke are left out."
+            text += "\(rows.laterCount) lines from long after the violation are omitted."
         }
         return text
     }
@@ -86,23 +86,23 @@ public enum Picture {
 
     private static var legend: String {
         let samples: [(shape: String, text: String)] = [
-            (arrow(4, 3, 44, 13), "a message, from its sending to its arrival"),
-            (cross(4, 8, 1), "one that was lost, filtered by a fault or held back by a cut"),
+            (arrow(4, 3, 44, 13), "a message, from send to delivery"),
+            (cross(4, 8, 1), "a message that was lost, filtered or held back by a partition"),
             (
                 arrow(4, 8, 44, 8, isWhole: false),
-                "one whose other end is not drawn, or that comes late after it was held back"
+                "a message whose other end is not shown, or that arrives after being held back"
             ),
-            ("<rect class='band' x='4' width='40' height='16'/>", "a fault lasts"),
-            (line("reign", 24, 0, 24, 16), "the member leads, by its own word"),
+            ("<rect class='band' x='4' width='40' height='16'/>", "an active fault"),
+            (line("reign", 24, 0, 24, 16), "the member considers itself the leader"),
         ]
         let items = samples.map { sample in
             "<li><svg width='48' height='16'>\(sample.shape)</svg> \(sample.text)</li>"
         }
         return """
             <ul>\(items.joined())</ul>
-            <p>Time runs downwards, in seconds. Beside each row stands its line of the trace: \
-            machine, kind, two numbers whose meaning Documentation/Simulation.md tells, text. \
-            The number behind # finds all lines of a message in the trace.</p>
+            <p>Time runs downward, in seconds. Each row shows its trace line: \
+            machine, kind, two numbers (see Documentation/Simulation.md) and text. \
+            Search the trace for the number after # to follow a message.</p>
             """
     }
 

@@ -140,7 +140,7 @@ struct PictureRows {
         }
         switch fate(of: event) {
         case .heldBack: return event.content + ", held back"
-        case .lost: return event.content + ", lost on its way"
+        case .lost: return event.content + ", lost in transit"
         default: return event.content
         }
     }

@@ -53,9 +53,9 @@ extension RunChange {
             let names = kept.map { scenario.workloads[$0].kind.rawValue }.joined(separator: ", ")
             parts.append(kept.isEmpty ? "no workload" : "workload \(names)")
         }
-        if let clientsMax { parts.append("at most \(clientsMax) clients of a kind") }
+        if let clientsMax { parts.append("at most \(clientsMax) clients per workload") }
         if let safetyMilliseconds { parts.append("\(safetyMilliseconds) ms of faults") }
-        if hasCalmNetwork { parts.append("a calm network and no chance inside the code") }
+        if hasCalmNetwork { parts.append("a calm network and no buggify points") }
         return parts.isEmpty ? "everything" : parts.joined(separator: "; ")
     }
 
@@ -64,7 +64,7 @@ extension RunChange {
         for choice in faults ?? [] {
             guard !scenario.rules.contains(where: { $0.word == choice.word }) else { continue }
             throw RunChangeError(
-                description: "scenario \(scenario.name) has no fault `\(choice.word)`")
+                description: "scenario \(scenario.name) has no fault `\(choice.word.rawValue)`")
         }
         for place in workloads ?? [] where !scenario.workloads.indices.contains(place) {
             throw RunChangeError(
@@ -111,7 +111,7 @@ extension RunChange {
         var choices: [FaultChoice] = []
         for item in items(text) {
             let sides = item.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let word = FaultKeyword(rawValue: String(sides[0])) else {
+            guard let word = FaultKeyword(rawValue: ScenarioParser.keyword(sides[0])) else {
                 let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
                 throw RunChangeError(description: "unknown fault `\(sides[0])`: use \(names)")
             }
@@ -151,7 +151,7 @@ extension RunChange {
     private static func number(_ text: Substring, from least: Int) throws(RunChangeError) -> Int {
         guard let number = Int(text), (least...greatest).contains(number) else {
             throw RunChangeError(
-                description: "`\(text)` is no whole number from \(least) to \(greatest)")
+                description: "`\(text)` is not an integer from \(least) to \(greatest)")
         }
         return number
     }

@@ -53,28 +53,28 @@ struct CommandLineOptions {
     var wantsHelp = false
 
     static let help = """
-        : runs whole clusters under virtual time, looking for broken promises.
-          --seed N          run this seed alone
-          --from N          the first seed of a batch (by the clock if left out)
-          --count N         run so many seeds at most
-          --time SECONDS    how long a batch, or the search for a planted bug, may take (60)
-          --scenario FILE   a scenario; may be given more than once (all of --folder if left out)
-          --folder DIR      where scenarios are
-          --trace FILE      write the trace of the seed, one line for each event; of one scenario
-          --picture FILE    draw the seed's run as HTML; of one scenario
-          --output DIR      where the files of a failing seed go (.build-sim)
-          --short           worlds of a few seconds, with as many faults
-          --only PARTS      leave all else out of the seed's run, as the report of a failure names it:
+        : runs deterministic simulations of whole clusters and checks their invariants.
+          --seed N          run only this seed
+          --from N          first seed of a batch (default: derived from the clock)
+          --count N         maximum number of seeds
+          --time SECONDS    time limit of a batch, or per planted bug (default: 60; none with --count)
+          --scenario FILE   scenario to run; repeatable (default: all in --folder)
+          --folder DIR      directory of scenario files
+          --trace FILE      write the trace, one line per event; needs --seed and one --scenario
+          --picture FILE    write an HTML timeline; needs --seed and one --scenario
+          --output DIR      directory for the files of a failing seed (default: .build-sim)
+          --short           shorten runs to a few seconds and inject faults more often
+          --only PARTS      run only these parts of the seed, as printed in a failure report:
                             "faults=isolate,power:2; operations=3,17-20; workloads=0; clients=1; ms=1200; calm"
-          --keep-going      go on after a failing seed
-          --twice           run each seed twice and compare the hashes of the traces
-          --verbose         a line for each seed
-          --counters        say in the end what happened how often, and what never did
-          --no-minimise     report a failing seed as it is
-          --no-files        leave no files of a failing seed
-          --plant NAME      plant a mistake, to see it found
-          --ledger FILE     look for every planted mistake and write the table
-          --figures         measure how fast the simulator and its checkers are
+          --keep-going      continue after a failing seed
+          --twice           check determinism: run each seed twice and compare trace hashes
+          --verbose         print one line per seed
+          --counters        print fault and coverage counters at the end
+          --no-minimise     do not minimize a failing run
+          --no-files        do not write the trace and timeline of a failing seed
+          --plant NAME      enable a planted bug to check that it is detected
+          --ledger FILE     search for every planted bug and write the results table
+          --figures         benchmark the simulator and its checkers
         """
 
     /// - Parameter folder: where scenarios are unless the arguments say otherwise.
@@ -89,7 +89,7 @@ struct CommandLineOptions {
             case "--count":
                 count = Int(clamping: try Self.number(flag, &rest))
                 guard count != 0 else {
-                    throw OptionError(description: "--count 0 would run nothing: 1 or more")
+                    throw OptionError(description: "--count 0 would run nothing: use 1 or more")
                 }
                 if !hasTime { seconds = .infinity }
             case "--time":
@@ -113,7 +113,7 @@ struct CommandLineOptions {
             case "--figures": wantsFigures = true
             case "--help", "-h": wantsHelp = true
             default:
-                throw OptionError(description: "unknown flag \(flag): --help lists those there are")
+                throw OptionError(description: "unknown flag \(flag): see --help")
             }
         }
         if seed != nil, from != nil || count != nil {
@@ -125,13 +125,13 @@ struct CommandLineOptions {
             ("--only", change != RunChange()),
         ]
         for (flag, isGiven) in ofOneSeed where isGiven && seed == nil {
-            throw OptionError(description: "\(flag) is of one seed: name it with --seed")
+            throw OptionError(description: "\(flag) applies to one seed: select it with --seed")
         }
         // Each run would write over the file of the one before.
         for (flag, file) in [("--trace", trace), ("--picture", picture)]
         where file != nil && scenarios.count != 1 {
             throw OptionError(
-                description: "\(flag) is of one scenario: name just that one with --scenario")
+                description: "\(flag) applies to one scenario: pass exactly one --scenario")
         }
     }
 
@@ -147,7 +147,7 @@ struct CommandLineOptions {
         guard let bug = PlantedBug.all.first(where: { $0.name == name }) else {
             let names = PlantedBug.all.map(\.name).joined(separator: ", ")
             throw OptionError(
-                description: "no bug `\(name)` can be planted in this build; there are: \(names)")
+                description: "no bug `\(name)` can be planted in this build; available: \(names)")
         }
         return bug
     }

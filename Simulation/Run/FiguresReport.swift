@@ -14,7 +14,7 @@ enum FiguresReport {
     static func run() throws -> Bool {
         System.say(
             """
-            | what | measured | target |
+            | benchmark | measured | target |
             |---|---|---|
             """)
         guard try wholeServer(), raftAlone() else { return false }
@@ -37,7 +37,7 @@ enum FiguresReport {
         let virtual = Double(microseconds) / 1e6
         let speed = Int(virtual / (System.coreSeconds - began))
         System.say(
-            "| whole server, 3 members, faults, \(Int(Double(answered) / virtual)) answers a virtual second "
+            "| whole server, 3 members, faults, \(Int(Double(answered) / virtual)) responses per virtual second "
                 + "| \(speed) x real time | 1,000 x |")
         return true
     }
@@ -45,13 +45,13 @@ enum FiguresReport {
     private static func raftAlone() -> Bool {
         let began = System.coreSeconds
         guard let steps = Figures.raftAlone(virtualSeconds: idleSeconds) else {
-            System.complain("three idle cores have no leader")
+            System.complain("three idle Raft nodes elected no leader")
             return false
         }
         let seconds = System.coreSeconds - began
         System.say(
-            "| Raft alone, 3 idle members, heartbeats each 100 ms | \(Int(Double(idleSeconds) / seconds)) x "
-                + "real time, \(Int(Double(steps) / seconds / 1000)) thousand steps a second | 20,000 x |"
+            "| Raft alone, 3 idle members, heartbeats every 100 ms | \(Int(Double(idleSeconds) / seconds)) x "
+                + "real time, \(Int(Double(steps) / seconds / 1000)) thousand steps/s | 20,000 x |"
         )
         return true
     }
@@ -62,12 +62,12 @@ enum FiguresReport {
         let began = System.coreSeconds
         let found = history.check()
         guard found.isEmpty else {
-            System.complain("a true history is refused: \(found[0])")
+            System.complain("the checkers rejected a valid history: \(found[0])")
             return false
         }
         System.say(
             "| checkers, \(checkedOperations) operations | \(tenths(System.coreSeconds - began)) s, "
-                + "\(System.peakMegabytes) MB at most, \(made) MB of it before | 60 s, 2,000 MB |")
+                + "\(System.peakMegabytes) MB peak, \(made) MB before checking | 60 s, 2,000 MB |")
         return true
     }
 

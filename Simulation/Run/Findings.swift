@@ -66,12 +66,12 @@ struct Findings {
     mutating func take(_ finding: Finding) -> String {
         if let known = all.first(where: finding.isLike) {
             return known.seed == finding.seed
-                ? "known: this seed broke the same rule before"
-                : "known: seed \(known.seed) broke the same rule in this scenario"
+                ? "known: this seed violated the same rule before"
+                : "known: seed \(known.seed) violated the same rule in this scenario"
         }
         all.append(finding)
         save()
-        return "new: no run here broke this rule in this scenario before"
+        return "new: first violation of this rule in this scenario"
     }
 
     /// Forgets a finding that is no more.

@@ -15,7 +15,10 @@ private struct LedgerLine {
     let rule: String
 
     /// The scenarios that were searched.
-    var place: String { bug.scenarios.isEmpty ? "all" : bug.scenarios.joined(separator: ", ") }
+    var place: String {
+        let names = bug.scenarios.map { "`\($0)`" }
+        return names.isEmpty ? "all" : names.joined(separator: ", ")
+    }
 }
 
 /// Runs the ledger.
@@ -31,7 +34,7 @@ struct Ledger {
         self.options = options
         guard System.write("", toFile: output) else {
             throw OptionError(
-                description: "\(output) can't be written: name a directory by --output")
+                description: "\(output) cannot be written: choose a directory with --output")
         }
     }
 
@@ -48,7 +51,7 @@ struct Ledger {
             System.write(
                 Self.table(lines, seconds: Int(options.seconds)), toFile: path)
         else {
-            System.complain("\(path): can't be written")
+            System.complain("\(path): cannot be written")
             return false
         }
         System.say("wrote \(path)")
@@ -73,7 +76,7 @@ struct Ledger {
                 return LedgerLine(
                     bug: bug, seeds: found.seed - Self.firstSeed + 1, rule: found.rule)
             }
-            System.complain("seed \(found.seed) of \(file) fails without \(bug.name), too")
+            System.complain("seed \(found.seed) of \(file) also fails without \(bug.name)")
             // Seeds go round the scenarios on as before.
             files = Array(files[(turns + 1)...] + files[...turns])
             next = found.seed + 1
@@ -125,27 +128,29 @@ struct Ledger {
                 + "| \(line.rule) | \(line.place) |"
         }
         return """
-            # The ledger of planted bugs
+            # Ledger of planted bugs
 
-            Each line is a mistake that a simulation build can switch on (`martlet-sim --plant NAME`), the
-            number of seeds until the simulator noticed, the rule by which it did, and the scenarios that were
-            searched. Seeds begin with \(firstSeed) and go round these; one that also fails without the mistake is
-            not counted. `make sim-ledger` writes this file; TIME is what each bug may take, and a bug not found needs
-            more seeds than that, or a moment that no fault waits for yet. What no checker can see is in Simulation.md.
+            A planted bug is a deliberate defect that a simulation build can enable (`martlet-sim --plant NAME`) to test
+            the [simulator](Simulation.md). Each row gives the number of seeds needed to detect the bug, the rule that
+            detected it and the scenarios searched. Seeds start at \(firstSeed) and cycle through those scenarios.
+            A seed that also fails without the bug is not counted.
 
-            With at most \(seconds) seconds for each bug: \(found.count) of \(lines.count) found; the median is \
-            \(median) seeds.
+            `make sim-ledger` generates this file; `TIME` sets the time limit per bug. An undetected bug needs more
+            seeds or a new targeted fault.
 
-            | bug | what goes wrong | seeds | noticed by | scenarios |
+            With at most \(seconds) seconds per bug: \(found.count) of \(lines.count) detected. \
+            Median number of seeds: \(median).
+
+            | Bug | Description | Seeds | Detected by | Scenarios |
             |---|---|---|---|---|
             \(rows.joined(separator: "\n"))
 
-            ## Mistakes that etcd had
+            ## Historical etcd bugs
 
-            etcd's own robustness tests list these (`tests/robustness/README.md` in its repository). Each was planted \
-            here in the form that it can have in this code, and is found after so many seeds:
+            etcd's robustness tests list these bugs (`tests/robustness/README.md` in its repository). Each is planted \
+            here in the form that it would take in Martlet.
 
-            | issue | what went wrong in etcd | planted here as | seeds |
+            | Issue | Bug in etcd | Planted as | Seeds to detect |
             |---|---|---|---|
             \(etcdRows(lines).joined(separator: "\n"))
 
@@ -159,7 +164,7 @@ struct Ledger {
             }
             let bugs = mistake.bugs.map { "`\($0)`" }.joined(separator: ", ")
             return "| [#\(mistake.issue)](https://github.com/etcd-io/etcd/issues/\(mistake.issue)) "
-                + "| \(mistake.summary) | \(bugs.isEmpty ? "can't exist: \(mistake.reason)" : bugs) "
+                + "| \(mistake.summary) | \(bugs.isEmpty ? "not applicable: \(mistake.reason)" : bugs) "
                 + "| \(seeds.joined(separator: ", ")) |"
         }
     }

@@ -1,6 +1,6 @@
-// SeedSweep.swift: many seeds after each other, and what they add up to.
-// Belongs here: choosing seeds, reports, the files of a failure. Elsewhere: Findings.swift (what is new),
-// Progress.swift, SweepTotals.swift. Never here: a run (library Simulation).
+// SeedSweep.swift: runs a batch of seeds and reports the results.
+// Belongs here: choosing seeds, reports, the files of a failure. Elsewhere: Findings.swift (known failures),
+// Progress.swift, SweepTotals.swift. Never here: a single run (library Simulation).
 
 import Glibc
 import Lab
@@ -28,7 +28,7 @@ struct SeedSweep {
         var found: [(path: String, scenario: Scenario)] = []
         for path in paths {
             guard let text = System.contents(path) else {
-                throw OptionError(description: "\(path): no such file, or it can't be read")
+                throw OptionError(description: "\(path): no such file, or it cannot be read")
             }
             let scenario = try ScenarioParser.parse(text, file: path)
             try options.change.check(scenario)
@@ -37,7 +37,7 @@ struct SeedSweep {
         scenarios = found
         for (flag, path) in [("--trace", options.trace), ("--picture", options.picture)] {
             guard let path, LineFile(path: path) == nil else { continue }
-            throw OptionError(description: "\(flag) \(path): can't be written")
+            throw OptionError(description: "\(flag) \(path): cannot be written")
         }
     }
 
@@ -92,7 +92,7 @@ struct SeedSweep {
                 System.say("gone: \(finding.text)")
             } else {
                 areGone = false
-                System.say("known, and still there: \(finding.text)")
+                System.say("known, still failing: \(finding.text)")
             }
         }
         return areGone
@@ -153,8 +153,8 @@ struct SeedSweep {
         totals.countDouble(differs: differs)
         guard differs else { return true }
         System.say(
-            "seed \(run.seed) runs differently the second time; replay: \(command(run)) --twice"
-                + (result.failure.map { "\nthe first time: \($0.rule): \($0.text)" } ?? ""))
+            "seed \(run.seed) is not deterministic; replay: \(command(run)) --twice"
+                + (result.failure.map { "\nfirst run: \($0.rule): \($0.text)" } ?? ""))
         return false
     }
 
@@ -172,7 +172,7 @@ struct SeedSweep {
             begin(Run(seed: run.seed, place: run.place, change: world.change))
             prepare(world)
             count += 1
-            progress.note { "making it smaller, run \(count) of at most \(Minimiser.runsMax + 1)" }
+            progress.note { "minimizing, run \(count) of at most \(Minimiser.runsMax + 1)" }
         }
         progress.clear()
         let rest = smaller.change.summary(of: scenario)
@@ -191,7 +191,7 @@ struct SeedSweep {
     }
 
     private func leave(_ text: String, in file: String) {
-        System.say(System.write(text, toFile: file) ? "wrote \(file)" : "can't write \(file)")
+        System.say(System.write(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
     }
 
     // MARK: runs

@@ -1,9 +1,9 @@
-// SweepTotals.swift: what a batch of seeds adds up to.
-// Belongs here: sums, and how they are said. Never here: running seeds (SeedSweep.swift).
+// SweepTotals.swift: the totals of a batch of seeds.
+// Belongs here: the sums and their formatting. Never here: running seeds (SeedSweep.swift).
 
 import Simulation
 
-/// What a batch adds up to.
+/// The totals of a batch.
 struct SweepTotals {
     private var seeds = 0
     private var microseconds: UInt64 = 0
@@ -42,7 +42,7 @@ struct SweepTotals {
         return """
             \(verdict): \(Int(virtual)) s of virtual time in \(rounded(seconds)) s, \
             \(Int(virtual / max(seconds, 0.001))) x real time \
-            (\(Int(virtual / max(coreSeconds, 0.001))) x on a core of its own)
+            (\(Int(virtual / max(coreSeconds, 0.001))) x by CPU time)
             """ + (doubles.runs == 0 ? "" : "\n\(doubleRuns)")
     }
 
@@ -64,10 +64,10 @@ struct SweepTotals {
         }
         let missed = Mark.allCases.filter { marks.counts[$0.rawValue] == 0 }.map(\.name)
         return """
-            events \(steps), operations answered \(operations) \
-            (\(Int(Double(operations) / max(virtual, 0.001))) for each virtual second)
+            events \(steps), completed operations \(operations) \
+            (\(Int(Double(operations) / max(virtual, 0.001))) per virtual second)
             faults: \(happened.joined(separator: ", "))
-            chance inside the code: \(points.joined(separator: ", "))
+            buggify points: \(points.joined(separator: ", "))
             marks: \(reached.joined(separator: ", "))
             marks never reached: \(missed.isEmpty ? "none" : missed.joined(separator: ", "))
             """
@@ -88,7 +88,7 @@ struct SweepTotals {
 extension RunResult {
     func line(_ scenario: String) -> String {
         "seed \(seed) \(scenario): hash \(String(traceHash, radix: 16)), \(steps) events, "
-            + "\(microseconds / 1_000_000) s, \(operations.answered) of \(operations.begun) answered, "
+            + "\(microseconds / 1_000_000) s, \(operations.answered) of \(operations.begun) completed, "
             + "\(entries) entries: \(failure.map { "\($0.rule)" } ?? "ok")"
     }
 }

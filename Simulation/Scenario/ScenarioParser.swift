@@ -10,13 +10,13 @@
 //   clock drift=0%..1%
 //   log retention=16k..512k
 //   store quota=200k..500k history=1s..5s           a quota, and compaction by the leader itself
-//   chance 0%..10%                                  at points in the code, see World/Chances.swift
+//   buggify 0%..10%                                 at points in the code, see World/Chances.swift
 //   upgrade 50%                                     of the seeds begin on the first release
 //   etcd 100%                                       of the seeds begin with an etcd cluster's data
-//   organised 100%                                  of the seeds have members that found by order, and join
+//   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
 //   fault partition every 2s..10s last 1s..5s
-//   fault move every 2s..10s                        no `last` for what happens at once
+//   fault transfer every 2s..10s                    no `last` for what happens at once
 //   faults all                                      every seed has every fault of the list
 
 /// What is wrong with a scenario's text.
@@ -34,6 +34,15 @@ public struct ScenarioParser {
     private let file: String
     private var line = 0
     private var scenario = Scenario()
+
+    /// Former keywords that are still accepted, each with its documented name.
+    private static let aliases: [Substring: String] = [
+        "chance": "buggify", "organised": "automatic-membership", "deaf": "asymmetric",
+        "move": "transfer", "rush": "concurrent-churn",
+    ]
+
+    /// The documented name of a keyword, which may be an alias.
+    static func keyword(_ word: Substring) -> String { aliases[word] ?? String(word) }
 
     private init(file: String) {
         self.file = file
@@ -63,16 +72,16 @@ public struct ScenarioParser {
 
     private mutating func take(_ words: [Substring]) throws(ScenarioError) {
         let rest = words.dropFirst()
-        switch words[0] {
+        switch Self.keyword(words[0]) {
         case "members": scenario.members = try range(try only(rest), .count)
         case "duration": scenario.duration = try range(try only(rest), .time)
         case "election": scenario.election = try range(try only(rest), .time)
-        case "chance": scenario.chance = try range(try only(rest), .share)
+        case "buggify": scenario.chance = try range(try only(rest), .share)
         case "upgrade": scenario.upgrade = try range(try only(rest), .share)
         case "etcd": scenario.etcd = try range(try only(rest), .share)
         case "network": try settings(rest, Self.network)
         case "disk": try settings(rest, Self.disk)
-        case "organised": scenario.organised = try range(try only(rest), .share)
+        case "automatic-membership": scenario.organised = try range(try only(rest), .share)
         case "clock": try settings(rest, [("drift", \.drift, .share)])
         case "log": try settings(rest, [("retention", \.retention, .size)])
         case "store":
@@ -84,14 +93,15 @@ public struct ScenarioParser {
             scenario.keepsAllRules = true
         default:
             throw error(
-                "unknown word `\(words[0])`: use members, duration, election, network, disk, clock, "
-                    + "log, store, chance, upgrade, etcd, organised, workload, fault or faults")
+                "unknown keyword `\(words[0])`: use members, duration, election, network, disk, clock, "
+                    + "log, store, buggify, upgrade, etcd, automatic-membership, workload, fault or faults"
+            )
         }
         guard (1...9).contains(scenario.members.lowerBound), scenario.members.upperBound <= 9 else {
             throw error("a cluster has 1 to 9 members")
         }
         guard scenario.drift.upperBound <= 500_000 else {
-            throw error("clocks drift by 50% at most")
+            throw error("clock drift must be 50% at most")
         }
     }
 
@@ -157,40 +167,40 @@ public struct ScenarioParser {
             throw error("workload \(kind) needs `\(name)=\(least.text)` or more")
         }
         guard !workload.isIdle else {
-            throw error("workload \(kind) does nothing: let put, get, txn or delete be more than 0")
+            throw error("workload \(kind) does nothing: set put, get, txn or delete above 0")
         }
         let clients = workload.options.first { $0.name == "clients" || $0.name == "users" }
         if let clients, clients.value > Self.clientsMax {
-            throw error("a workload has \(Self.clientsMax) \(clients.name) at most")
+            throw error("a workload can have \(Self.clientsMax) \(clients.name) at most")
         }
         scenario.workloads.append(workload)
     }
 
     private mutating func fault(_ words: [Substring]) throws(ScenarioError) {
-        guard let name = words.first, let word = FaultKeyword(rawValue: String(name)) else {
+        guard let name = words.first, let word = FaultKeyword(rawValue: Self.keyword(name)) else {
             let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
             throw error("unknown fault `\(words.first ?? "")`: use \(names)")
         }
         var rule = FaultRule(word: word, every: 0...0, last: 0...0)
         var rest = words.dropFirst()
         while let key = rest.popFirst() {
-            guard let value = rest.popFirst() else { throw error("`\(key)` lacks its value") }
+            guard let value = rest.popFirst() else { throw error("`\(key)` needs a value") }
             switch key {
             case "every": rule.every = try range(value, .time)
             case "last":
                 guard word.takesTime else {
-                    throw error("fault \(word) happens at once: leave `last` out")
+                    throw error("fault \(name) is instantaneous: remove `last`")
                 }
                 rule.last = try range(value, .time)
-            default: throw error("unknown word `\(key)`: use every or last")
+            default: throw error("unknown keyword `\(key)`: use every or last")
             }
         }
         guard rule.every.lowerBound > 0 else {
-            throw error("fault \(word) needs how often it comes: `every 2s..10s`")
+            throw error("fault \(name) needs an interval: `every 2s..10s`")
         }
         guard !word.takesTime || rule.last.upperBound > 0 else {
-            let what = word == .jump ? "how far the clock jumps" : "how long it lasts"
-            throw error("fault \(word) needs \(what): `last 500ms..5s`")
+            let what = word == .jump ? "how far the clock jumps" : "a duration"
+            throw error("fault \(name) needs \(what): `last 500ms..5s`")
         }
         scenario.rules.append(rule)
     }
@@ -212,7 +222,7 @@ public struct ScenarioParser {
 
     private func number(_ text: Substring, _ unit: ScenarioUnit) throws(ScenarioError) -> UInt64 {
         guard let value = unit.value(of: text) else {
-            throw error("`\(text)` is no number that fits here: use \(unit.advice)")
+            throw error("`\(text)` is not a valid number here: use \(unit.advice)")
         }
         return value
     }

@@ -36,7 +36,7 @@ enum ScenarioUnit {
     var advice: String {
         switch self {
         case .time: "a time such as 100us, 5ms, 2s or 3m, a day at most"
-        case .share: "a share such as 0.5%, 100% at most"
+        case .share: "a percentage such as 0.5%, 100% at most"
         case .size: "a size such as 1500, 64k or 1M, 1024M at most"
         case .count: "a number up to 100000"
         }

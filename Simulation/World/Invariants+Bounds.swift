@@ -18,7 +18,7 @@ extension Invariants {
     private func excess(_ replica: Replica) -> String? {
         let count = replica.backlog.count
         let bytes = replica.backlog.byteCount
-        if count == 0, bytes != 0 { return "\(bytes) bytes of requests, though none waits" }
+        if count == 0, bytes != 0 { return "\(bytes) bytes of requests, but none is pending" }
         var countMax = ReplicaLimits.queuedRequestsMax + ReplicaLimits.vitalRequestsReserve
         let forwardedMax = ReplicaLimits.forwardedToAllMax + ReplicaLimits.forwardedVitalReserve
         if replica.tip == nil {
@@ -28,20 +28,20 @@ extension Invariants {
             bytes > ReplicaLimits.queuedBytesMax + ReplicaLimits.vitalBytesReserve
         {
             // One alone always fits.
-            return "\(bytes) bytes of requests that wait"
+            return "\(bytes) bytes of pending requests"
         }
-        if count > countMax { return "\(count) requests that wait" }
+        if count > countMax { return "\(count) pending requests" }
         if replica.forwards.count > forwardedMax {
-            return "\(replica.forwards.count) requests that it passed on"
+            return "\(replica.forwards.count) forwarded requests"
         }
         let postponed = replica.part.leadership?.postponed.count ?? 0
         if postponed > ReplicaLimits.postponedRequestsMax {
-            return "\(postponed) changes of the members that wait"
+            return "\(postponed) pending membership changes"
         }
         let batchesMax = max(
             ReplicaLimits.batchesInFlightFarMax, ReplicaLimits.batchesInFlightAloneMax)
         guard replica.inFlight.count > batchesMax else { return nil }
-        return "\(replica.inFlight.count) batches that wait for their commit"
+        return "\(replica.inFlight.count) uncommitted batches"
     }
 
     /// What a store has too much of.
@@ -49,15 +49,15 @@ extension Invariants {
         let log = store.log
         let waiting = log.lastTicket.rawValue - log.savedTicket.rawValue
         if waiting == 0, log.queuedBytes != 0 {
-            return "\(log.queuedBytes) bytes for the log, though all is saved"
+            return "\(log.queuedBytes) bytes queued for the log, but all are persisted"
         }
         // One call alone always fits.
         if waiting > 1, log.queuedBytes > log.options.queueBytesMax {
-            return "\(log.queuedBytes) bytes that wait for the log"
+            return "\(log.queuedBytes) bytes queued for the log"
         }
         let (cached, cachedMax) = store.pages.underGate {
             ($0.buffers.cachedCount, $0.buffers.cachedMax)
         }
-        return cached > cachedMax ? "\(cached) pages in a cache for \(cachedMax)" : nil
+        return cached > cachedMax ? "\(cached) pages in a cache limited to \(cachedMax)" : nil
     }
 }

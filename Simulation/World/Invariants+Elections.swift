@@ -47,7 +47,7 @@ extension Invariants {
         world.fail(
             "leader completeness",
             "\(process.node.name) leads in term \(node.term.rawValue) without entry \(needed), which was "
-                + "agreed in an earlier one")
+                + "committed in an earlier term")
     }
 
     /// Whether a voter has granted its vote; one that was replaced since is believed.
@@ -84,9 +84,9 @@ extension Invariants {
             node.entry(at: former.index).id == former
         {
             world.fail(
-                "one change of the members",
-                "the log of \(process.node.name) changes them at entry \(index.rawValue), and entry "
-                    + "\(former.index.rawValue), which does as well, is not agreed")
+                "one membership change",
+                "the log of \(process.node.name) changes membership at entry \(index.rawValue) while entry "
+                    + "\(former.index.rawValue), an earlier change, is uncommitted")
         }
         records[place].change = index > node.memoryBase.index ? node.entry(at: index).id : nil
     }
@@ -111,9 +111,9 @@ extension Invariants {
             else { return }
             world.fail(
                 "whole file",
-                "\(process.node.name) starts on a file of which page \(bad) has changed")
+                "\(process.node.name) started on a file whose page \(bad) is corrupt")
         } catch {
-            world.fail("whole file", "\(process.node.name) can't read its file: \(error)")
+            world.fail("whole file", "\(process.node.name) cannot read its file: \(error)")
         }
     }
 }

@@ -37,7 +37,7 @@ extension Invariants {
         guard compacted == writer.take() else {
             return world.fail(
                 "hash of the content",
-                "HashKV of \(first.node.name) at revision \(revision) is not that of its keys")
+                "HashKV of \(first.node.name) at revision \(revision) does not match its keys")
         }
         // HashKV passes over what should be gone, and all members have the same of it.
         guard let left = try first.compactedRows(), left.changes != left.keys || left.deletions > 0
@@ -61,7 +61,8 @@ extension Invariants {
                 limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
             }
             guard world.now < limit else {
-                return world.fail("compacted rows", "all is quiet, but a compaction does not end")
+                return world.fail(
+                    "compacted rows", "a compaction does not finish on an idle cluster")
             }
             let pause: UInt64 = next == nil ? .milliseconds(1) : .milliseconds(100)
             world.run(until: world.now.after(microseconds: pause))

@@ -53,16 +53,16 @@ extension Invariants {
         if !isKept, node.role == .leader, records[place].leading.term == node.term.rawValue {
             world.fail(
                 "leaders only append",
-                "\(process.node.name) leads in term \(node.term.rawValue), and has cut entry "
-                    + "\(former.index.rawValue) off its log or replaced it")
+                "\(process.node.name) leads in term \(node.term.rawValue) and truncated or replaced entry "
+                    + "\(former.index.rawValue) of its log")
         }
         // Behind a cut only what was committed before is known to be as it was.
         let same = isKept ? former.index : min(LogIndex(records[place].commit), node.last.index)
         guard let found = known.take(node, after: max(same, node.memoryBase.index)) else { return }
         world.fail(
             "log matching",
-            "entry \(found.index.rawValue) of term \(found.term.rawValue) follows another one on "
-                + "\(process.node.name) than where it was seen first")
+            "entry \(found.index.rawValue) of term \(found.term.rawValue) has a different predecessor on "
+                + "\(process.node.name) than where it was first seen")
     }
 }
 

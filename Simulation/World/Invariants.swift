@@ -133,8 +133,8 @@ final class Invariants {
         }
         world.fail(
             "read index",
-            "\(node.name) answers with entry \(index.rawValue) a read that was asked for when entry "
-                + "\(agreed) was agreed")
+            "\(node.name) returned read index \(index.rawValue) for a read that began after entry "
+                + "\(agreed) was committed")
     }
 
     private func vote(_ node: SimulatedNode, _ term: UInt64, for candidate: UInt64) {
@@ -160,8 +160,8 @@ final class Invariants {
         let applied = process.status.applied
         if let wake = replica.nextWake, wake <= replica.now {
             world.fail(
-                "no turn for nothing",
-                "\(process.node.name) has had its turn and wants the next at once, for something of "
+                "busy loop",
+                "\(process.node.name) requests another turn immediately, for a deadline that passed "
                     + "\(replica.now.since(wake)) ms ago")
         }
         checkTerm(process)
@@ -171,7 +171,7 @@ final class Invariants {
         if commit < records[place].commit || applied < records[place].applied {
             world.fail(
                 "progress",
-                "\(process.node.name) went back: commit \(records[place].commit) to \(commit), "
+                "\(process.node.name) regressed: commit \(records[place].commit) to \(commit), "
                     + "applied \(records[place].applied) to \(applied)")
         }
         let first = process.store.log.firstIndex
@@ -255,7 +255,7 @@ final class Invariants {
         guard !isCounted else { return }
         world.fail(
             "a quorum commits",
-            "\(process.node.name) commits entry \(commit.rawValue), which no quorum of its members has"
+            "\(process.node.name) commits entry \(commit.rawValue), which is not stored on a quorum"
         )
     }
 
@@ -291,8 +291,8 @@ final class Invariants {
             if index > agreedBefore, !known.isUnchanged(entry, hash: hash) {
                 world.fail(
                     "log matching",
-                    "entry \(index) of \(process.node.name), term \(entry.id.term.rawValue), is not what "
-                        + "was seen of it first")
+                    "entry \(index) of \(process.node.name), term \(entry.id.term.rawValue), differs from "
+                        + "the copy that was first seen")
             }
             note(hash, of: index, in: &entries, place) { other in
                 world.fail(

@@ -1,10 +1,10 @@
-// RandomStream.swift: chance in the world, all of it from one seed.
-// Belongs here: the streams and what can be drawn. Never here: what is decided by it.
-// Each purpose has a stream of its own, so that one more draw in one disturbs no other.
+// RandomStream.swift: the PRNG streams of a world, all derived from one seed.
+// Belongs here: the streams and their distributions. Never here: the decisions based on them.
+// Each purpose has its own stream, so an extra draw in one does not affect the others.
 
 import Raft
 
-/// One stream of chance.
+/// A deterministic stream of pseudorandom numbers.
 public struct RandomStream: Sendable {
     /// What a stream decides.
     enum Purpose: UInt64, Sendable {

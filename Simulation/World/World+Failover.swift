@@ -29,9 +29,9 @@ extension World {
         }
         run(until: began.after(microseconds: noticingMax(timeout)), unless: isNoticed)
         guard failure == nil else { return }
-        let what = "\(leader.name) led and died, and after"
+        let what = "leader \(leader.name) was killed, and after"
         guard isNoticed() else {
-            return fail("failover", "\(what) \(noticingMax(timeout)) us nobody stands for election")
+            return fail("failover", "\(what) \(noticingMax(timeout)) us no member has campaigned")
         }
         run(until: began.after(microseconds: replacingMax(timeout))) { isServed }
         guard failure == nil else { return }
@@ -48,7 +48,7 @@ extension World {
         askForWrite([node.place]) { isServed = true }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { isServed }
         guard failure == nil, !isServed else { return }
-        fail("failover", "\(node.name) was started again, and does not serve")
+        fail("failover", "\(node.name) was restarted but does not serve requests")
     }
 
     /// The leader, if its death is all that the others would have to cope with: they follow it, and have its whole log

@@ -74,7 +74,7 @@ extension World {
         for place in core { askForRead(place) { silent.removeAll { $0 == place } } }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { silent.isEmpty }
         guard failure == nil, !silent.isEmpty else { return }
-        failLiveness("machines \(silent) answered no read", core)
+        failLiveness("machines \(silent) did not respond to a read", core)
     }
 
     /// Reads all keys on a machine, again and again until it answers or turns out to have no vote.
@@ -186,7 +186,7 @@ extension World {
         // Members that contradict each other never agree: what each of them holds is judged.
         guard judges != .ownChecks else { return judge() }
         if let organiser, !organiser.isShaped {
-            return fail("declared number", organiser.state)
+            return fail("desired cluster size", organiser.state)
         }
         let places = nodes.filter { !$0.isRetired }.map { node in
             "\(node.name) at \(node.process?.status.applied ?? 0)"
@@ -232,7 +232,7 @@ extension World {
             guard now < limit else {
                 return fail(
                     "convergence",
-                    "\(setup.livenessMicroseconds / 1_000_000) s after the last question the store still changes, "
+                    "\(setup.livenessMicroseconds / 1_000_000) s after the last request the store still changes, "
                         + "or members differ: revision \(finalRevision) follows \(revision)")
             }
             revision = finalRevision
@@ -247,7 +247,7 @@ extension World {
         while failure == nil, now < end, !isConverged { run(until: now.after(microseconds: 500)) }
         guard failure == nil, isConverged else {
             return fail(
-                "convergence", "members are never at the same entry, though nothing is asked")
+                "convergence", "members of an idle cluster never reach the same entry")
         }
         clients.settle(revision)
         var place = 0
@@ -273,7 +273,7 @@ extension World {
             askChecks(contents)
             try invariants.checkHashes()
         } catch {
-            fail("content", "the content of n\(place) can't be read at the end: \(error)")
+            fail("content", "the content of n\(place) cannot be read at the end: \(error)")
         }
     }
 

@@ -51,7 +51,7 @@ extension World {
             let answer = try MemberAddResponse(decoding: bytes)
             begin(node, as: answer.added.id, among: answer.members)
         } catch {
-            fail("codec", "the answer to a member without data can't be read: \(error)")
+            fail("codec", "the response to a member without data cannot be read: \(error)")
         }
     }
 

@@ -19,7 +19,7 @@ extension World {
         }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { left == 0 }
         guard failure == nil, left > 0 else { return }
-        fail("service", "all is healed, but \(left) members do not serve")
+        fail("service", "\(left) members do not serve after all faults were healed")
     }
 
     /// A client reads all keys: what calls of unknown outcome did shows in their revisions.
@@ -29,7 +29,7 @@ extension World {
         ask(node, [.range(RangeRead(.everything))]) { isRead = true }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { isRead }
         guard failure == nil, !isRead else { return }
-        fail("service", "all is healed, but \(node.name) does not serve")
+        fail("service", "\(node.name) does not serve after all faults were healed")
     }
 
     /// Waits while leases end, and then asks of each that was ever granted how long it has yet: those without keys
@@ -63,7 +63,7 @@ extension World {
         guard failure == nil, left > 0 else { return }
         fail(
             "service",
-            "all is healed, but \(node.name) does not say what is left of \(left) leases")
+            "all faults are healed, but \(node.name) does not report the TTL of \(left) leases")
     }
 
     /// More than any wait for the leases of clients takes.
@@ -78,7 +78,7 @@ extension World {
             run(until: min(end, now.after(microseconds: .seconds(1)))) { !clients.awaitsProgress }
         } while clients.awaitsProgress && now < end
         guard clients.awaitsProgress else { return }
-        fail("service", "all is quiet, but a watch was not told how far it has seen everything")
+        fail("service", "a watch on an idle cluster got no response to a progress request")
     }
 
     /// Watches that want that are told the same from time to time, though nobody asks (W14).
@@ -89,7 +89,7 @@ extension World {
             .milliseconds(4 * setup.progressMilliseconds) + .seconds(1) + delayMax
         run(until: now.after(microseconds: patience)) { !clients.awaitsNotice }
         guard failure == nil, clients.awaitsNotice else { return }
-        fail("service", "all is quiet, but a watch is not told so from time to time, as it wants")
+        fail("service", "a watch on an idle cluster gets no periodic progress notifications")
     }
 
     /// What an election and the slowest packets add to anything.
@@ -135,7 +135,7 @@ extension World {
                 }
                 return fail(
                     "service",
-                    "all is healed, but \(node.name) did not answer \(question.method): \(outcome)")
+                    "all faults are healed, but \(node.name) failed \(question.method): \(outcome)")
             }
             var rest = questions.dropFirst()
             if case .leaseGrant(let id, _) = response.body {

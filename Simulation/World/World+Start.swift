@@ -28,7 +28,7 @@ extension World {
             try directory.createLog(segmentBytes: setup.segmentBytes)
             return true
         } catch {
-            note(.ended, node.place, 1, 0, "can't open: \(error)")
+            note(.ended, node.place, 1, 0, "cannot open: \(error)")
             return false
         }
     }

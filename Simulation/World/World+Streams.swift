@@ -21,7 +21,9 @@ extension World {
         guard process.takesCalls, !process.status.isLearner, process.node.disk.isSound,
             !isLeaderMissing
         else { return }
-        fail("stream end", "\(process.node.name) ends a client's watches for no reason: \(status)")
+        fail(
+            "stream end",
+            "\(process.node.name) closed a watch stream without a valid reason: \(status)")
     }
 
     /// A member has lost its leader: unless one comes, streams have to end whose clients need one.
@@ -41,7 +43,7 @@ extension World {
             fail(
                 "stream end",
                 "\(process.node.name) has had no leader for \(Self.leaderlessTimeoutsMax) election "
-                    + "timeouts, and keeps watches open whose clients need one")
+                    + "timeouts, but keeps watches open that require a leader")
         }
     }
 }

@@ -297,11 +297,13 @@ public final class World {
             if node.disk.operationsLeft == 0 { return plan.losePowerAtStart(node) }
             marks.reach(.openFailed)
             node.disk.processEnded()
-            note(.ended, node.place, 1, 0, "can't open: \(error)")
+            note(.ended, node.place, 1, 0, "cannot open: \(error)")
             let damaged = node.disk.damagedFiles
             if error.isDamage, node.mayRefuse(damaged) { return giveUp(node) }
             if !isExplained(error, by: node.disk, hasData: hasData) {
-                fail("open", "\(node.name) can't open its store: \(error); damaged are \(damaged)")
+                fail(
+                    "open",
+                    "\(node.name) cannot open its store: \(error); corrupt files: \(damaged)")
             }
             startLater(node, after: .seconds(1))
         }
@@ -382,7 +384,7 @@ extension World {
             let mayBeBehind = !node.disk.isSound || process.fetchPlan.isFetching
             process.close(startsAnew: false)
             guard !mayBeBehind, !process.isFileComplete else { return }
-            fail("stop", "\(node.name) was stopped, and its file lacks some of what is agreed")
+            fail("stop", "\(node.name) shut down, but its database file lacks committed entries")
         }
     }
 }

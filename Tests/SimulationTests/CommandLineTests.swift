@@ -60,16 +60,16 @@ struct CommandLineTests {
         let folder = try Folder("workload kv\nwrokload kv\n")
         let missing = "\(folder.path)/missing.txt"
         let mistakes = [
-            (["--scenario", folder.scenario], "\(folder.scenario):2: unknown word `wrokload`"),
+            (["--scenario", folder.scenario], "\(folder.scenario):2: unknown keyword `wrokload`"),
             (["--seed", "seven"], "--seed needs a whole number from 0"),
             (["--scenario", missing], "\(missing): no such file"),
             // Each scenario wrote over the file of the one before.
-            (["--seed", "1", "--trace", missing], "--trace is of one scenario"),
+            (["--seed", "1", "--trace", missing], "--trace applies to one scenario"),
             (
                 [
                     "--seed", "1", "--picture", missing, "--scenario", folder.scenario,
                     "--scenario", folder.scenario,
-                ], "--picture is of one scenario"
+                ], "--picture applies to one scenario"
             ),
         ]
         for (arguments, text) in mistakes {

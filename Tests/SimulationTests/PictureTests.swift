@@ -41,7 +41,7 @@ struct PictureTests {
 
         let html = Picture.html(of: world)
         #expect(html.contains("#\(held.message), held back</text>"))
-        #expect(html.contains("a fault stops its kind</text>"))
+        #expect(html.contains("dropped by a message filter</text>"))
     }
 
     @Test("picture: it leads to the moment at which a rule broke, not to where that was found")
@@ -56,7 +56,7 @@ struct PictureTests {
         for text in [
             "href='#quiet-broken'", "id='quiet-broken'", "id='whole-broken'", "class='reign'",
             "3.000000</text>", "n1 own 0 0 a word of mine</text>", "mine: &lt;broke&gt;</text>",
-            "lines from long after the rule broke are left out", " heartbeat #",
+            "lines from long after the violation are omitted", " heartbeat #",
         ] {
             #expect(html.contains(text), "\(text)")
         }

@@ -34,14 +34,14 @@ struct RunChangeTests {
             ("calm=1", "unknown part `calm`"),
             ("faults=earthquake", "unknown fault `earthquake`"),
             ("faults=", "unknown fault ``"),
-            ("faults=power:0", "`0` is no whole number from 1"),
-            ("faults=power:x", "`x` is no whole number"),
+            ("faults=power:0", "`0` is not an integer from 1"),
+            ("faults=power:x", "`x` is not an integer"),
             ("operations=7-3", "ends before it begins"),
-            ("operations=1,,2", "`` is no whole number"),
-            ("operations=-3", "`` is no whole number"),
-            ("workloads=kv", "`kv` is no whole number"),
-            ("ms=1s", "`1s` is no whole number"),
-            ("clients=99999999999", "is no whole number from 0 to 1000000000"),
+            ("operations=1,,2", "`` is not an integer"),
+            ("operations=-3", "`` is not an integer"),
+            ("workloads=kv", "`kv` is not an integer"),
+            ("ms=1s", "`1s` is not an integer"),
+            ("clients=99999999999", "is not an integer from 0 to 1000000000"),
         ])
     func wrong(_ text: String, _ complaint: String) {
         do {

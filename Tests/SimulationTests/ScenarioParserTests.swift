@@ -46,20 +46,20 @@ struct ScenarioParserTests {
     @Test(
         "scenario: a mistake is told with file and line",
         arguments: [
-            ("wrokload kv", "unknown word `wrokload`"),
+            ("wrokload kv", "unknown keyword `wrokload`"),
             ("workload kw", "unknown workload `kw`"),
             ("workload kv cleints=3", "no option `cleints`"),
             ("workload kv clients", "should be name=value"),
-            ("workload kv clients=many", "is no number"),
+            ("workload kv clients=many", "is not a valid number"),
             ("fault earthquake every 1s", "unknown fault `earthquake`"),
-            ("fault crash last 1s", "needs how often"),
-            ("fault crash every", "lacks its value"),
-            ("fault crash after 1s", "unknown word `after`"),
-            ("fault partition every 2s..10s", "how long it lasts: `last 500ms..5s`"),
-            ("fault crash every 2s last 0s", "how long it lasts: `last 500ms..5s`"),
+            ("fault crash last 1s", "needs an interval"),
+            ("fault crash every", "needs a value"),
+            ("fault crash after 1s", "unknown keyword `after`"),
+            ("fault partition every 2s..10s", "a duration: `last 500ms..5s`"),
+            ("fault crash every 2s last 0s", "a duration: `last 500ms..5s`"),
             ("fault jump every 2s", "how far the clock jumps: `last 500ms..5s`"),
-            ("fault relocate every 2s", "how long it lasts: `last 500ms..5s`"),
-            ("fault move every 2s last 1s", "fault move happens at once: leave `last` out"),
+            ("fault relocate every 2s", "a duration: `last 500ms..5s`"),
+            ("fault move every 2s last 1s", "fault move is instantaneous: remove `last`"),
             ("duration 5s..1s", "ends before it begins"),
             ("duration 5 6", "one value is expected"),
             ("members 0", "1 to 9 members"),
@@ -67,7 +67,7 @@ struct ScenarioParserTests {
             ("network speed=1s", "unknown setting `speed`"),
             ("faults some", "takes the word `all`"),
             ("network loss=101%", "100% at most"),
-            ("network loss=5ms", "a share such as"),
+            ("network loss=5ms", "a percentage such as"),
             ("network delay=5%", "a time such as"),
             ("duration 10", "a time such as"),
             ("duration 2d", "a time such as"),
@@ -81,7 +81,7 @@ struct ScenarioParserTests {
             ("workload auth think=0", "workload auth needs `think=1ms` or more"),
             ("workload auth users=0", "workload auth needs `users=1` or more"),
             ("workload kv put=0 get=0 txn=0 delete=0", "workload kv does nothing"),
-            ("chance often", "a share such as"),
+            ("chance often", "a percentage such as"),
         ])
     func wrong(_ line: String, _ complaint: String) {
         do {
@@ -91,6 +91,37 @@ struct ScenarioParserTests {
             #expect("\(error)".hasPrefix("x.txt:2: "))
             #expect("\(error)".contains(complaint), "\(error)")
         }
+    }
+
+    @Test("scenario: former keywords parse like their documented names")
+    func aliases() throws {
+        let documented = try ScenarioParser.parse(
+            """
+            workload kv
+            buggify 1%..2%
+            automatic-membership 50%
+            fault asymmetric every 1s last 2s
+            fault transfer every 3s
+            fault concurrent-churn every 4s
+            """, file: "x.txt")
+        let former = try ScenarioParser.parse(
+            """
+            workload kv
+            chance 1%..2%
+            organised 50%
+            fault deaf every 1s last 2s
+            fault move every 3s
+            fault rush every 4s
+            """, file: "x.txt")
+        #expect(documented.chance == 10_000...20_000)
+        #expect(documented.organised == 500_000...500_000)
+        let words: [FaultKeyword] = [.deaf, .move, .rush]
+        #expect(documented.rules.map(\.word) == words)
+        #expect(former.chance == documented.chance)
+        #expect(former.organised == documented.organised)
+        #expect(former.rules == documented.rules)
+        let change = try RunChange("faults=deaf,move:2")
+        #expect(change.description == "faults=asymmetric,transfer:2")
     }
 
     @Test("scenario: 0 is taken where it does no harm")
