@@ -62,7 +62,9 @@ package struct Expectation: Sendable, Equatable {
         } else {
             throw LabError("\"\(name)\" is no column and no outcome: \(Self.form)")
         }
-        guard let word = rest.popFirst(), let statistic = Statistic(rawValue: String(word)) else {
+        guard let word = rest.popFirst(),
+            let statistic = Statistic(rawValue: String(Keyword.statistic(word)))
+        else {
             throw LabError(
                 "after \"\(name)\" comes one of "
                     + Statistic.allCases.map(\.rawValue).joined(separator: ", "))

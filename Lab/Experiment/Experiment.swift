@@ -20,17 +20,20 @@ package struct Experiment: Sendable {
 
     /// The series that have all these labels.
     package func series(with labels: [Label]) -> [Int] {
-        series.indices.filter { place in
-            labels.allSatisfy { series[place].labels.contains($0) }
+        let wanted = Set(labels.map(\.canonical))
+        return series.indices.filter { place in
+            wanted.isSubset(of: series[place].labels.map(\.canonical))
         }
     }
 
     /// The series that another one is compared with: the same but for these labels.
     package func counterpart(of place: Int, with labels: [Label]) -> Int? {
-        let wanted = series[place].labels.map { label in
-            labels.first { $0.name == label.name } ?? label
+        let changed: [Label] = labels.map(\.canonical)
+        let own: [Label] = series[place].labels.map(\.canonical)
+        let wanted: [Label] = own.map { label in
+            changed.first { $0.name == label.name } ?? label
         }
-        return series.firstIndex { $0.labels == wanted }
+        return series.firstIndex { $0.labels.map(\.canonical) == wanted }
     }
 }
 

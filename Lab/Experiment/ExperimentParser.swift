@@ -86,7 +86,7 @@ package struct ExperimentParser {
     }
 
     private mutating func readSweep(_ words: [Substring]) throws(LabError) {
-        guard let name = words.first, Settings.names.contains(String(name)) else {
+        guard let name = words.first, Settings.names.contains(String(Keyword.setting(name))) else {
             throw LabError(
                 "\"sweep\" needs one of \(Settings.names.joined(separator: ", "))")
         }
@@ -94,11 +94,14 @@ package struct ExperimentParser {
         if words.contains("|") {
             values = words.dropFirst().split(separator: "|", omittingEmptySubsequences: false)
                 .map(Array.init)
-        } else if name == "fault", words.dropFirst() == ["all", "ways"] {
+        } else if name == "fault", words.count == 3, words[1] == "all",
+            Keyword.fault(words[2]) == "links"
+        {
             guard base.members <= 4 else {
                 throw LabError("\"all ways\" is for 4 members at most: more have millions")
             }
-            values = Fault.allWays(members: base.members).map { $0.split(separator: " ") }
+            values = Fault.allWays(members: base.members, keyword: String(words[2]))
+                .map { $0.split(separator: " ") }
         } else {
             values = words.dropFirst().map { [$0] }
         }
@@ -131,7 +134,8 @@ package struct ExperimentParser {
     private mutating func add(
         _ name: String, _ values: [(text: String, settings: [[Substring]])]
     ) throws(LabError) {
-        guard !sweeps.contains(where: { $0.name == name }) else {
+        let setting = Keyword.setting(name[...])
+        guard !sweeps.contains(where: { Keyword.setting($0.name[...]) == setting }) else {
             throw LabError("\"\(name)\" is swept twice")
         }
         for value in values where value.text.contains(",") {

@@ -4,7 +4,7 @@
 //   fault kill leader after heartbeat
 //   fault stop 5s leader
 //   fault disk +100ms leader for 10s
-//   fault ways 011/101/110 for 1m
+//   fault links 011/101/110 for 1m
 //   fault hub 2
 
 import Raft
@@ -116,14 +116,14 @@ package struct Fault: Hashable, Sendable {
         _ rest: inout ArraySlice<Substring>, lasts: inout Span?
     ) throws(LabError) -> Kind {
         guard let word = rest.popFirst() else { throw LabError("a fault is one of \(form)") }
-        switch word {
+        switch Keyword.fault(word) {
         case "none": return .none
         case "kill": return .kill
         case "power": return .power
         case "cut": return .cut
-        case "deaf": return .deaf
-        case "mute": return .mute
-        case "move": return .move
+        case "cut-inbound": return .deaf
+        case "cut-outbound": return .mute
+        case "transfer": return .move
         case "restarts": return .restarts
         case "replace": return .replace
         case "stop":
@@ -137,7 +137,7 @@ package struct Fault: Hashable, Sendable {
                 throw LabError("\"disk\" needs the time that each write takes longer: disk +100ms")
             }
             return .disk(try Span(time.dropFirst()))
-        case "ways":
+        case "links":
             guard let matrix = rest.popFirst() else {
                 throw LabError("\"ways\" needs whom each member reaches: ways 011/101/110")
             }
@@ -186,7 +186,7 @@ package struct Fault: Hashable, Sendable {
     /// All directed graphs of so many members, each as the text of a fault.
     ///
     /// Those whose members only change places are there as well: the leader's place matters.
-    package static func allWays(members: Int) -> [String] {
+    package static func allWays(members: Int, keyword: String = "links") -> [String] {
         let pairs = members * (members - 1)
         return (0..<1 << pairs).map { number in
             var bit = pairs
@@ -197,7 +197,7 @@ package struct Fault: Hashable, Sendable {
                     return number >> bit & 1 == 1 ? "1" : "0"
                 }.joined()
             }
-            return "ways " + rows.joined(separator: "/")
+            return "\(keyword) " + rows.joined(separator: "/")
         }
     }
 }

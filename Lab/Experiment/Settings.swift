@@ -84,15 +84,16 @@ package struct Settings: Sendable, Equatable {
 
     /// The words that set something, in the order in which errors list them.
     package static let names = [
-        "world", "members", "way", "save", "tick", "heartbeat", "timeout", "suspicion", "prevote",
+        "world", "members", "latency", "fsync", "tick", "heartbeat", "timeout", "detection",
+        "prevote",
         "checkquorum", "logs", "fault", "clients", "reads", "pace", "length",
     ]
 
     /// Sets what a line names.
     package mutating func set(_ name: Substring, _ words: [Substring]) throws(LabError) {
-        switch name {
-        case "way": way = try Spread(words)
-        case "save": save = try Spread(words)
+        switch Keyword.setting(name) {
+        case "latency": way = try Spread(words)
+        case "fsync": save = try Spread(words)
         case "fault": fault = try Fault(words)
         default:
             guard words.count == 1, let word = words.first else {
@@ -103,7 +104,7 @@ package struct Settings: Sendable, Equatable {
     }
 
     private mutating func set(_ name: Substring, _ word: Substring) throws(LabError) {
-        switch name {
+        switch Keyword.setting(name) {
         case "world":
             world = try Self.choice(word, of: WorldKind.allCases.map { ($0.rawValue, $0) })
         case "members": members = try Self.count(word, 1...9)
@@ -112,7 +113,7 @@ package struct Settings: Sendable, Equatable {
             heartbeat =
                 word.hasSuffix("%") ? .percent(try Percent.read(word)) : .span(try Span(word))
         case "timeout": try setTimeout(word)
-        case "suspicion": suspicion = word == "off" ? nil : try Span(word)
+        case "detection": suspicion = word == "off" ? nil : try Span(word)
         case "prevote": prevote = try Self.choice(word, of: Self.switches)
         case "checkquorum": checkquorum = try Self.choice(word, of: Self.switches)
         case "logs": logsDiffer = try Self.choice(word, of: [("equal", false), ("differ", true)])

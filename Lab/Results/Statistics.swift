@@ -7,13 +7,13 @@ package enum Statistic: String, Sendable, CaseIterable {
     case none
     /// Trials with a value above zero, as a share; of an outcome those that ended so.
     case share
-    case least
+    case least = "min"
     case mean
     case median
     case p90
     case p99
     case p999 = "p99.9"
-    case most
+    case most = "max"
 
     /// The part of all trials that is not above it, in thousandths; nil for those that are no quantile.
     var rank: Int? {
