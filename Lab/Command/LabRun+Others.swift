@@ -4,7 +4,7 @@
 extension LabRun {
     /// Has the simulator's program run a series: it has the whole server.
     mutating func askSimulator(_ place: Int, _ progress: String) throws(LabError) {
-        System.progress(progress + ", by the simulator")
+        System.progress(progress + ", in the simulator")
         let program = System.variable("MARTLET_SIM") ?? ".build-sim/release/martlet-sim"
         let labels = experiment.series[place].labels.map(\.description).joined(separator: ",")
         let part = "\(folder)/server-\(place + 1)"
@@ -16,10 +16,10 @@ extension LabRun {
         if let world = options.world { arguments += ["--world", world.rawValue] }
         guard let status = System.run(program, arguments) else {
             throw LabError(
-                "world server needs \(program), which `make sim-build` makes; MARTLET_SIM names another one"
+                "world server needs \(program); run `make sim-build`, or set MARTLET_SIM to its path"
             )
         }
-        guard status == 0 else { throw LabError("\(program) ended with status \(status)") }
+        guard status == 0 else { throw LabError("\(program) exited with status \(status)") }
         try merge(part)
     }
 
@@ -27,15 +27,15 @@ extension LabRun {
     mutating func runProcesses(_ place: Int, _ progress: String) throws(LabError) {
         let settings = experiment.series[place].settings
         let seconds = seeds.count * (settings.length.microseconds / 1_000_000 + 3)
-        System.progress("\(progress): real members, \(seconds) s")
+        System.progress("\(progress): real processes, about \(seconds) s")
         let output = "\(folder)/processes-\(place + 1).txt"
         let arguments = try Self.arguments(settings, seeds)
         guard let status = System.run("Tests/Conformance/as_root.sh", arguments, output: output)
         else {
-            throw LabError("world processes runs from the root of the repository")
+            throw LabError("world processes must be run from the repository root")
         }
         guard status == 0 else {
-            throw LabError("Lab/Processes/trials.py ended with status \(status)")
+            throw LabError("Lab/Processes/trials.py exited with status \(status)")
         }
         let log = try ProcessLog(try System.read(output), settings)
         for trial in log.trials(&timelines[place]) { table.add(trial, series: place) }
@@ -50,7 +50,7 @@ extension LabRun {
         try settings.checkForMembers()
         guard settings.suspicion == nil || settings.timeout == .seconds(1) else {
             throw LabError(
-                "a real member that is given a timeout suspects nobody: \"suspicion off\", or a timeout of 1s+1s"
+                "a custom timeout disables fast failover in real members; use \"detection off\" or \"timeout 1s+1s\""
             )
         }
         func seconds(_ span: Span) -> String { Decimal.text(thousandths: span.microseconds / 1000) }
@@ -77,7 +77,7 @@ extension LabRun {
         if let lasts = settings.fault.lasts { result += ["--lasts", seconds(lasts)] }
         switch settings.fault.kind {
         case .disk, .replace, .hub:
-            throw LabError("world processes can't do \"\(settings.fault.text)\"")
+            throw LabError("world processes does not support \"\(settings.fault.text)\"")
         case .ways(let rows):
             let matrix = rows.map { $0.map { $0 ? "1" : "0" }.joined() }.joined(separator: "/")
             result += ["--fault", "ways", "--ways", matrix]

@@ -19,7 +19,8 @@ struct LabRun {
         experiment = try ExperimentParser.parse(try System.read(file), file: file)
         if let world = options.world {
             guard !experiment.sweeps.contains("world") else {
-                throw LabError("\(file) sweeps worlds: --only world=\(world.rawValue) picks one")
+                throw LabError(
+                    "\(file) sweeps worlds: use --only world=\(world.rawValue) to select one")
             }
             for place in experiment.series.indices {
                 experiment.series[place].settings.world = world
@@ -69,7 +70,7 @@ struct LabRun {
         for (name, text) in files { try System.write(text, toFile: "\(folder)/\(name)") }
         guard !options.isPart else { return true }
         System.say("\n" + summary.text)
-        System.say("in \(folder): " + files.map { $0.0 }.joined(separator: ", "))
+        System.say("results in \(folder): " + files.map { $0.0 }.joined(separator: ", "))
         return summary.missed == 0
     }
 
@@ -129,9 +130,9 @@ struct LabRun {
             let result = world.run()
             return (result.trial, result.timeline)
         case .server:
-            guard let server else { throw LabError("this program has no world server") }
+            guard let server else { throw LabError("this program cannot run world server") }
             return try server(settings, seed, timeline)
-        case .processes: throw LabError("trials of world processes have no seed that fixes them")
+        case .processes: throw LabError("trials in world processes are not deterministic")
         }
     }
 
@@ -140,12 +141,12 @@ struct LabRun {
         let places = experiment.series(with: labels)
         guard let place = places.first, places.count == 1 else {
             throw LabError(
-                "--show needs one series, and \(places.count) have these labels: "
+                "--show needs exactly one series, but \(places.count) match; the series are: "
                     + experiment.series.prefix(20).map(\.name).joined(separator: "; "))
         }
         let series = experiment.series[place]
         guard series.settings.world == .core else {
-            throw LabError("--show shows trials of world core; --world core does so for others")
+            throw LabError("--show supports only world core; add --world core")
         }
         var world = CoreWorld(series.settings, seed: seed, isDrawn: true)
         let result = world.run()
@@ -153,7 +154,7 @@ struct LabRun {
             System.say(picture.text)
             try System.makeFolder(folder)
             try System.write(picture.svg, toFile: folder + "/trial.svg")
-            System.say("as a picture: \(folder)/trial.svg")
+            System.say("sequence diagram: \(folder)/trial.svg")
         }
         System.say(table.header)
         System.say(table.row(result.trial, series: place))

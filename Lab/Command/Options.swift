@@ -23,17 +23,18 @@ struct Options {
     var output: String?
 
     static let help = """
-        martlet-lab EXPERIMENT.txt: runs an experiment on failover, and says what came out.
-          --trials N        so many trials in each series, with seeds from 1 on
-          --seeds 1..500    the trials with these seeds
-          --only LABELS     only the series with these labels, as in timeout=150ms+5ms
-          --world WORLD     core, server or processes, whatever the file says
-          --out DIR         where the results go (EXPERIMENT.lab)
-          --merge DIR...    no trials: puts the results of several runs of the experiment together
-          --show LABELS,seed=N   one trial, step by step
-        Results are trials.csv, summary.txt and figure.svg.
-        Status 0: all is as expected; 1: not all; 2: the experiment or the command line can't be used.
-        Documentation/Lab.md tells how to write an experiment.
+        Usage: martlet-lab EXPERIMENT.txt [FLAGS]
+        Runs a failover experiment and reports the results.
+          --trials N             Run N trials per series, with seeds 1 to N.
+          --seeds 1..500         Run the trials with these seeds.
+          --only LABELS          Run only the series with these labels, such as timeout=150ms+5ms.
+          --world WORLD          Override the file's world: core, server or processes.
+          --out DIR              Write the results to DIR (default: EXPERIMENT.lab).
+          --merge DIR...         Merge the results of earlier runs instead of running trials.
+          --show LABELS,seed=N   Trace one trial step by step.
+        The results are trials.csv, summary.txt and figure.svg.
+        Exit status: 0 if all expectations are met, 1 if not, 2 if the experiment cannot be run.
+        Documentation/Lab.md describes the format of experiment files.
         """
 
     init(_ arguments: [String]) throws(LabError) {
@@ -52,26 +53,26 @@ struct Options {
             case "--world":
                 let name = try Self.value(word, &rest)
                 guard let kind = WorldKind(rawValue: name) else {
-                    throw LabError("\"\(name)\" is no world: core, server or processes")
+                    throw LabError("unknown world \"\(name)\"; use core, server or processes")
                 }
                 world = kind
             case "--merge":
                 let folders = rest.prefix { !$0.hasPrefix("--") }
-                guard !folders.isEmpty else { throw LabError("--merge needs folders") }
+                guard !folders.isEmpty else { throw LabError("--merge needs directories") }
                 merged += folders
                 rest = rest.dropFirst(folders.count)
             case "--part": isPart = true
             case "--show": try readShown(try Self.value(word, &rest))
             case _ where word.hasPrefix("-"):
-                throw LabError("\(word) is no flag; --help lists them")
+                throw LabError("unknown flag \(word); see --help")
             default:
                 guard file == nil else {
-                    throw LabError("one experiment at a time, not \(word) too")
+                    throw LabError("unexpected argument \(word); give only one experiment file")
                 }
                 file = word
             }
         }
-        guard file != nil else { throw LabError("which experiment? --help tells more") }
+        guard file != nil else { throw LabError("no experiment file given; see --help") }
     }
 
     private static func value(
@@ -96,7 +97,7 @@ struct Options {
         var labels: [Label] = []
         for part in text.split(whereSeparator: { $0 == "," || $0 == " " }) {
             guard let label = Label(part) else {
-                throw LabError("\"\(part)\" is no label, such as timeout=150ms+5ms")
+                throw LabError("\"\(part)\" is not a label such as timeout=150ms+5ms")
             }
             labels.append(label)
         }

@@ -64,7 +64,7 @@ package enum System {
         let bytes = Array(text.utf8)
         let written = bytes.withUnsafeBytes { fwrite($0.baseAddress, 1, $0.count, file) }
         guard fclose(file) == 0, written == bytes.count else {
-            throw LabError("\(path) can't be written")
+            throw LabError("cannot write \(path)")
         }
     }
 

@@ -1,8 +1,8 @@
-// EventSchedule.swift: what will happen, in the order in which it will.
+// EventSchedule.swift: a priority queue of future events, ordered by virtual time.
 // Belongs here: the queue. Never here: what events do (CoreWorld.swift).
-// Events of one moment happen in the order in which they were added.
+// Events with the same time run in insertion order.
 
-/// Events by time.
+/// A queue that returns the earliest event first.
 struct EventSchedule<Event> {
     private struct Place {
         var time: Int

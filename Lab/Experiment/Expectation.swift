@@ -60,13 +60,13 @@ package struct Expectation: Sendable, Equatable {
         } else if let outcome = Outcome(rawValue: String(name)) {
             subject = .outcome(outcome)
         } else {
-            throw LabError("\"\(name)\" is no column and no outcome: \(Self.form)")
+            throw LabError("\"\(name)\" is not a column or an outcome; usage: \(Self.form)")
         }
         guard let word = rest.popFirst(),
             let statistic = Statistic(rawValue: String(Keyword.statistic(word)))
         else {
             throw LabError(
-                "after \"\(name)\" comes one of "
+                "\"\(name)\" must be followed by one of "
                     + Statistic.allCases.map(\.rawValue).joined(separator: ", "))
         }
         self.statistic = statistic
@@ -84,7 +84,9 @@ package struct Expectation: Sendable, Equatable {
                 value = .series(try Label.read(&rest))
             }
         } else {
-            guard let text = rest.popFirst() else { throw LabError("a value is missing") }
+            guard let text = rest.popFirst() else {
+                throw LabError("the expectation needs a value")
+            }
             value = .number(try Self.number(text, subject, statistic))
         }
         if rule == .shown, rest.first == "within", rest.count == 2, let share = rest.last {
@@ -92,12 +94,12 @@ package struct Expectation: Sendable, Equatable {
             rest = []
         }
         guard rest.isEmpty else {
-            throw LabError("\"\(rest.joined(separator: " "))\" does not end an expectation")
+            throw LabError("unexpected \"\(rest.joined(separator: " "))\" after the expectation")
         }
     }
 
     private static let form =
-        "expect [SWEEP=VALUE ...] COLUMN FIGURE VALUE [within 20%], or \"under\" or \"over\" before the value"
+        "expect [SWEEP=VALUE ...] COLUMN STATISTIC VALUE [within 20%], or \"under\" or \"over\" before the value"
 
     private static func number(
         _ text: Substring, _ subject: Subject, _ statistic: Statistic
@@ -106,7 +108,7 @@ package struct Expectation: Sendable, Equatable {
         case .time: return try Span(text).microseconds
         case .share: return Int((try Percent.read(text) * 1000).rounded())
         case .count:
-            guard let number = Int(text) else { throw LabError("\"\(text)\" is no number") }
+            guard let number = Int(text) else { throw LabError("\"\(text)\" is not an integer") }
             return number
         }
     }

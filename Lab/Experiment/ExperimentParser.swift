@@ -60,22 +60,26 @@ package struct ExperimentParser {
         case "expect": experiment.expectations.append(try Expectation(rest))
         case "trials":
             guard rest.count == 1, let count = Int(rest[0]), (1...10_000_000).contains(count) else {
-                throw LabError("\"trials\" takes one number above 0")
+                throw LabError("\"trials\" takes one number from 1 to 10000000")
             }
             experiment.trials = count
         case "show":
             for word in rest {
                 guard let column = Column(rawValue: String(word)) else {
                     throw LabError(
-                        "\"\(word)\" is none of "
+                        "\"\(word)\" is not one of "
                             + Column.allCases.map(\.rawValue).joined(separator: ", "))
                 }
                 experiment.shown.append(column)
             }
         case "timeline":
-            guard rest.count == 1 else { throw LabError("\"timeline\" takes the time of a slice") }
+            guard rest.count == 1 else {
+                throw LabError("\"timeline\" takes one interval, such as 20ms")
+            }
             let slice = try Span(rest[0])
-            guard slice > .zero else { throw LabError("a slice takes some time") }
+            guard slice > .zero else {
+                throw LabError("the timeline interval must be greater than 0")
+            }
             experiment.slice = slice
         default: try base.set(name, rest)
         }
@@ -98,7 +102,7 @@ package struct ExperimentParser {
             Keyword.fault(words[2]) == "links"
         {
             guard base.members <= 4 else {
-                throw LabError("\"all ways\" is for 4 members at most: more have millions")
+                throw LabError("\"all links\" supports at most 4 members; use \"hub\" for 5")
             }
             values = Fault.allWays(members: base.members, keyword: String(words[2]))
                 .map { $0.split(separator: " ") }
@@ -123,7 +127,7 @@ package struct ExperimentParser {
                 !sweeps[place].values.contains(where: { $0.text == value.text })
             else {
                 throw LabError(
-                    "a case needs a name of its own, without a comma: \"\(value.text)\"")
+                    "a case name must be unique and contain no comma: \"\(value.text)\"")
             }
             sweeps[place].values.append(value)
         } else {
@@ -139,7 +143,7 @@ package struct ExperimentParser {
             throw LabError("\"\(name)\" is swept twice")
         }
         for value in values where value.text.contains(",") {
-            throw LabError("a value can't have a comma: \"\(value.text)\"")
+            throw LabError("a value cannot contain a comma: \"\(value.text)\"")
         }
         sweeps.append(Sweep(name: name, values: values, line: line))
     }
@@ -175,12 +179,12 @@ package struct ExperimentParser {
         for expectation in experiment.expectations {
             guard !experiment.series(with: expectation.labels).isEmpty else {
                 let labels = expectation.labels.map(\.description).joined(separator: " ")
-                throw LabError("\(file): no series has \(labels), which an expectation names")
+                throw LabError("\(file): no series has \(labels), which an expectation refers to")
             }
             guard case .series(let other) = expectation.value else { continue }
             guard !other.isEmpty, !experiment.series(with: other).isEmpty else {
                 let labels = other.map(\.description).joined(separator: " ")
-                throw LabError("\(file): no series to compare with has \"\(labels)\"")
+                throw LabError("\(file): no series matches \"as \(labels)\"")
             }
         }
         if experiment.shown.isEmpty { experiment.shown = shownByDefault }

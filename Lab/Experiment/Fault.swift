@@ -86,30 +86,37 @@ package struct Fault: Hashable, Sendable {
             case "leader", "follower":
                 let named: Target = word == "leader" ? .leader : .follower
                 guard !hasTarget || (target != named && target != .both) else {
-                    throw LabError("a fault hits the leader and one follower at most")
+                    throw LabError("a fault can target at most the leader and one follower")
                 }
                 target = hasTarget ? .both : named
                 hasTarget = true
             case "and" where hasTarget: continue
             case "after", "at":
                 guard rest.popFirst() == "heartbeat" else {
-                    throw LabError("after \"\(word)\" in a fault comes \"heartbeat\"")
+                    throw LabError("\"\(word)\" must be followed by \"heartbeat\"")
                 }
                 when = word == "at" ? .atHeartbeat : .afterHeartbeat
             case "for":
-                guard let span = rest.popFirst() else { throw LabError("\"for\" needs a time") }
+                guard let span = rest.popFirst() else { throw LabError("\"for\" needs a duration") }
                 lasts = try Span(span)
             default:
-                throw LabError("\"\(word)\" is no part of a fault: \(Self.form)")
+                throw LabError("unexpected \"\(word)\" in a fault; expected \(Self.form)")
             }
         }
-        if kind == .stop, lasts == nil { throw LabError("\"stop\" needs a time: stop 5s leader") }
-        if kind == .move, target != .leader { throw LabError("only a leader can hand over") }
-        if kind == .replace, hasTarget { throw LabError("\"replace\" hits any member") }
+        if kind == .stop, lasts == nil {
+            throw LabError("\"stop\" needs a duration: stop 5s leader")
+        }
+        if kind == .move, target != .leader {
+            throw LabError("only the leader can transfer leadership")
+        }
+        if kind == .replace, hasTarget {
+            throw LabError("\"replace\" takes no target: it picks any member")
+        }
     }
 
     private static let form =
-        "kill, power, stop 5s, cut, deaf, mute, disk +100ms, move, restarts, replace, ways 011/101/110, hub 2 or none; "
+        "kill, power, stop 5s, cut, cut-inbound, cut-outbound, disk +100ms, transfer, restarts, replace, "
+        + "links 011/101/110, hub 2 or none; "
         + "then leader, follower or both with \"and\"; then \"after heartbeat\" or \"at heartbeat\"; then \"for 10s\""
 
     private static func readKind(
@@ -134,20 +141,20 @@ package struct Fault: Hashable, Sendable {
             return .stop
         case "disk":
             guard let time = rest.popFirst(), time.hasPrefix("+") else {
-                throw LabError("\"disk\" needs the time that each write takes longer: disk +100ms")
+                throw LabError("\"disk\" needs the latency to add to each write: disk +100ms")
             }
             return .disk(try Span(time.dropFirst()))
         case "links":
             guard let matrix = rest.popFirst() else {
-                throw LabError("\"ways\" needs whom each member reaches: ways 011/101/110")
+                throw LabError("\"links\" needs a connectivity matrix: links 011/101/110")
             }
             return .ways(try readWays(matrix))
         case "hub":
             guard let word = rest.popFirst(), let others = Int(word), others >= 0 else {
-                throw LabError("\"hub\" needs with how many others a member has both ways: hub 2")
+                throw LabError("\"hub\" needs a number of bidirectional links: hub 2")
             }
             return .hub(others)
-        default: throw LabError("\"\(word)\" is no fault: \(form)")
+        default: throw LabError("unknown fault \"\(word)\"; expected \(form)")
         }
     }
 
@@ -157,7 +164,7 @@ package struct Fault: Hashable, Sendable {
         }
         let isSquare = rows.allSatisfy { $0.count == rows.count }
         guard isSquare, text.allSatisfy({ "01/".contains($0) }) else {
-            throw LabError("\"\(text)\" is no matrix of 0 and 1 with as many rows as columns")
+            throw LabError("\"\(text)\" is not a square matrix of 0 and 1")
         }
         return rows
     }

@@ -76,8 +76,8 @@ package struct Settings: Sendable, Equatable {
             suspicion == nil || suspicion == usual
         else {
             throw LabError(
-                "whole members draw timeouts between the least and twice that, check their quorum, have equal logs, "
-                    + "ask a quorum for reads, and suspect a leader after \(usual) or never; a fault comes at any time"
+                "worlds server and processes need a timeout of the form T+T, checkquorum on, logs equal, "
+                    + "reads quorum, detection \(usual) or off, and a fault that is not tied to a heartbeat"
             )
         }
     }
@@ -97,7 +97,7 @@ package struct Settings: Sendable, Equatable {
         case "fault": fault = try Fault(words)
         default:
             guard words.count == 1, let word = words.first else {
-                throw LabError("\"\(name)\" takes one word")
+                throw LabError("\"\(name)\" takes one value")
             }
             try set(name, word)
         }
@@ -124,7 +124,8 @@ package struct Settings: Sendable, Equatable {
         case "length": length = try Span(word)
         default:
             throw LabError(
-                "\"\(name)\" sets nothing; known are \(Self.names.joined(separator: ", "))")
+                "\"\(name)\" is not a setting; the settings are \(Self.names.joined(separator: ", "))"
+            )
         }
     }
 
@@ -133,7 +134,7 @@ package struct Settings: Sendable, Equatable {
         let parts = word.split(separator: "+", omittingEmptySubsequences: false)
         guard parts.count == 2 else {
             throw LabError(
-                "a timeout is written as its least and what chance may add: 150ms+5ms, not \"\(word)\""
+                "a timeout is written as minimum+jitter, such as 150ms+5ms, not \"\(word)\""
             )
         }
         timeout = try Span(parts[0])
@@ -147,7 +148,7 @@ package struct Settings: Sendable, Equatable {
     ) throws(LabError) -> Value {
         for (name, value) in values where name == word { return value }
         throw LabError(
-            "\"\(word)\" is none of \(values.map(\.name).joined(separator: ", "))")
+            "\"\(word)\" is not one of \(values.map(\.name).joined(separator: ", "))")
     }
 
     private static func count(
@@ -155,45 +156,51 @@ package struct Settings: Sendable, Equatable {
     ) throws(LabError) -> Int {
         guard let number = Int(word), range.contains(number) else {
             throw LabError(
-                "\"\(word)\" is no number from \(range.lowerBound) to \(range.upperBound)")
+                "\"\(word)\" is not a number from \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
 
     /// Refuses what contradicts itself.
     package func check() throws(LabError) {
-        guard tick > .zero else { throw LabError("a tick takes no time") }
+        guard tick > .zero else { throw LabError("\"tick\" must be greater than 0") }
         guard heartbeatSpan >= tick else {
-            throw LabError("a heartbeat each \(heartbeatSpan) is less than a tick, \(tick)")
+            throw LabError(
+                "the heartbeat interval \(heartbeatSpan) is shorter than the tick \(tick)")
         }
         guard timeout > heartbeatSpan else {
             throw LabError(
-                "a timeout of \(timeout) is over before the next heartbeat, after \(heartbeatSpan)")
+                "a timeout of \(timeout) must exceed the heartbeat interval \(heartbeatSpan)")
         }
         if let suspicion {
             guard suspicion > Span(microseconds: 2 * heartbeatSpan.microseconds),
                 suspicion <= timeout, prevote, checkquorum
             else {
                 throw LabError(
-                    "suspicion needs more than two heartbeats, no more than the timeout, prevote and checkquorum"
+                    "\"detection\" must be over two heartbeats and at most the timeout, with prevote and checkquorum on"
                 )
             }
         }
         guard fault.kind != .replace || world == .server && members > 2 else {
             throw LabError(
-                "only world server has machines to replace others by, and only of three members or more"
+                "\"replace\" needs world server and at least 3 members"
             )
         }
         if case .ways(let rows) = fault.kind, rows.count != members {
-            throw LabError("\"ways\" has \(rows.count) rows for \(members) members")
+            throw LabError("\"links\" has \(rows.count) rows for \(members) members")
         }
         if case .hub(let others) = fault.kind {
             guard world == .core, members <= 5, others < members else {
-                throw LabError("\"hub\" is for world core, 5 members at most and fewer others")
+                throw LabError(
+                    "\"hub N\" needs world core, at most 5 members, and N below that count")
             }
         }
-        guard fault.target == .leader || members > 1 else { throw LabError("there is no follower") }
-        guard clients == 0 || pace > .zero else { throw LabError("the pace of clients is no time") }
-        guard length > .zero else { throw LabError("the cluster is watched for no time") }
+        guard fault.target == .leader || members > 1 else {
+            throw LabError("a single-node cluster has no follower")
+        }
+        guard clients == 0 || pace > .zero else {
+            throw LabError("\"pace\" must be greater than 0")
+        }
+        guard length > .zero else { throw LabError("\"length\" must be greater than 0") }
     }
 }

@@ -32,7 +32,7 @@ package struct Span: Hashable, Comparable, Sendable {
         let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
         let unit = text[digits.endIndex...]
         guard let number = Double(String(digits)), number.isFinite else {
-            throw LabError("\"\(text)\" is no time, such as 150ms, 1.5s or 10us")
+            throw LabError("\"\(text)\" is not a duration such as 150ms, 1.5s or 10us")
         }
         if unit.isEmpty, number == 0 {
             self = .zero
@@ -67,7 +67,7 @@ package struct Spread: Hashable, Sendable {
 
     /// Reads `2ms`, `2ms spread=10%` or `30ms..40ms`.
     package init(_ words: [Substring]) throws(LabError) {
-        guard let first = words.first else { throw LabError("a time is missing") }
+        guard let first = words.first else { throw LabError("a duration is missing") }
         if let dots = first.firstRange(of: "..") {
             let least = try Span(first[..<dots.lowerBound])
             let most = try Span(first[dots.upperBound...])
@@ -82,9 +82,9 @@ package struct Spread: Hashable, Sendable {
         if words.count == 2, words[1].hasPrefix("spread=") {
             percent = try Percent.read(words[1].dropFirst("spread=".count))
         } else if words.count > 1 {
-            throw LabError("\"\(words[1])\" does not follow a time; spread=10% may")
+            throw LabError("unexpected \"\(words[1])\"; only spread=N% may follow a duration")
         }
-        guard percent <= 100 else { throw LabError("a spread is 100% at most") }
+        guard percent <= 100 else { throw LabError("the maximum spread is 100%") }
         let half = Int((Double(middle.microseconds) * percent / 100).rounded())
         self.init(
             Span(microseconds: middle.microseconds - half),
@@ -108,7 +108,7 @@ package enum Percent {
     package static func read(_ text: some StringProtocol) throws(LabError) -> Double {
         guard text.hasSuffix("%"), let number = Double(String(text.dropLast())), number >= 0,
             number.isFinite
-        else { throw LabError("\"\(text)\" is no percentage, such as 10%") }
+        else { throw LabError("\"\(text)\" is not a percentage such as 10%") }
         return number
     }
 }

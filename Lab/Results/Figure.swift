@@ -58,7 +58,7 @@ package struct Figure {
 
     private func name(_ column: Column) -> String {
         switch column.unit {
-        case .time: "\(column), ms from the fault on"
+        case .time: "\(column), ms since the fault"
         case .share: "\(column), %"
         case .count: column.rawValue
         }
@@ -117,7 +117,7 @@ package struct Figure {
             top: drawing.height, height: Double(places.count) * 14 + 10,
             horizontal: horizontal, vertical: .linear(0...Double(places.count)))
         panel.left = 330
-        panel.frame(&drawing, name(column) + ": least, median, p99", "", hasSteps: false)
+        panel.frame(&drawing, name(column) + ": min, median, p99", "", hasSteps: false)
         for (number, place) in places.enumerated() {
             let row = Double(places.count - number) - 0.5
             let sample = Sample(trials[place], column)
@@ -146,7 +146,7 @@ package struct Figure {
                 top: drawing.height, height: 200, horizontal: .linear(first...last),
                 vertical: .linear(0...most * 1.05))
             panel.frame(
-                &drawing, "ms from the fault on", isWrite ? "writes a second" : "reads a second")
+                &drawing, "ms since the fault", isWrite ? "writes per second" : "reads per second")
             for (number, points) in rates.enumerated() {
                 let colour = Self.colours[number % Self.colours.count]
                 panel.line(&drawing, points, colour)

@@ -32,11 +32,11 @@ package struct ProcessLog {
         case ("served", 1) where last >= 0: entries[last].isServed = numbers[0] == 1
         case ("answer", 3) where last >= 0:
             guard words.count == 5, let kind = Column(rawValue: String(words[2])) else {
-                throw LabError("\"\(line)\" is no answer")
+                throw LabError("\"\(line)\" is not a valid response record")
             }
             entries[last].clients.note(
                 client: numbers[0], kind, began: numbers[1], ended: numbers[2])
-        default: throw LabError("\"\(line)\" is no line of a trial")
+        default: throw LabError("\"\(line)\" is not a valid trial record")
         }
     }
 

@@ -50,7 +50,7 @@ package struct Summary: Sendable {
             trials.contains { $0.contains { $0.outcome == outcome } }
         }
         guard ends != [.moved] else { return }
-        var rows = [["ended"] + ends.map(\.rawValue)]
+        var rows = [["outcome"] + ends.map(\.rawValue)]
         for (place, series) in experiment.series.enumerated() where !trials[place].isEmpty {
             rows.append(
                 [series.name]
@@ -67,7 +67,7 @@ package struct Summary: Sendable {
             }
         }
         guard !rows.isEmpty else { return }
-        text += Self.table([["expected", "of", "here", "wanted", ""]] + rows)
+        text += Self.table([["check", "series", "measured", "expected", ""]] + rows)
         if missed > 0 { text += "\(missed) of \(rows.count) missed\n" }
     }
 
@@ -121,7 +121,7 @@ package struct Summary: Sendable {
         case .shown: return "published"
         case _ where isMet: return "yes"
         case .within where trials[place].count < experiment.trials:
-            return "not in \(trials[place].count) of \(experiment.trials) trials"
+            return "inconclusive: \(trials[place].count) of \(experiment.trials) trials"
         case .within, .under, .over:
             missed += 1
             return "MISSED"
@@ -129,7 +129,7 @@ package struct Summary: Sendable {
     }
 
     private static func text(_ value: Int?, _ unit: Column.Unit) -> String {
-        value.map { unit.text($0, digits: unit == .share ? 2 : 1) + unit.sign } ?? "endless"
+        value.map { unit.text($0, digits: unit == .share ? 2 : 1) + unit.sign } ?? "infinite"
     }
 
     /// Columns side by side: the first one begins left, numbers end right.
@@ -142,7 +142,7 @@ package struct Summary: Sendable {
             var line = ""
             for (column, cell) in row.enumerated() {
                 let padding = String(repeating: " ", count: widths[column] - cell.count)
-                let isText = column == 0 || rows[0][0] == "expected"
+                let isText = column == 0 || rows[0][0] == "check"
                 line += (column == 0 ? "" : "  ") + (isText ? cell + padding : padding + cell)
             }
             while line.last == " " { line.removeLast() }

@@ -30,7 +30,7 @@ package enum TimelineTable {
     ) throws(LabError) {
         let lines = text.split(whereSeparator: \.isNewline)
         guard lines.first.map(String.init) == header(experiment) else {
-            throw LabError("\(file) is no timeline of \(experiment.name)")
+            throw LabError("\(file) is not a timeline of \(experiment.name)")
         }
         var read = timelines.map { $0?.empty }
         for (number, line) in lines.enumerated().dropFirst() {
@@ -41,7 +41,9 @@ package enum TimelineTable {
             }
             guard values.count == 4, cells.count == experiment.sweeps.count + 4,
                 let series = experiment.series.firstIndex(where: { $0.labels == labels })
-            else { throw LabError("\(file):\(number + 1): no slice of \(experiment.name)") }
+            else {
+                throw LabError("\(file):\(number + 1): not a timeline row of \(experiment.name)")
+            }
             read[series]?.set(
                 at: values[0], trials: values[1] / 1000, writes: values[2] / 1000,
                 reads: values[3] / 1000)

@@ -37,19 +37,19 @@ package struct TrialPicture: Sendable {
 
     private static func name(_ body: Message.Body) -> String {
         switch body {
-        case .preVoteRequest: "asks for a pre-vote"
+        case .preVoteRequest: "requests a pre-vote"
         case .preVoteAnswer(let granted): granted ? "grants a pre-vote" : "refuses a pre-vote"
-        case .voteRequest: "asks for a vote"
+        case .voteRequest: "requests a vote"
         case .voteAnswer(let granted): granted ? "votes" : "refuses a vote"
         case .append(_, let entries, _): "append of \(entries.count)"
         case .committed: "commit"
         case .appendAccepted: "accepts"
         case .appendRejected: "rejects"
         case .heartbeat: "heartbeat"
-        case .heartbeatAnswer: "answers a heartbeat"
-        case .readIndexRequest: "asks for a read index"
+        case .heartbeatAnswer: "heartbeat response"
+        case .readIndexRequest: "requests a read index"
         case .readIndexAnswer: "read index"
-        case .timeoutNow: "hands over"
+        case .timeoutNow: "transfers leadership"
         case .snapshotOffer: "offers a snapshot"
         }
     }
@@ -88,7 +88,7 @@ package struct TrialPicture: Sendable {
             [(line.time, number, false)] + (line.arrival.map { [($0, number, true)] } ?? [])
         }.sorted { ($0.0, $0.1) < ($1.0, $1.1) }
         var drawing = Drawing(width: Self.left + Double(members) * Self.laneWidth + 260)
-        drawing.title("ms from the fault on")
+        drawing.title("ms since the fault")
         let top = drawing.height + 20
         var rows: [Int: (sent: Double, came: Double?)] = [:]
         for (row, (time, number, isArrival)) in times.enumerated() {

@@ -58,7 +58,7 @@ package struct TrialTable: Sendable {
         let lines = text.split(whereSeparator: \.isNewline)
         guard let first = lines.first else { throw LabError("\(file) is empty") }
         guard first == header else {
-            throw LabError("\(file) has other columns than \(experiment.name) gives: \(first)")
+            throw LabError("\(file) does not have the columns of \(experiment.name): \(first)")
         }
         var commits: [String] = []
         let names = first.split(separator: ",")
@@ -67,7 +67,7 @@ package struct TrialTable: Sendable {
             guard cells.count == names.count, let trial = Self.trial(names, cells),
                 let series = series(names, cells)
             else {
-                throw LabError("\(file):\(number + 1): no trial of \(experiment.name)")
+                throw LabError("\(file):\(number + 1): not a trial of \(experiment.name)")
             }
             if !commits.contains(String(cells[2])) { commits.append(String(cells[2])) }
             trials[series].append(trial)

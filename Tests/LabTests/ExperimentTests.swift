@@ -79,7 +79,7 @@ import Testing
             ("sweep way 1ms\nsweep way 2ms", "some/test.txt:2: \"way\" is swept twice"),
             ("timeout 100ms+0ms\nheartbeat 200ms", "some/test.txt: all: a timeout of 100ms"),
             ("expect timeout=1s+1s led median 2s", "some/test.txt: no series has timeout=1s+1s"),
-            ("expect led middle 2s", "some/test.txt:1: after \"led\" comes"),
+            ("expect led middle 2s", "some/test.txt:1: \"led\" must be followed by"),
             ("trials 0", "some/test.txt:1: \"trials\""),
         ] {
             let error = #expect(throws: LabError.self) { try parse(text) }

@@ -41,7 +41,7 @@ import Testing
         experiment.trials = 4
         let summary = Summary(experiment, [trials])
         #expect(summary.missed == 1)
-        #expect(summary.text.contains("not in 3 of 4 trials"))
+        #expect(summary.text.contains("inconclusive: 3 of 4 trials"))
     }
 
     @Test("numbers as text are exact")
