@@ -5,14 +5,17 @@
 package struct Command: Sendable {
     /// Its words, "snapshot restore".
     package let words: [String]
+    /// Other one-word names, which the list of commands does not show.
+    package let aliases: [String]
     package let form: CommandForm
     let run: @Sendable (CommandFlags) throws(OfflineError) -> Void
 
     package init(
-        words: [String], form: CommandForm,
+        words: [String], aliases: [String] = [], form: CommandForm,
         run: @escaping @Sendable (CommandFlags) throws(OfflineError) -> Void
     ) {
         (self.words, self.form, self.run) = (words, form, run)
+        self.aliases = aliases
     }
 
     /// Runs it; returns the process's exit status.

@@ -14,7 +14,7 @@ extension Command {
 
     /// The lines of `--help` that name the commands.
     static let summary =
-        "commands that work on files; each has a --help of its own:\n"
+        "Commands (each has its own --help):\n"
         + all.map { "  martlet \($0.form.usage)" }.joined(separator: "\n")
 
     /// The command that the arguments begin with; nil if they are the server's flags.
@@ -26,6 +26,9 @@ extension Command {
         guard let first = arguments.first, !first.hasPrefix("-") else { return nil }
         for command in all where arguments.starts(with: command.words) {
             return (command, Array(arguments.dropFirst(command.words.count)))
+        }
+        for command in all where command.aliases.contains(first) {
+            return (command, Array(arguments.dropFirst()))
         }
         guard all.contains(where: { $0.words[0] == first }) else { return nil }
         throw .usage(summary)

@@ -1,4 +1,4 @@
-// MembersCommand.swift: commands about the members of a cluster that organises itself: found, scale, leave.
+// MembersCommand.swift: the commands for automatic membership: bootstrap, scale, leave.
 // Belongs here: their flags, and asking until it is done. Never here: what members answer (BootstrapParticipant.swift,
 // Executor+Joining.swift), how many a StatefulSet is to have (StatefulSet.swift).
 
@@ -12,9 +12,9 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// `martlet found`, `martlet scale` and `martlet leave`.
+/// `martlet bootstrap`, `martlet scale` and `martlet leave`.
 enum MembersCommand {
-    static let all = [found, scale, leave]
+    static let all = [bootstrap, scale, leave]
 
     /// Who asks is known as members know each other; variables count too, as a member's own has them.
     private static let shared = [
@@ -24,34 +24,36 @@ enum MembersCommand {
     ]
 
     private static func wait(_ text: String) -> CommandFlag {
-        CommandFlag("wait", default: text, "How long to try.")
+        CommandFlag("wait", default: text, "How long to keep retrying.")
     }
 
-    // MARK: found
+    // MARK: bootstrap
 
-    private static let found = Command(
-        words: ["found"],
+    private static let bootstrap = Command(
+        words: ["bootstrap"], aliases: ["found"],
         form: CommandForm(
-            usage: "found --members=HOST,HOST,HOST",
+            usage: "bootstrap --members=HOST,HOST,HOST",
             summary: """
-                Founds a cluster with exactly these members, which were started with --martlet-members and have no data.
-                Waits until all of them answer. Does nothing if they have a cluster: then those without data join it.
-                Fails if that cluster has no quorum.
-                Variables of members, as ETCD_PEER_CERT_FILE, count.
+                Bootstraps a cluster with exactly these initial members, which must have been started with
+                --martlet-members and without data. Waits until all of them respond. If they already have a
+                cluster, does nothing (members without data join it), or fails if that cluster has no quorum.
+                Reads the same environment variables as a member, such as ETCD_PEER_CERT_FILE.
+                "martlet found" is an alias of this command.
                 """,
             fileCount: 0,
             flags: [
                 CommandFlag(
-                    "members", default: "", "HOST[:PORT] or peer URL of each founder, once each."),
+                    "members", default: "",
+                    "HOST[:PORT] or peer URL of each initial member, once each."),
                 wait("5m"),
             ], shared: shared),
-        run: foundCluster)
+        run: bootstrapCluster)
 
-    private static func foundCluster(_ flags: CommandFlags) throws(OfflineError) {
+    private static func bootstrapCluster(_ flags: CommandFlags) throws(OfflineError) {
         let caller = try MemberCaller(flags)
         let words = MemberSeeds.words(of: flags.text("members"))
         guard !words.isEmpty, words.count <= ClusterLimits.membersMax else {
-            throw .usage("--members names the founders: HOST:PORT,HOST:PORT,HOST:PORT")
+            throw .usage("--members must list the initial members: HOST:PORT,HOST:PORT,HOST:PORT")
         }
         let seeds = try words.map { word throws(OfflineError) in try MemberSeeds(command: word) }
         var told = ""
@@ -72,7 +74,8 @@ enum MembersCommand {
                         "cluster \(cluster.idText) is already running: nothing was bootstrapped")
                 }
                 return Console.say(
-                    "founded \(cluster.idText) with \(seats.map(\.name).joined(separator: ", "))")
+                    "bootstrapped cluster \(cluster.idText) with \(seats.map(\.name).joined(separator: ", "))"
+                )
             case .refuse(let reason): throw .refused(reason)
             case .order(let letters):
                 for letter in letters {
@@ -102,8 +105,9 @@ enum MembersCommand {
         form: CommandForm(
             usage: "scale N",
             summary: """
-                Says how many members there are to be. Those beyond that leave one after the other, the last names
-                first; more may join. 0 takes the number back. Kubernetes needs no such word: see "martlet leave".
+                Sets the desired cluster size; 0 clears it. Surplus members leave one at a time, starting with
+                the last by name, and new members may join up to that size. Not needed on Kubernetes: see
+                "martlet leave".
                 """,
             fileCount: 1, flags: [wait("1m")], shared: shared),
         run: setNumber)
@@ -111,12 +115,12 @@ enum MembersCommand {
     private static func setNumber(_ flags: CommandFlags) throws(OfflineError) {
         guard let count = Int64(flags.files[0]),
             (0...Int64(ClusterLimits.membersMax)).contains(count)
-        else { throw .usage("N is a number of members, at most \(ClusterLimits.membersMax)") }
+        else { throw .usage("N must be a number of members, at most \(ClusterLimits.membersMax)") }
         let answer = try declare(.with { $0.count = count }, by: try MemberCaller(flags))
         let leaving =
             answer.beyond.isEmpty ? "" : "; to leave: \(answer.beyond.joined(separator: ", "))"
         Console.say(
-            "\(answer.members.count) members, \(count == 0 ? "any number" : "\(count)") declared\(leaving)"
+            "\(answer.members.count) members, desired size \(count == 0 ? "not set" : "\(count)")\(leaving)"
         )
     }
 
@@ -130,7 +134,7 @@ enum MembersCommand {
                 continue
             }
             guard let answer = DeclareMembersAnswer(valid: bytes) else {
-                throw .refused("the answer of a member can't be read")
+                throw .refused("cannot decode a member's response")
             }
             return answer
         }
@@ -143,22 +147,23 @@ enum MembersCommand {
         form: CommandForm(
             usage: "leave --if-beyond",
             summary: """
-                Waits until this member has left the cluster, if there are to be fewer; else does nothing. For the
-                preStop hook of a StatefulSet, whose number of replicas it reads with the pod's service account. If
-                time runs out, the leader removes the member later.
+                On scale-down, waits until this member has left the cluster; otherwise does nothing. Meant for
+                the preStop hook of a StatefulSet, whose replica count it reads with the pod's service account.
+                If it times out, the leader removes the member later.
                 """,
             fileCount: 0,
             flags: [
                 CommandFlag(
                     "if-beyond", default: "false",
-                    "Leave only if this member is beyond the declared number; has to be given."),
+                    "Leave only if this member is outside the desired cluster size. Required."),
                 wait("1m"),
             ], shared: shared),
         run: leaveCluster)
 
     private static func leaveCluster(_ flags: CommandFlags) throws(OfflineError) {
         guard try flags.boolean("if-beyond") else {
-            throw .usage("leave needs --if-beyond: members leave only where there are to be fewer")
+            throw .usage(
+                "leave needs --if-beyond: a member leaves only when the cluster is scaled down")
         }
         let caller = try MemberCaller(flags)
         // Less than nothing only asks.
@@ -170,7 +175,8 @@ enum MembersCommand {
                 request = wish.request
             } catch {
                 // The cluster may know more, and its leader goes on looking.
-                Console.warn("martlet: the number of replicas can't be read: \(error.reason)")
+                Console.warn(
+                    "martlet: cannot read the StatefulSet's replica count: \(error.reason)")
             }
         }
         let name = caller.configuration.name
@@ -181,7 +187,8 @@ enum MembersCommand {
             case .stays(let reason): return Console.warn("martlet: \(name) stays: \(reason)")
             case .wait(let reason): try caller.pause(.wait(reason))
             case .leaving:
-                Console.warn("martlet: \(name) is beyond \(answer.count) members: leaving")
+                Console.warn(
+                    "martlet: \(name) is outside the desired size of \(answer.count): leaving")
                 try caller.pause(.wait("the others have to catch up first"))
             }
         }
