@@ -10,6 +10,8 @@ internal import Storage
 /// Where log lines go.
 final class LogSink: Sendable {
     private let writers: [LineWriter]
+    /// Shared by every logger that writes to these outputs.
+    let memberNames = MemberNames()
 
     /// Opens all outputs; files are appended to and made with mode 0600.
     ///
@@ -63,7 +65,7 @@ final class LogSink: Sendable {
     private static func missingLine(_ count: UInt64, _ format: LogFormat) -> [UInt8] {
         LogLine.encode(
             format, level: .warning, time: .now(),
-            message: "log lines are missing: this output did not take them",
+            message: "log lines are missing: this output did not accept them",
             fields: [(name: "count", value: .string("\(count)"))])
     }
 }

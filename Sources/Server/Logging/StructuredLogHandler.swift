@@ -37,6 +37,7 @@ struct StructuredLogHandler: LogHandler {
         }
         if let given = event.metadata { merged.merge(given) { _, given in given } }
         if let error = event.error { merged["error"] = .string("\(error)") }
+        sink.memberNames.addNames(to: &merged)
         let fields = merged.sorted { $0.key < $1.key }.map { (name: $0.key, value: $0.value) }
         let line = LogLine.encode(
             format, level: event.level, time: now(), message: event.message.description,

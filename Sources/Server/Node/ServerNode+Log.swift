@@ -12,63 +12,60 @@ extension ServerNode {
     /// What a member says that learns of its removal; up to the colon in etcd's words, which start scripts look for.
     static let removedText: Logger.Message =
         """
-        the member has been permanently removed from the cluster: stopping. If you removed it, it can join again by \
-        "etcdctl member add", with an empty directory. If nobody did, do not add it: see "A disk that is not mounted" \
-        in Operations.md
+        the member has been permanently removed from the cluster: stopping. If you removed it, it can rejoin with \
+        "etcdctl member add" and an empty data directory. If nobody removed it, do not add it: see "Unmounted data \
+        disk" in Operations.md
         """
 
     static func log(_ event: ReplicaEvent, _ logger: Logger) {
         switch event {
-        case .readable: logger.debug("the store can be read")
+        case .readable: logger.debug("the store is readable")
         case .becameLeader(let term):
             logger.info("became leader", metadata: ["term": "\(term)"])
         case .leaderChanged(let term, leader: 0):
             logger.warning("no leader", metadata: ["term": "\(term)"])
         case .leaderChanged(let term, let leader):
             logger.info(
-                "a leader is known", metadata: ["term": "\(term)", "leader": "\(leader.idText)"])
+                "following a leader", metadata: ["term": "\(term)", "leader": "\(leader.idText)"])
         case .handingOver(let target, let reason):
             logger.info(
-                "handing leadership over",
+                "transferring leadership",
                 metadata: ["to": "\(target.idText)", "reason": "\(reason)"])
-        case .membersChanged(let rows, _):
-            logger.info(
-                "the members are known",
-                metadata: ["members": "\(rows.map { $0.id.idText }.joined(separator: ","))"])
+        // MembershipLog logs these.
+        case .membersChanged, .removed: break
         case .damaged(let error):
             logger.error(
-                "the database is damaged: repairing it from another member, if there is one",
+                "the database is corrupt: repairing it from another member, if there is one",
                 metadata: ["error": "\(error)"])
-        case .mended: logger.info("the database is whole again")
+        case .mended: logger.info("repaired the database")
         case .otherIncarnation(let member):
             logger.error(
                 """
-                a member has the same cluster ID, but data of another beginning: one of the two clusters was begun \
-                anew. Stop all members, then copy all data directories, and see "Two clusters under one ID" in \
+                a member has the same cluster ID, but data of another cluster incarnation: one of the two clusters \
+                was bootstrapped again. Stop all members, then copy all data directories, and see "Split brain" in \
                 Operations.md
                 """, metadata: ["member": "\(member.idText)"])
         case .logWentBackwards(let member, let acknowledged, let last):
             logger.error(
                 """
-                a member's log went backwards: it has lost entries that it acknowledged. Was its disk lost, or \
-                restored from an older image? If it goes on, it gets them again, and votes for no member that lacks \
-                them. See "Disk images" in Operations.md
+                a member's log went backwards: it has lost entries that it acknowledged. Check whether its disk \
+                was lost or restored from an older image. If it keeps running, it receives the entries again, and \
+                does not vote for a member that lacks them. See "Disk images" in Operations.md
                 """,
                 metadata: [
                     "member": "\(member.idText)", "acknowledged": "\(acknowledged)",
                     "last entry": "\(last)",
                 ])
-        case .removed:
-            logger.critical(removedText)
         case .requestFailed(let error):
             logger.error(
-                "requests failed on an error of the store", metadata: ["error": "\(error)"])
+                "requests failed with a storage error", metadata: ["error": "\(error)"])
         case .logDamaged(let error):
             logger.error(
-                "old entries of the log can't be read: members that lag get a snapshot",
+                "cannot read old Raft log entries; lagging members will receive a snapshot",
                 metadata: ["error": "\(error)"])
         case .stopped(let error):
-            logger.critical("the store can't go on: stopping", metadata: ["error": "\(error)"])
+            logger.critical(
+                "unrecoverable storage error: stopping", metadata: ["error": "\(error)"])
         case .compacted(let revision):
             logger.info("finished compaction", metadata: ["compact-revision": "\(revision)"])
         case .diskFull(true): logger.error("no space on the disk: writes are refused")
@@ -80,10 +77,10 @@ extension ServerNode {
         case .quotaReached(true):
             logger.error(
                 """
-                the quota is used up: puts are refused until deletions and a compaction have made \
-                room, or --quota-backend-bytes is raised
+                the quota is used up: puts are refused until deletions and a compaction have freed space, or \
+                --quota-backend-bytes is raised
                 """)
-        case .quotaReached(false): logger.info("there is room below the quota again")
+        case .quotaReached(false): logger.info("the database is below the quota again")
         }
     }
 
@@ -93,10 +90,10 @@ extension ServerNode {
             logger.debug(
                 "wrote a checkpoint", metadata: ["index": "\(index)", "pages": "\(pageCount)"])
         case .failed(let error):
-            logger.error("no checkpoint could be written", metadata: ["error": "\(error)"])
+            logger.error("failed to write a checkpoint", metadata: ["error": "\(error)"])
         case .mended(let page):
             logger.warning(
-                "a page of the database file had changed: it was written anew",
+                "rewrote a corrupt page of the database file",
                 metadata: ["page": "\(page)"])
         case .looking, .damaged: break
         case .unreadable(let error):
@@ -109,7 +106,7 @@ extension ServerNode {
         if let advice = directory.log.advice { logger.warning("\(advice)") }
         if let torn = opened.tornTail {
             logger.warning(
-                "cut an interrupted write off the log",
+                "truncated a torn write at the end of the WAL",
                 metadata: [
                     "file": "\(torn.file)", "offset": "\(torn.offset)", "bytes": "\(torn.bytes)",
                 ])
@@ -128,6 +125,20 @@ extension ServerNode {
 }
 
 extension PeerEvent {
+    /// The peer's ID as a field, to which the log handler adds its name.
+    var metadata: Logger.Metadata {
+        let member: UInt64
+        switch self {
+        case .connected(let id, _, _, _), .lost(let id, _, _, _), .refused(let id, _, _, _, _),
+            .dialFailed(let id, _, _, _):
+            member = id
+        case .handshakeFailed, .acceptFailed, .certificateReloadFailed, .certificates:
+            member = 0
+        }
+        guard member != 0 else { return [:] }
+        return ["member": .string(member.idText)]
+    }
+
     // Connections come and go as members start and stop; what an operator must act on is a warning.
     var level: Logger.Level {
         switch self {

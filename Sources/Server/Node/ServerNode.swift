@@ -81,9 +81,7 @@ final class ServerNode {
         audit: AuditLog?, loops made: NodeLoops = NodeLoops(),
         ended: @escaping @Sendable (NodeEnd) -> Void
     ) throws(NodeError) {
-        self.configuration = configuration
-        self.logger = logger
-        self.audit = audit
+        (self.configuration, self.logger, self.audit) = (configuration, logger, audit)
         self.ended = ended
         inbox = ReplicaInbox(status: status)
         authSettings = try ServerNode.auth(configuration, logger)
@@ -112,12 +110,13 @@ final class ServerNode {
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
+        let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
             metrics: metrics.peers, callers: configuration.callersOfMembers,
-            evidence: PeerEvidence(directory, opening, logger, ended), logger: logger
-        ) { ended(.removed) }
+            evidence: PeerEvidence(directory, opening, logger, ended), logger: logger,
+            removed: ServerNode.removalHandler(membership, ended))
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
             logger: logger)
@@ -128,7 +127,7 @@ final class ServerNode {
             meter: ReplicaMeter(configuration, metrics: metrics, logger: logger),
             events: ServerNode.listener(
                 settings.member, initialMembers: configuration.initialCluster.count, checkpoints,
-                opening, peers, clusterFiles, group, metrics, logger, ended))
+                opening, peers, clusterFiles, group, metrics, membership, logger, ended))
         member = try ServerNode.storing(in: directory) { [inbox] () throws(StorageError) in
             try HostedMember(
                 settings, on: opened, in: directory, preVote: configuration.preVote, inbox: inbox,
@@ -156,7 +155,7 @@ final class ServerNode {
         case .log:
             logWriter = LogWriter(store: log) { [member, replicaLoop, logger] report in
                 if case .full(let error) = report {
-                    logger.debug("the log found no space", metadata: ["error": "\(error)"])
+                    logger.debug("no space for the WAL", metadata: ["error": "\(error)"])
                 }
                 member.take(ReplicaNotification(report), on: replicaLoop)
             }
@@ -200,7 +199,7 @@ final class ServerNode {
                 else { throw .transport(configuration.explain(error)) }
                 // Nobody asked for this port, and nobody needs it yet.
                 logger.warning(
-                    "no port for other members: start with --listen-peer-urls before adding any",
+                    "cannot open the peer port; restart with --listen-peer-urls before adding members",
                     metadata: ["error": "\(error)"])
             }
         }
@@ -220,7 +219,7 @@ final class ServerNode {
             try group.syncShutdownGracefully()
             try peerGroup.syncShutdownGracefully()
         } catch {
-            logger.warning("event loops did not end", metadata: ["error": "\(error)"])
+            logger.warning("event loops failed to shut down", metadata: ["error": "\(error)"])
         }
         logger.info("stopped")
     }
@@ -264,7 +263,7 @@ final class ServerNode {
     private static func listener(
         _ member: MemberRow, initialMembers: Int, _ checkpoints: CheckpointWork,
         _ opening: ClientOpening, _ peers: PeerNetwork, _ files: ClusterFiles?,
-        _ group: MultiThreadedEventLoopGroup, _ metrics: Metrics,
+        _ group: MultiThreadedEventLoopGroup, _ metrics: Metrics, _ membership: MembershipLog,
         _ logger: Logger, _ ended: @escaping @Sendable (NodeEnd) -> Void
     ) -> @Sendable (ReplicaEvent) -> Void {
         { event in
@@ -277,12 +276,14 @@ final class ServerNode {
             case .leaderChanged: peers.lostLeader()
             case .readable: opening.allow(.readable)
             case .membersChanged(let rows, let removed):
+                membership.log(rows)
                 if rows.map(\.id) == [member.id], initialMembers > 1 {
                     logger.warning(
                         """
-                        this member is alone in its cluster, though --initial-cluster names \
-                        \(initialMembers): a directory with data keeps to its own cluster. Add the others by \
-                        "etcdctl member add". If it was begun by mistake, and holds nothing, empty it
+                        this member is a single-node cluster, although --initial-cluster lists \(initialMembers) \
+                        members: that flag is ignored once there is data. Add the others with "etcdctl member \
+                        add". If this cluster was bootstrapped by mistake and holds no keys, empty its data \
+                        directory
                         """)
                 }
                 peers.directory.set(rows, removed: removed)
@@ -294,6 +295,7 @@ final class ServerNode {
                     opening.allow(reason)
                 }
             case .removed:
+                membership.logRemoval()
                 // The call that removed it may have come by this member, and waits for its answer.
                 group.next().scheduleTask(in: .seconds(1)) { ended(.removed) }
             // After this turn: what it has to say to the other members leaves before the connections close.
@@ -301,6 +303,16 @@ final class ServerNode {
             case .mended(startsAnew: true): ended(.reinstall)
             default: break
             }
+        }
+    }
+
+    /// What the node does when a peer reports that this member was removed.
+    private static func removalHandler(
+        _ membership: MembershipLog, _ ended: @escaping @Sendable (NodeEnd) -> Void
+    ) -> @Sendable () -> Void {
+        return {
+            membership.logRemoval()
+            ended(.removed)
         }
     }
 

@@ -121,9 +121,7 @@ private final class TimedFile: DiskFile {
         guard isLog, taken > Self.slowNanoseconds else { return }
         // Scripts look for etcd's first two words.
         slowSyncs.log(
-            """
-            slow fdatasync: writes wait for the disk of the log. See what else uses it, and whether it fails (dmesg)
-            """,
+            "slow fdatasync: writes are waiting for the WAL disk. Check for other load on it, and for errors (dmesg)",
             ["took": "\(DurationText.text(Int64(clamping: taken)))", "expected-duration": "1s"],
             at: Tick(milliseconds: end / 1_000_000))
     }

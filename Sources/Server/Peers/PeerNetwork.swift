@@ -62,7 +62,7 @@ final class PeerNetwork: @unchecked Sendable {
         self.identity = identity
         self.group = group
         let loops = Array(group.makeIterator())
-        precondition(loops.count == 1, "\(loops.count) threads would share what one owns")
+        precondition(loops.count == 1, "the peer network needs 1 event loop, not \(loops.count)")
         loop = loops[0]
         self.tls = tls
         self.inbox = inbox
@@ -183,7 +183,7 @@ final class PeerNetwork: @unchecked Sendable {
                 found.append(PeerURL(try EndpointURL(text)))
             } catch {
                 logger.warning(
-                    "a member has a URL that can't be used",
+                    "a member has an invalid peer URL",
                     metadata: ["member": "\(row.id.idText)", "url": "\(text)", "error": "\(error)"])
             }
         }
@@ -266,7 +266,7 @@ final class PeerNetwork: @unchecked Sendable {
     }
 
     private func report(_ event: PeerEvent) {
-        logger.log(level: event.level, "\(event)")
+        logger.log(level: event.level, "\(event)", metadata: event.metadata)
         if case .lost(let member, .log, _, _) = event {
             metrics.counts(of: member).disconnects.increment()
         }
@@ -276,7 +276,6 @@ final class PeerNetwork: @unchecked Sendable {
         onLoop { [self] in
             guard !isRemoved else { return }
             isRemoved = true
-            logger.critical(ServerNode.removedText)
             removed()
         }
     }
@@ -321,12 +320,12 @@ final class PeerNetwork: @unchecked Sendable {
         guard request.oldID != 0 else { return connection.close() }
         guard !gate.needsSecret else {
             return refuse(
-                connection, "no secret was shown: start this member with --martlet-members")
+                connection, "no join token was presented: start this member with --martlet-members")
         }
         // Whoever takes a member's place has to have its certificate.
         guard directory.isMember(request.oldID, showing: connection.certificate) else {
             logger.error(
-                "a machine that asks for a member's place has no certificate for its peer URL",
+                "refused to replace a member: the requester has no certificate for that member's peer URL",
                 metadata: ["member": "\(request.oldID.idText)", "address": "\(connection.address)"])
             return connection.close()
         }
@@ -416,7 +415,7 @@ extension PeerNetwork: PeerHandler {
         } catch {
             metrics.counts(of: connection.member).receivedFailures.increment()
             logger.warning(
-                "a member sent what can't be read: the connection is closed",
+                "closed a peer connection after a malformed message",
                 metadata: ["member": "\(connection.member.idText)", "error": "\(error)"])
             connection.close()
         }

@@ -1,0 +1,115 @@
+// MembershipLog.swift: the log lines about cluster membership.
+// Belongs here: comparing two member lists, the messages and their levels. Never here: acting on a change
+// (ServerNode.swift).
+
+internal import Etcd
+internal import Logging
+internal import Member
+internal import Settings
+internal import Storage
+internal import Synchronization
+
+/// Logs the member list once after each start of the node, and from then on what changes; thread-safe.
+final class MembershipLog: Sendable {
+    /// One difference between two member lists.
+    struct Change: Equatable {
+        let member: UInt64
+        let message: String
+    }
+
+    private let names: MemberNames
+    private let logger: Logger
+    /// Whether the process keeps running after this member is removed, as it does with automatic membership.
+    private let rejoins: Bool
+    private let latest = Mutex<[MemberRow]>([])
+
+    init(
+        _ configuration: Configuration, _ stored: StoredIdentity, _ names: MemberNames,
+        _ logger: Logger
+    ) {
+        self.names = names
+        self.logger = logger
+        rejoins = !configuration.seeds.isEmpty
+        // Peers connect before the database lists them.
+        names.record(stored.founders + stored.peers)
+    }
+
+    /// Logs how these members differ from those of the previous call, if they do.
+    func log(_ rows: [MemberRow]) {
+        guard !rows.isEmpty else { return }
+        names.record(rows)
+        let previous: [MemberRow] = latest.withLock { $0 }
+        latest.withLock { $0 = rows }
+        let ids: String = rows.map { $0.id.idText }.joined(separator: ",")
+        guard !previous.isEmpty else {
+            logger.info("\(MembershipLog.summary(of: rows))", metadata: ["members": "\(ids)"])
+            return
+        }
+        for change in MembershipLog.changes(from: previous, to: rows) {
+            logger.info(
+                "\(change.message)",
+                metadata: ["member": "\(change.member.idText)", "members": "\(ids)"])
+        }
+    }
+
+    /// Logs that this member was removed; at level `fatal` only if the process is about to exit.
+    func logRemoval() {
+        if rejoins {
+            logger.info("this member was removed from the cluster; the process keeps running")
+        } else {
+            logger.critical(ServerNode.removedText)
+        }
+    }
+
+    /// The message that lists all members.
+    static func summary(of rows: [MemberRow]) -> String {
+        let labels = rows.map { (row: MemberRow) -> String in
+            row.isLearner ? "\(label(of: row)) (learner)" : label(of: row)
+        }
+        return "cluster members: \(labels.joined(separator: ", "))"
+    }
+
+    /// The differences between two member lists, removals first. The order of the rows does not count as one.
+    static func changes(from old: [MemberRow], to new: [MemberRow]) -> [Change] {
+        var result: [Change] = []
+        let remaining = Set(new.map { $0.id })
+        for row in old where !remaining.contains(row.id) {
+            result.append(Change(member: row.id, message: "removed \(label(of: row))"))
+        }
+        for row in new {
+            let before = old.first(where: { $0.id == row.id })
+            for message in messages(for: row, before: before) {
+                result.append(Change(member: row.id, message: message))
+            }
+        }
+        return result
+    }
+
+    private static func messages(for row: MemberRow, before: MemberRow?) -> [String] {
+        let name = label(of: row)
+        guard let before else {
+            let role = row.isLearner ? "learner" : "voter"
+            return ["added \(name) as a \(role)"]
+        }
+        var result: [String] = []
+        if before.name != row.name { result.append("\(label(of: before)) is now named \(name)") }
+        if before.peerURLs != row.peerURLs {
+            result.append("set the peer URLs of \(name) to \(list(row.peerURLs))")
+        }
+        if before.clientURLs != row.clientURLs {
+            result.append("set the client URLs of \(name) to \(list(row.clientURLs))")
+        }
+        if before.isLearner, !row.isLearner { result.append("promoted \(name) to voter") }
+        if !before.isLearner, row.isLearner { result.append("demoted \(name) to learner") }
+        return result
+    }
+
+    /// The member's name, or its ID if it has never started and so has no name.
+    private static func label(of row: MemberRow) -> String {
+        row.name.isEmpty ? "member \(row.id.idText)" : row.name
+    }
+
+    private static func list(_ urls: [String]) -> String {
+        urls.isEmpty ? "none" : urls.joined(separator: ",")
+    }
+}
