@@ -367,10 +367,10 @@ def test_jwt_keys_follow_their_files(tmp_path: Path) -> None:
         # Also where the token was found valid a moment ago.
         assert not works(old)
         guard.user("root", ROOT_PASSWORD).put(b"a")
-        wait_until(lambda: "were loaded anew" in server.log(), "the log says so", 20)
+        wait_until(lambda: "reloaded the --auth-token keys" in server.log(), "the log says so", 20)
         # A file that is no key changes nothing but the log.
         file.write_bytes(b"")
-        wait_until(lambda: works(new) and "can't be loaded anew" in server.log(), "the line", 10)
+        wait_until(lambda: works(new) and "cannot reload the --auth-token" in server.log(), "the line", 10)
         guard.user("root", ROOT_PASSWORD).put(b"a")
         file.write_bytes(b"first secret")
         wait_until(lambda: works(old), "the first key again", 10)
@@ -387,7 +387,7 @@ def test_jwt_pair_follows_its_files_together(tmp_path: Path) -> None:
     flag = f"--auth-token=jwt,pub-key={public},priv-key={private},sign-method=ES256,ttl=1h"
     with guarded(flag) as (guard, server):
         Path(other_public).rename(public)
-        wait_until(lambda: guard.root.put(b"a") and "can't be loaded anew" in server.log(),
+        wait_until(lambda: guard.root.put(b"a") and "cannot reload the --auth-token" in server.log(),
                    "the line", 10)
         guard.user("root", ROOT_PASSWORD).put(b"a")
         Path(other_private).rename(private)

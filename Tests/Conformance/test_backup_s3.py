@@ -73,8 +73,8 @@ def test_a_restart_copies_what_is_missing_and_nothing_twice(tmp_path: Path) -> N
 def test_a_copy_that_fails_is_told_with_the_reason_of_the_server(tmp_path: Path) -> None:
     with Bucket(KEY, "another secret") as bucket, server_for(bucket, tmp_path / "backups") as server:
         server.start()
-        wait_until(lambda: "a backup could not be copied" in server.log(), "the failure")
-        assert "the server answers 403: SignatureDoesNotMatch: not this time" in server.log()
+        wait_until(lambda: "failed to upload a backup" in server.log(), "the failure")
+        assert "returned status 403: SignatureDoesNotMatch: not this time" in server.log()
         assert SECRET not in server.log()
         assert not bucket.objects and len(list((tmp_path / "backups").glob("*.db"))) == 1
         # Clients notice nothing.

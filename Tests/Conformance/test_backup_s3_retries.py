@@ -45,13 +45,13 @@ def test_only_the_request_that_failed_is_repeated(tmp_path):
         assert Counter(bucket.steps) == {"GET": 1, "begin": 2, "part 1": 1, "part 2": 3, "complete": 3}
         (name, data), = copies(bucket).items()
         assert data == (tmp_path / name).read_bytes()
-        assert "could not be copied" not in server.log()
+        assert "failed to upload" not in server.log()
 
 
 def test_a_permanent_error_with_status_200_fails_the_upload_at_once(tmp_path):
     with Bucket(KEY, SECRET) as bucket, server_for(bucket, tmp_path) as server:
         bucket.faults = {"complete": [(200, error("InvalidPart"))]}
         start_with_large_store(server)
-        wait_until(lambda: "the server answers 200: InvalidPart" in server.log(), "the failure")
+        wait_until(lambda: "returned status 200: InvalidPart" in server.log(), "the failure")
         assert bucket.steps == ["GET", "begin", "part 1", "part 2", "complete", "DELETE"]
         assert not bucket.objects and not bucket.uploads

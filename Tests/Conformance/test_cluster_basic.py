@@ -222,7 +222,7 @@ def test_a_leader_that_is_told_to_stop_hands_over_first(cluster):
     leader = cluster.members[cluster.leader()]
     leader.stop()
     _, _, then = leader.log().partition("this member is about to stop")
-    assert "a leader is known" in then, leader.log_tail()
+    assert "following a leader" in then, leader.log_tail()
     leader.start(wait=False)
     cluster.wait_agreed(cluster.members)
 

@@ -84,7 +84,7 @@ def test_a_leader_whose_disk_fails_is_followed_at_once(shim: Path) -> None:
             load.recover([member for member in three.members if member is not victim])
             assert load.gap(since) < 3
             assert victim.wait_exit() == 1
-            assert "the store can't go on" in victim.log()
+            assert "unrecoverable storage error" in victim.log()
             victim.slow_disk(0)
             victim.start(wait=False)
             load.recover()
@@ -186,8 +186,8 @@ def test_a_damaged_page_is_named_and_comes_back_from_another_member() -> None:
                 return None
 
         assert wait_until(read, "the page is back") == written[b"damage/150"]
-        wait_until(lambda: "the database is whole again" in victim.log(), "the log says so")
-        assert "starting anew" not in victim.log(), "its ports were closed for one page"
+        wait_until(lambda: "repaired the database" in victim.log(), "the log says so")
+        assert "restarting the member" not in victim.log(), "its ports were closed for one page"
         page = at // PAGE_BYTES + 1
         assert re.search(rf"page {page} of the database file db", victim.log()), victim.log()
         for key, value in written.items():
@@ -231,7 +231,7 @@ def test_a_damaged_stretch_is_mended_at_once() -> None:
             return True
 
         wait_until(is_whole, "all pages are back")
-        times = wait_until(lambda: victim.log().count("mended pages of the database"), "it says so")
+        times = wait_until(lambda: victim.log().count("repaired database pages"), "it says so")
         # A second one if the first was under way before the pages around it could be judged.
         assert times <= 2
         three.check_same()
@@ -263,10 +263,10 @@ def test_a_repair_waits_for_a_certificate_that_cannot_be_read(tmp_path: Path) ->
         certificate = victim.server_pair.cert.read_bytes()
         victim.server_pair.cert.write_text("no certificate\n")
         client.put(b"damage/1000", b"behind the last one")
-        wait_until(lambda: "has to wait for a file" in victim.log(), "the log says so")
+        wait_until(lambda: "cannot restart until" in victim.log(), "the log says so")
         assert at_victim.get(b"damage/0100", serializable=True).value == written[b"damage/0100"]
         victim.server_pair.cert.write_bytes(certificate)
-        wait_until(lambda: "starting anew" in victim.log(), "it starts anew")
+        wait_until(lambda: "restarting the member" in victim.log(), "it starts anew")
         three.wait_agreed(three.members)
         three.check_same()
 

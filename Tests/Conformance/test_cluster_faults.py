@@ -161,7 +161,7 @@ def test_K10_an_old_table_does_not_confirm_a_wiped_founder():
         # When the two come back, then they do not serve without the third
         behind.start(wait=False)
         late.start(wait=False)
-        wait_until(lambda: not late.running or "waiting for the other founders" in late.log(),
+        wait_until(lambda: not late.running or "waiting for the other initial" in late.log(),
                    "it waits, or is refused", 30)
         first.start(wait=False)
         assert late.wait_exit() != 0

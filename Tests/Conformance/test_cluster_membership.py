@@ -363,7 +363,7 @@ def test_K10_a_wiped_founder_takes_no_part_while_the_others_are_away(three):
     victim = three.members[2]
     victim.wipe()
     victim.start(wait=False)
-    wait_until(lambda: "waiting for the other founders" in victim.log(), "it waits", 30)
+    wait_until(lambda: "waiting for the other initial members" in victim.log(), "it waits", 30)
     assert three.status(victim) is None, "it must not serve"
     for member in three.members[:2]:
         member.start(wait=False)
@@ -409,7 +409,7 @@ def test_K10_members_that_began_anew_do_not_undo_the_data_of_the_third(three):
                        f"{member.name} says that there are two", 30)
         client.put(b"new", b"2")
         assert client.get(b"old") is None
-    wait_until(lambda: "serving what needs none" in last.log(), "it serves what it can alone", 30)
+    wait_until(lambda: "no quorum yet: serving" in last.log(), "it serves what it can alone", 30)
     wait_until(lambda: three.status(last), "its port is open", 30)
     with Client(last.endpoint) as client:
         kept = client.range(b"old", serializable=True).kvs

@@ -58,7 +58,7 @@ def test_three_found_a_cluster_and_need_the_url_no_more(tmp_path):
             url = new_url(service)
             members = founders(cluster, 3, f"--discovery={url}")
             members[0].start(wait=False)
-            wait_until(lambda: "waiting for the founders" in members[0].log(), "the first one waits")
+            wait_until(lambda: "waiting for the initial members" in members[0].log(), "the first one waits")
             for member in members[1:]:
                 member.start(wait=False)
             cluster.wait_agreed(members)

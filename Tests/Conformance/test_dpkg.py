@@ -76,7 +76,7 @@ def test_the_unit_and_the_data_survive_the_move_a_purge_and_the_rollback(root: R
     root.run(REMOVE + "; [ ! -e /lib/systemd/system/etcd.service ]")
     root.install("martlet-etcd")
     assert exchange(service, b"reinstalled") == b"purged"
-    assert "taking over" not in service.log(), "Martlet's own store is used again"
+    assert "migrating the data" not in service.log(), "Martlet's own store is used again"
 
     root.run(REMOVE)
     root.install(suite)

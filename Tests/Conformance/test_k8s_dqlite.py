@@ -227,7 +227,7 @@ def test_an_old_folder_is_taken_over_and_left_as_it_was(last: str, tmp_path: Pat
         shutil.move(old / "martlet", tmp_path / "lost")
         node.start(wait=False)
         assert node.wait_exit() == 1
-        assert "was taken over before" in node.log()
+        assert "was already migrated" in node.log()
         shutil.rmtree(old / "martlet")
         shutil.move(tmp_path / "lost", old / "martlet")
         # The old server runs again, and writes: nobody chooses between the two by himself.

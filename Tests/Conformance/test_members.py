@@ -82,7 +82,7 @@ def test_founding_is_one_act_and_members_only_join(town):
     assert done.returncode == 0, done.stderr
     town.cluster.wait_agreed(town.members[:3])
     town.wait_roles(**voters(0, 1, 2))
-    assert done.stdout.startswith("founded ")
+    assert done.stdout.startswith("bootstrapped ")
     again = town.found(0, 1, 2)
     assert again.returncode == 0 and "nothing was bootstrapped" in again.stdout, again
     for member in town.members[:3]:

@@ -47,7 +47,7 @@ def test_members_may_read_how_many_are_wanted_and_nothing_else(played: Kubernete
 
 
 def test_a_pod_that_stays_needs_this_role_to_know_it(played: KubernetesSet):
-    pod, unread = played.pods[0], "the number of replicas can't be read"
+    pod, unread = played.pods[0], "cannot read the StatefulSet's replica count"
     pod.run_hook(SECONDS)
     assert pod.log().count("--- hook: 0") == 1 and unread not in pod.log()
     binding = played.api.kubectl("get", "rolebinding", "martlet", "--output=json")
@@ -57,6 +57,6 @@ def test_a_pod_that_stays_needs_this_role_to_know_it(played: KubernetesSet):
             pod.run_hook(SECONDS)
             return unread in pod.log()
         wait_until(refused, "the API server refuses", SECONDS)
-        assert "the API server answers with status 403" in pod.log()
+        assert "the API server returned status 403" in pod.log()
     finally:
         played.api.kubectl("replace", "--force", "--filename=-", given=json.loads(binding))

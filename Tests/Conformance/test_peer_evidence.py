@@ -128,7 +128,7 @@ def test_late_evidence_stops_it_durably_and_its_writes_are_kept(grown: Cluster, 
     grown.wait_agreed(others)
     rejoin(grown, first)
     assert (get(grown, first, b"k"), get(grown, first, b"meanwhile")) == (b"real", None)
-    kept = next(json.loads(line)["file"] for line in first.log().splitlines() if "kept the database" in line)
+    kept = next(json.loads(line)["file"] for line in first.log().splitlines() if "set aside the data" in line)
     with closing(sqlite3.connect(f"file:{kept}?immutable=1", uri=True)) as database:
         assert (b"meanwhile",) in database.execute("SELECT CAST(key AS BLOB) FROM cur").fetchall()
     first.restart()
@@ -326,7 +326,7 @@ def test_empty_members_bootstrap_nothing_beside_a_running_etcd(over: str, tmp_pa
             member.wipe()
         start_as(binary(), *empty)
         for member in empty:
-            wait_until(lambda member=member: "waiting for the other founders" in member.log(), f"{member.name} waits")
+            wait_until(lambda member=member: "waiting for the other initial" in member.log(), f"{member.name} waits")
             assert "etcd runs at" in member.log() and READY not in member.log()
 
 

@@ -285,7 +285,7 @@ def test_members_that_begin_empty_do_not_undo_a_restore(snapshots: Path, tmp_pat
         # When the restored one comes, then it is none of them, and keeps what it has
         first.start(wait=False)
         wait_until(lambda: "cluster ID mismatch" in first.log(), "it is told", 30)
-        wait_until(lambda: "serving what needs none" in first.log(), "it serves what it can alone", 30)
+        wait_until(lambda: "no quorum yet: serving" in first.log(), "it serves what it can alone", 30)
         # It says so before it listens for clients.
         status = wait_until(lambda: cluster.status(first), "it answers", 30)
         assert status.header.cluster_id != ours
@@ -455,7 +455,7 @@ def test_force_new_cluster_drops_lost_members_once() -> None:
         for member in cluster.members:
             member.kill()
         first.start(wait=False)
-        wait_until(lambda: "was heeded, and is not again" in first.whole_log(), "a word about the old flag")
+        wait_until(lambda: "was already applied" in first.whole_log(), "a word about the old flag")
         first.kill()
         first.flags.remove(flag)
         first.start(wait=False)
@@ -602,7 +602,7 @@ def test_a_backup_that_fails_is_told_and_tried_again(tmp_path: Path) -> None:
     flags = (f"--martlet-backup-dir={folder}", "--martlet-backup-interval=1s")
     with serving(flags=flags) as (server, client):
         client.put(b"a", b"b")
-        wait_for(lambda: "no backup could be made" in server.log(), "the failure in the log")
+        wait_for(lambda: "backup failed; will retry" in server.log(), "the failure in the log")
         metrics = urllib.request.urlopen(f"{server.url}/metrics").read().decode()
         assert re.search(r"^martlet_backup_failure_total [1-9]", metrics, re.MULTILINE)
         client.put(b"a", b"c")

@@ -171,7 +171,7 @@ def test_a_start_that_asks_silent_members_ends_when_told_to():
         silent.settimeout(30)
         with silent.accept()[0]:  # it is asked now, and does not answer
             assert server.end(signal.SIGTERM) == 0
-        assert "stopped during the start" in server.log()
+        assert "stopped during startup" in server.log()
 
 
 @pytest.mark.martlet

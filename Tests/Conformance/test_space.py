@@ -60,7 +60,7 @@ def test_M3_deleting_and_compacting_ends_the_alarm(start):
     wait_until(lambda: not alarms(client), "the alarm is over", 20)
     client.put(b"k", b"v")
     assert client.status().dbSizeInUse < QUOTA * 0.9
-    wait_until(lambda: "there is room below the quota again" in server.log(), "the log says so", 20)
+    wait_until(lambda: "is below the quota again" in server.log(), "the log says so", 20)
     log = [json.loads(line)["msg"] for line in server.log().splitlines() if line.startswith("{")]
     assert any(text.startswith("the quota is nearly used up") for text in log)
     assert any(text.startswith("the quota is used up") for text in log)

@@ -422,7 +422,7 @@ def test_a_directory_of_another_past_waits_and_is_named(tmp_path: Path) -> None:
         for member in cluster.members[:2]:
             member.wait_ready()
         assert cluster.client(0).get(b"k").value == b"v"
-        wait_until(lambda: "Leave the old one out" in stranger.log(), "it says what does not fit")
+        wait_until(lambda: "Exclude the outdated member" in stranger.log(), "it says what does not fit")
         assert "ready to serve" not in stranger.log()
 
 

@@ -67,7 +67,7 @@ final class BackupCopies: Sendable {
         let end = MonotonicClock.nanoseconds + BackupScheduler.patienceNanoseconds
         guard ended.pause(until: end) else { return thread.join() }
         logger.warning(
-            "the bucket for backups does not answer: stopping without waiting for it",
+            "the backup bucket is unresponsive; stopping without waiting for it",
             metadata: ["to": "\(bucket.place)"])
     }
 
@@ -96,7 +96,7 @@ final class BackupCopies: Sendable {
             }
             metrics.copyFailures.increment()
             logger.error(
-                "a backup could not be copied: it will be tried again",
+                "failed to upload a backup; will retry",
                 metadata: [
                     "file": "\(directory)/\(name.text)", "to": "\(bucket.place)",
                     "error": "\(error)",

@@ -107,7 +107,7 @@ final class BackupScheduler: @unchecked Sendable {
             return thread.join()
         }
         logger.error(
-            "the disk for backups does not answer: stopping without waiting for it",
+            "the backup disk is unresponsive; stopping without waiting for it",
             metadata: ["directory": "\(settings.directory)"])
     }
 
@@ -222,7 +222,10 @@ final class BackupScheduler: @unchecked Sendable {
         // Once for each backup, also for one that finds no space beside them.
         if made == nil, let newest = removal.others.last {
             logger.error(
-                "backups of another beginning of this cluster are kept: is this the right data?",
+                """
+                backup directory has backups from another incarnation of this cluster; check that --data-dir is \
+                mounted
+                """,
                 metadata: [
                     "directory": "\(settings.directory)", "count": "\(removal.others.count)",
                     "newest": "\(newest.text)",
@@ -238,7 +241,7 @@ final class BackupScheduler: @unchecked Sendable {
         if case .stopped = error { return }
         metrics.failures.increment()
         logger.error(
-            "no backup could be made: it will be tried again",
+            "backup failed; will retry",
             metadata: ["directory": "\(settings.directory)", "error": "\(error)"])
     }
 }

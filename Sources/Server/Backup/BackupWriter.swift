@@ -25,21 +25,24 @@ enum BackupError: Error, CustomStringConvertible {
         case .storage(let error): "\(error)"
         case .output(let error): "\(error)"
         case .noSpace(let directory, let needed, let free, let foreign):
-            "\(directory) has \(free) bytes free, \(needed) are needed: lower "
-                + "--martlet-backup-keep, or give the backups a larger disk of their own"
-                + Self.remark(onForeign: foreign)
+            """
+            \(directory) has \(free) bytes free, \(needed) are needed: lower --martlet-backup-keep, or move the \
+            backups to a larger, dedicated disk\(Self.remark(onForeign: foreign))
+            """
         case .tooSlow:
-            "it was written too slowly for how fast the database changes: see whether the disk "
-                + "answers at all, raise --martlet-backup-bytes-per-second, or use a faster disk"
-        case .stopped: "the member stops"
+            """
+            the backup was written too slowly for the database's write rate: check that the disk responds, raise \
+            --martlet-backup-bytes-per-second, or use a faster disk
+            """
+        case .stopped: "the member is stopping"
         }
     }
 
     private static func remark(onForeign count: Int) -> String {
         guard count > 0 else { return "" }
         return """
-            . \(count) of the backups there are of other clusters, or of this one before a restore or a recovery, and \
-            this one never removes them: move away what nobody needs
+            . \(count) of the backups there belong to other clusters, or to this cluster before a restore or \
+            recovery, and are never removed automatically: move away those that you do not need
             """
     }
 }

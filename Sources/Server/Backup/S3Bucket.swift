@@ -29,9 +29,9 @@ enum S3Fault: Error, CustomStringConvertible {
     var description: String {
         switch self {
         case .connection(let error): "\(error)"
-        case .refused(let status, let reason, _): "the server answers \(status): \(reason)"
+        case .refused(let status, let reason, _): "the server returned status \(status): \(reason)"
         case .file(let error): "\(error)"
-        case .stopped: "the member stops"
+        case .stopped: "the member is stopping"
         }
     }
 }
@@ -102,7 +102,7 @@ struct S3Bucket {
         }
         let begun = try ask("POST", name, [("uploads", "")], stopping: stopping)
         guard let upload = Self.element("UploadId", of: begun.body) else {
-            throw .refused(status: begun.status, reason: "no UploadId in the answer")
+            throw .refused(status: begun.status, reason: "no UploadId in the response")
         }
         do throws(S3Fault) {
             try copyParts(of: file, size, as: name, upload: upload, stopping)
@@ -130,7 +130,7 @@ struct S3Bucket {
             let query = [("partNumber", "\(index + 1)"), ("uploadId", upload)]
             let answer = try ask("PUT", name, query, body: bytes, stopping: stopping)
             guard let tag = answer.header("etag") else {
-                throw .refused(status: answer.status, reason: "no ETag in the answer")
+                throw .refused(status: answer.status, reason: "no ETag in the response")
             }
             list += "<Part><PartNumber>\(index + 1)</PartNumber><ETag>\(tag)</ETag></Part>"
             if let bytesPerSecond {
@@ -247,7 +247,7 @@ struct S3Bucket {
         if let region = answer.header("x-amz-bucket-region") {
             words.append("the bucket is in \(region)")
         }
-        let reason = words.isEmpty ? "without a reason" : words.joined(separator: ": ")
+        let reason = words.isEmpty ? "no reason given" : words.joined(separator: ": ")
         let isTransient =
             answer.status >= 500 || [408, 429].contains(answer.status)
             || transientCodes.contains(element("Code", of: answer.body) ?? "")

@@ -1,6 +1,6 @@
-// AutomaticJoin.swift: a member without data, started with --martlet-members, until it belongs to a cluster.
-// Belongs here: when it asks, its connections and its log lines. Never here: what an answer means and what is written
-// down (ClusterSearch.swift), who may give an order to found (JoinGate.swift).
+// AutomaticJoin.swift: runs a member that has --martlet-members and no data until it belongs to a cluster.
+// Belongs here: when it sends requests, its connections and its log lines. Never here: what a response means and what
+// is persisted (ClusterSearch.swift), who may send a bootstrap request (JoinGate.swift).
 
 internal import Etcd
 internal import Logging
@@ -11,7 +11,7 @@ internal import Storage
 internal import Synchronization
 internal import Transport
 
-/// Waits for an order to found, and asks members that run for a place.
+/// Waits for a bootstrap request, and meanwhile asks running members to admit this one.
 final class AutomaticJoin: Sendable {
     private let search: Mutex<ClusterSearch>
     private let configuration: Configuration
@@ -78,7 +78,7 @@ final class AutomaticJoin: Sendable {
             let refusal =
                 gate.refusal(question, kind, now: now)
                 ?? (isStranger
-                    ? "the certificate is for no host of a founder"
+                    ? "the certificate is not valid for the host of any initial member"
                     : take(order))
             return BootstrapProposalResponse.with { $0.refusal = refusal ?? "" }.encoded()
         default: return nil
@@ -96,7 +96,7 @@ final class AutomaticJoin: Sendable {
     /// Blocks until the directory is that of a member.
     func run() throws(NodeError) {
         logger.info(
-            "this member has no data: it joins the others, or waits for \"martlet found\"",
+            "this member has no data; it will join an existing cluster or wait for \"martlet bootstrap\"",
             metadata: ["name": "\(configuration.name)"])
         let began = MonotonicClock.nanoseconds
         var nextReport = began + Self.reportNanoseconds
@@ -141,7 +141,7 @@ final class AutomaticJoin: Sendable {
             case .refused(let reason): reasons.append(reason)
             case .full:
                 reasons.append(
-                    "there are as many members as were declared: see \"martlet scale\"")
+                    "the cluster already has its desired size: see \"martlet scale\"")
                 isSpare = !declare(at: place, member)
                 return nil
             }
@@ -159,7 +159,8 @@ final class AutomaticJoin: Sendable {
             return wish.keepsThisPod
         } catch {
             logger.warning(
-                "the number of replicas can't be read", metadata: ["reason": "\(error.reason)"])
+                "cannot read the StatefulSet's replica count",
+                metadata: ["reason": "\(error.reason)"])
             return true
         }
     }
@@ -171,7 +172,7 @@ final class AutomaticJoin: Sendable {
             try directory.begin(anew: stored)
         }
         logger.info(
-            "joined the cluster: it will vote once it has caught up and is needed",
+            "joined the cluster as a learner; it will be promoted once it has caught up and a voter is needed",
             metadata: [
                 "cluster": "\(stored.identity.clusterID.idText)",
                 "member": "\(stored.identity.memberID.idText)",

@@ -61,7 +61,7 @@ struct BootstrapClient {
             }
         } catch {
             logger.log(
-                level: failureLevel, "a member could not be asked about the cluster",
+                level: failureLevel, "failed to query a member about the cluster",
                 metadata: ["url": "\(url)", "reason": "\(error)"])
             switch error as? PeerError {
             case .handshake, .distrusted: notGreeted(url)
@@ -142,20 +142,20 @@ private final class BootstrapExchange: PeerHandler {
         promise.fail(error)
     }
 
-    func giveUp() { fail(NoAnswer(description: "no answer in time")) }
+    func giveUp() { fail(NoAnswer(description: "the request timed out")) }
 
     var peerHistory: PeerHistory { PeerHistory() }
 
     func peerRemoval(of hello: PeerHello) -> String? { nil }
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
-        .refuse(.busy, "nothing is accepted here")
+        .refuse(.busy, "this process does not accept peer connections")
     }
     func peerConnected(_ connection: PeerConnection) {}
     func peerDrained(_ connection: PeerConnection) {}
 
     func peerClosed(_ connection: PeerConnection) {
         guard connection.state === self else { return }
-        fail(NoAnswer(description: "the connection was closed without an answer"))
+        fail(NoAnswer(description: "the connection was closed without a response"))
     }
 
     func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {

@@ -81,7 +81,10 @@ struct Bootstrapper {
         do throws(OfflineError) {
             guard let kept = try SupersededStore.setAside(in: directory) else { return }
             logger.warning(
-                "kept the database that this member served alone: its writes are not in the cluster",
+                """
+                set aside the database that this member served as a single-node cluster; its writes are not in the \
+                cluster
+                """,
                 metadata: ["file": "\(kept)"])
         } catch {
             throw .takeover(error)

@@ -63,7 +63,7 @@ extension Configuration {
             "\($0.name)=\($0.peerURLs.map(\.description).joined(separator: ","))"
         }
         logger.info(
-            "found the founders of the cluster",
+            "discovered the initial members of the cluster",
             metadata: ["members": "\(names.joined(separator: ","))"])
         let isFounder = founders.contains { $0.name == name && isOwn($0.peerURLs) }
         // Once others have said that its data is gone, a founder can only join, too.

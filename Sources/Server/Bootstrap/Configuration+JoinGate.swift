@@ -34,8 +34,10 @@ extension Configuration {
         }
         guard (Self.secretBytesMin...Self.secretBytesMax).contains(secret.count) else {
             throw .conflict(
-                text: "--martlet-join-token-file: \(joinTokenFile) must hold at least "
-                    + "\(Self.secretBytesMin) bytes, such as those of \"openssl rand -hex 32\"")
+                text: """
+                    --martlet-join-token-file: \(joinTokenFile) must hold at least \(Self.secretBytesMin) bytes; \
+                    generate a token with "openssl rand -hex 32"
+                    """)
         }
         return secret
     }
@@ -55,7 +57,9 @@ extension Configuration {
         }
         throw .conflict(
             text:
-                "--martlet-members: without certificates of --peer-trusted-ca-file anybody could join: give all "
-                + "members the same --martlet-join-token-file")
+                """
+                --martlet-members: without peer mTLS (--peer-trusted-ca-file), anybody could join: give all \
+                members the same --martlet-join-token-file
+                """)
     }
 }

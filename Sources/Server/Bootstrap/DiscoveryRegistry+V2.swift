@@ -1,12 +1,12 @@
-// DiscoveryRegistry+V2.swift: a discovery service that speaks API v2, as the public one did.
-// Belongs here: its requests and answers. Never here: when they are made (DiscoveryRegistry.swift).
-// Source: etcd's discovery service protocol: URL/_config/size, one key a member below URL.
+// DiscoveryRegistry+V2.swift: a client for a discovery service with API v2, such as the former public one.
+// Belongs here: its requests and responses. Never here: when they are sent (DiscoveryRegistry.swift).
+// Source: etcd's discovery service protocol: URL/_config/size, and one key per member below URL.
 
 internal import Etcd
 internal import Settings
 internal import Transport
 
-/// The directory of a token.
+/// The v2 directory of one discovery token.
 struct V2DiscoveryRegistry: DiscoveryRegistry {
     private let url: WebURL
     private let proxy: ClientTarget?
@@ -56,7 +56,7 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
     }
 
     private var foreign: RegistryFault {
-        .final(.foreign("\(place) answers, but not as a discovery service"))
+        .final(.foreign("\(place) responded, but is not a discovery service"))
     }
 
     private func ask(
@@ -74,7 +74,7 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
             throw RegistryFault(error)
         }
         guard answer.status < 500 else {
-            throw .unreachable("\(place) answers with HTTP status \(answer.status)")
+            throw .unreachable("\(place) returned HTTP status \(answer.status)")
         }
         do throws(JSONError) {
             return try JSONValue(answer.body)

@@ -1,5 +1,5 @@
-// DiscoveryRegistry+V3.swift: an etcd that serves API v3, at which founders register.
-// Belongs here: its keys, requests and answers. Never here: when they are made (DiscoveryRegistry.swift).
+// DiscoveryRegistry+V3.swift: a client for an etcd with API v3 at which the initial members register.
+// Belongs here: its keys, requests and responses. Never here: when they are sent (DiscoveryRegistry.swift).
 // Source: etcd 3.6's v3 discovery: /_etcd/registry/TOKEN/_config/size, /_etcd/registry/TOKEN/members/ID.
 
 internal import Calls
@@ -8,7 +8,7 @@ internal import Member
 internal import Settings
 internal import Transport
 
-/// The keys of a token.
+/// The v3 keys of one discovery token.
 struct V3DiscoveryRegistry: DiscoveryRegistry {
     private let settings: RegistrySettings
     private let targets: [ClientTarget]
@@ -101,7 +101,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         do throws(WireError) {
             return try RangeAnswer(decoding: bytes).kvs
         } catch {
-            throw .final(.foreign("an answer of \(place) can't be read: \(error)"))
+            throw .final(.foreign("cannot decode a response from \(place): \(error)"))
         }
     }
 
@@ -133,7 +133,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         do throws(WireError) {
             return try LoginToken(decoding: answer).token
         } catch {
-            throw .foreign(reason: "the answer to a login can't be read: \(error)")
+            throw .foreign(reason: "cannot decode the authentication response: \(error)")
         }
     }
 
@@ -145,7 +145,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
             method.path, request, token: token,
             timeoutMilliseconds: limit > 0 ? Int(clamping: limit) : nil)
         guard let answer = try client.next(), try client.next() == nil else {
-            throw .foreign(reason: "a call without an answer")
+            throw .foreign(reason: "the call returned no response")
         }
         return answer
     }

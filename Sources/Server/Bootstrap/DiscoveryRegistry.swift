@@ -1,8 +1,8 @@
-// DiscoveryRegistry.swift: a member that begins registers at a discovery service, and waits for the other founders.
-// Belongs here: registering, waiting, trying again. Never here: the protocols (DiscoveryRegistry+V2.swift,
-// DiscoveryRegistry+V3.swift), who founds (InitialMemberList.swift).
-// Source: etcd registers, then watches the service. This member reads the list anew after each event, and now and then
-// without one, so no history of the service has to hold, and none of its watches.
+// DiscoveryRegistry.swift: registers a new member with a discovery service and waits for the other initial members.
+// Belongs here: registering, waiting, retrying. Never here: the protocols (DiscoveryRegistry+V2.swift,
+// DiscoveryRegistry+V3.swift), choosing the initial members (InitialMemberList.swift).
+// Source: etcd registers, then watches the service. Martlet relists after each event, and periodically without one, so
+// it depends on neither the service's history nor its watches.
 
 internal import Calls
 internal import Etcd
@@ -11,7 +11,7 @@ internal import Machine
 internal import Settings
 internal import Transport
 
-/// A service that keeps registrations in their order.
+/// A discovery service, which keeps registrations in order.
 protocol DiscoveryRegistry {
     /// Where the service is, for logs and errors: without the token, which is a secret.
     var place: String { get }
@@ -99,7 +99,7 @@ struct RegistrySession {
             if MonotonicClock.nanoseconds >= nextReport {
                 nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
                 logger.info(
-                    "waiting for the founders of the cluster",
+                    "waiting for the initial members to register",
                     metadata: ["at": "\(registry.place)", "state": "\(state)"])
             }
             if let last { registry.awaitRegistration(after: last) }

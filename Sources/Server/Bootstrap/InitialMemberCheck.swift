@@ -1,8 +1,8 @@
-// InitialMemberCheck.swift: a founder without data makes sure that the others are founding too.
-// Belongs here: asking until that is known. Never here: what answers mean (BootstrapVerdict.swift), what is held back
-// meanwhile (Replica).
-// Why: a member whose disk was lost, started by its old command while the others are down, would vote as if
-// it had never acknowledged anything, and what was committed could be lost.
+// InitialMemberCheck.swift: an initial member without data verifies that the others are bootstrapping too.
+// Belongs here: polling until that is known. Never here: what responses mean (BootstrapVerdict.swift), what is held
+// back meanwhile (Replica).
+// Why: a member that lost its disk and is started with its old flags while the others are down would vote as if it had
+// never acknowledged anything, and committed entries could be lost.
 
 internal import Etcd
 internal import Glibc
@@ -12,7 +12,7 @@ internal import Member
 internal import Settings
 internal import Storage
 
-/// Asks the other founders; the thread ends when this one may vote, or the node stops.
+/// Polls the other initial members on a thread that exits when this member may vote or the node stops.
 final class InitialMemberCheck: @unchecked Sendable {
     // @unchecked Sendable: `thread` belongs to the owner; `client` is set once.
     private let stored: StoredIdentity
@@ -98,20 +98,20 @@ final class InitialMemberCheck: @unchecked Sendable {
     private func tellWhatIsMissing(_ answers: [BootstrapVerdict]) {
         if answers.contains(.runs) {
             return logger.warning(
-                "waiting for the other founders: the cluster runs, but has no leader to let this member in"
+                "waiting for the other initial members: the cluster is running, but has no leader to admit this member"
             )
         }
         let agreeing = answers.count { $0 == .agrees }
         guard !needsAll else {
             return logger.warning(
                 """
-                waiting for the other founders: all of them must run; "martlet found" tells those that were started \
-                anew meanwhile
+                waiting for the other initial members: all of them must be running; if any was restarted in the \
+                meantime, run "martlet bootstrap" again
                 """,
                 metadata: ["found": "\(agreeing)", "needed": "\(answers.count)"])
         }
         logger.warning(
-            "waiting for the other founders: a quorum of them must run without data too",
+            "waiting for the other initial members: a quorum of them must also be running without data",
             metadata: ["found": "\(agreeing)", "needed": "\(stored.founders.count / 2)"])
     }
 
@@ -158,7 +158,7 @@ extension DataDirectory {
             try disown(because: "\(refusal)")
         } catch {
             logger.error(
-                "the refusal can't be written down: do not start this member again while the others are down",
+                "cannot persist the refusal; do not restart this member while the others are down",
                 metadata: ["error": "\(error)"])
         }
     }

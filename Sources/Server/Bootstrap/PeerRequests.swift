@@ -1,5 +1,6 @@
-// PeerRequests.swift: what a member that begins, or a command, asks at the peer URLs of others.
-// Belongs here: the questions and their proofs. Never here: connections (BootstrapClient.swift), when they are asked.
+// PeerRequests.swift: the requests that a new member or a command sends to peer URLs.
+// Belongs here: the requests and their authentication. Never here: connections (BootstrapClient.swift), when they are
+// sent.
 
 internal import Calls
 internal import Etcd
@@ -7,7 +8,7 @@ internal import Member
 internal import Settings
 internal import Storage
 
-/// Asks members with a proof that this process may.
+/// Sends authenticated requests to members.
 struct PeerRequests {
     let client: BootstrapClient
     let gate: JoinGate
@@ -34,7 +35,7 @@ struct PeerRequests {
     ) -> RequestOutcome {
         guard let bytes = ask(kind, content.encoded(), at: place, seat),
             let answer = ForwardedAnswerFields(valid: bytes)?.answer
-        else { return .refused("\(place) does not answer") }
+        else { return .refused("\(place) does not respond") }
         return answer.content
     }
 }

@@ -60,8 +60,10 @@ struct StatefulSet {
         guard answer.status == 200 else {
             throw Fault(
                 reason:
-                    "the API server answers with status \(answer.status): the pod's service account needs a role "
-                    + "that may get the StatefulSet \(name)")
+                    """
+                    the API server returned status \(answer.status): the pod's service account needs a role that \
+                    allows it to get the StatefulSet \(name)
+                    """)
         }
         do throws(JSONError) {
             let object = try JSONValue(answer.body)
@@ -81,7 +83,7 @@ struct StatefulSet {
                 },
                 keepsThisPod: ordinal >= first && ordinal - first < replicas)
         } catch {
-            throw Fault(reason: "the API server's answer is no StatefulSet: \(error)")
+            throw Fault(reason: "the API server's response is not a StatefulSet: \(error)")
         }
     }
 

@@ -52,7 +52,7 @@ final class StatefulSetWatch: Sendable {
                 } catch {
                     if error.reason != told {
                         logger.warning(
-                            "the number of replicas can't be read: members that are too many stay",
+                            "cannot read the StatefulSet's replica count; surplus members will not be removed",
                             metadata: ["reason": "\(error.reason)"])
                     }
                     told = error.reason

@@ -44,7 +44,8 @@ struct MemberCaller {
         let found = places.compactMap { place in questions.seat(at: place).map { (place, $0) } }
         // A cluster of whoever happened to answer first would serve at once, and the others join it.
         guard Set(found.map(\.1.name)).count <= 1 else {
-            throw .refused("\(word) leads to several members: name each founder")
+            throw .refused(
+                "\(word) resolves to several members: list each initial member separately")
         }
         return found.first
     }
@@ -63,7 +64,7 @@ struct MemberCaller {
     {
         guard let bytes = questions.ask(.foundOrder, order.encoded(), at: place, seat),
             let answer = BootstrapProposalResponse(valid: bytes)
-        else { return "\(seat.name) has not answered to the order" }
+        else { return "\(seat.name) has not responded to the bootstrap request" }
         return answer.refusal.isEmpty ? nil : answer.refusal
     }
 
@@ -75,7 +76,7 @@ struct MemberCaller {
             ? MemberSeeds(at: configuration.initialAdvertisePeerURLs) : configuration.seeds
         for place in own.places(like: likeness, names: SystemNames(), faults: &reasons) {
             guard let seat = questions.seat(at: place), seat.state == .running else {
-                reasons.append("\(place) runs no cluster")
+                reasons.append("no cluster is running at \(place)")
                 continue
             }
             let outcome = questions.change(kind, request, at: place, seat)
@@ -89,9 +90,9 @@ struct MemberCaller {
     func pause(_ step: BootstrapStep) throws(OfflineError) {
         let now = MonotonicClock.nanoseconds
         guard now < deadline else {
-            if case .wait(let reason) = step { throw .refused("not in time: \(reason)") }
+            if case .wait(let reason) = step { throw .refused("timed out: \(reason)") }
             if case .noQuorum(let reason) = step { throw .refused(reason) }
-            throw .refused("not in time: the members did not take the order")
+            throw .refused("timed out: the members did not accept the bootstrap request")
         }
         _ = StopSignal().pause(until: now + Self.pauseNanoseconds)
     }

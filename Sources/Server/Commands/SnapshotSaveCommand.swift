@@ -15,9 +15,10 @@ enum SnapshotSaveCommand {
         form: CommandForm(
             usage: "snapshot save FILE",
             summary: """
-                Saves the store of a running member as an SQLite file, for "martlet snapshot restore" and for
-                sqlite3; "etcdctl snapshot save" gets a file of etcd. It has everything that was acknowledged
-                before. Flags that are not given are taken from etcdctl's variables, as ETCDCTL_ENDPOINTS.
+                Saves a running member's database as an SQLite file, for "martlet snapshot restore" and sqlite3.
+                Use "etcdctl snapshot save" for a file in etcd's format. The snapshot contains every write that
+                was acknowledged before the command started. Flags default to etcdctl's environment variables,
+                such as ETCDCTL_ENDPOINTS.
                 """,
             fileCount: 1,
             flags: EndpointFlags.all, shared: []),
@@ -29,7 +30,8 @@ enum SnapshotSaveCommand {
         let kind = try SnapshotFile(path: path).kind
         Console.say(
             "saved \(path): \(size) bytes and their checksum"
-                + (kind == .etcd ? "; the server is no Martlet, and the file is etcd's" : ""))
+                + (kind == .etcd
+                    ? "; the server is not Martlet, so the file is in etcd's format" : ""))
     }
 
     /// Fetches the store into a file; returns its length without the checksum.
@@ -60,7 +62,7 @@ enum SnapshotSaveCommand {
             do throws(WireError) {
                 part = try SnapshotPart(decoding: message)
             } catch {
-                throw .refused("the server's answer can't be read: \(error)")
+                throw .refused("cannot decode the server's response: \(error)")
             }
             if !last.isEmpty {
                 try reading(output.path) { () throws(BoltError) in
@@ -78,7 +80,7 @@ enum SnapshotSaveCommand {
         }
         guard size > 0, digest.finish() == last else {
             throw .refused(
-                "the snapshot is not whole, or was damaged on its way: nothing was saved")
+                "the snapshot is incomplete or was corrupted in transit: nothing was saved")
         }
         progress?.finish("\(size) bytes")
         return size

@@ -61,7 +61,7 @@ extension JWTSetting {
     ) throws(ConfigurationError) -> JWTKey {
         let pem = try ConfigurationFile.readBytes(path)
         guard let key = JWTKey(pem: pem, isPrivate: isPrivate, method: method) else {
-            throw problem(path, "there is no \(kind) key for \(method.name) in PEM form in it")
+            throw problem(path, "it contains no PEM-encoded \(kind) key for \(method.name)")
         }
         return key
     }

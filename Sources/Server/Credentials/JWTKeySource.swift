@@ -64,10 +64,12 @@ final class JWTKeySource: Sendable {
             case .success(var keys):
                 keys.generation = state.keys.generation + 1
                 state.keys = keys
-                logger.info("the keys of --auth-token were loaded anew: tokens of others end")
+                logger.info(
+                    "reloaded the --auth-token keys; tokens signed with other keys are no longer valid"
+                )
             case .failure(let error):
                 logger.error(
-                    "the keys of --auth-token can't be loaded anew: the old ones stay in use",
+                    "cannot reload the --auth-token keys; the old keys stay in use",
                     metadata: ["error": "\(error)"])
             }
             return state.keys

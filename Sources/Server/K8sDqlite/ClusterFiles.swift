@@ -74,7 +74,7 @@ final class ClusterFiles: @unchecked Sendable {
         else { return false }
         guard rows.count == 1 else {
             logger.warning(
-                "this node listens at another address than the others call: \(K8sDqliteSettings.howToMove)",
+                "this node's listen address differs from the one that the others dial: \(K8sDqliteSettings.howToMove)",
                 metadata: ["listens": "\(member.peerURLs)", "they call": "\(known.peerURLs)"])
             return false
         }
@@ -113,7 +113,7 @@ final class ClusterFiles: @unchecked Sendable {
             }
         } catch {
             logger.error(
-                "the files that name the cluster's nodes can't be written",
+                "cannot write the files that list the cluster's nodes",
                 metadata: ["error": "\(error)"])
         }
     }

@@ -38,15 +38,17 @@ struct ClusterJoin {
                 }
                 guard !DqliteProbe.isServed(at: target) else {
                     throw .transport(
-                        "\(node) is a running k8s-dqlite, and nodes of it and of Martlet form no common cluster. "
-                            + "Replace that one first: it keeps its data, and this node can join it then"
+                        """
+                        \(node) is a running k8s-dqlite, which cannot form a cluster with Martlet. Migrate that \
+                        node first: it keeps its data, and this node can then join it
+                        """
                     )
                 }
             }
             if MonotonicClock.nanoseconds >= nextReport {
                 nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
                 logger.warning(
-                    "the cluster does not take this node yet",
+                    "the cluster has not accepted this node yet",
                     metadata: ["reason": "\(reasons.joined(separator: "; "))"])
             }
             var time = timespec(tv_sec: 0, tv_nsec: Self.pauseMilliseconds * 1_000_000)
@@ -80,7 +82,7 @@ struct ClusterJoin {
                     ? try MemberAddResponse(decoding: message).members
                     : try BootstrapResponse(decoding: message).members
             } catch {
-                throw .foreign(reason: "its answer can't be read: \(error)")
+                throw .foreign(reason: "cannot decode its response: \(error)")
             }
         }
         return members

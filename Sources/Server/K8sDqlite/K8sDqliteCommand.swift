@@ -1,5 +1,5 @@
-// K8sDqliteCommand.swift: the commands of k8s-dqlite's binary.
-// Belongs here: their names, and what stands in their place. Never here: flags (FlagTable+K8sDqlite.swift).
+// K8sDqliteCommand.swift: the subcommands of k8s-dqlite's binary.
+// Belongs here: their names, and what Martlet does for each. Never here: flags (FlagTable+K8sDqlite.swift).
 // Source: k8s-dqlite, cmd/: version, migrator, completion, help; without a command it serves.
 
 internal import Etcd
@@ -20,9 +20,11 @@ enum K8sDqliteCommand: Equatable {
         case "help": self = .answer(HelpText.k8sDqlite())
         case "migrator":
             self = .refuse(
-                "there is no migrator: \"martlet import\" reads what it wrote, and \"etcdctl snapshot save\" makes a "
-                    + "backup")
-        case "completion": self = .refuse("there are no completions for shells")
+                """
+                there is no migrator: use "martlet import" to read its backups, and "etcdctl snapshot save" to \
+                make a backup
+                """)
+        case "completion": self = .refuse("shell completion is not supported")
         default:
             // The last one of a flag counts.
             let directory = FlagTable.k8sDqlite.first { $0.name == FlagTable.storageFlag }

@@ -50,8 +50,11 @@ struct K8sDqliteStart {
                 settings.directory, beside: directory.path, disk: directory.disk)
             if settings.folder.initialAddress != nil, node != nil || settings.folder.info != nil {
                 throw .refused(
-                    "\(settings.directory) has init.yaml, which begins a new node, and the data of an old one. Remove "
-                        + "init.yaml to go on with the old node, or all else but cluster.crt and cluster.key"
+                    """
+                    \(settings.directory) has both init.yaml, which creates a new node, and the data of an \
+                    existing node. To keep the existing node, remove init.yaml. To create a new one, remove \
+                    everything else except cluster.crt and cluster.key
+                    """
                 )
             }
             if let node {
@@ -60,8 +63,10 @@ struct K8sDqliteStart {
             }
             guard settings.folder.initialAddress != nil else {
                 throw .refused(
-                    "\(settings.directory) is of a node whose data is gone (\(directory.path)): put it back, or leave "
-                        + "cluster.crt and cluster.key alone there, and write init.yaml")
+                    """
+                    \(settings.directory) belongs to a node whose data is gone (\(directory.path)): restore it, or \
+                    remove everything except cluster.crt and cluster.key and write init.yaml
+                    """)
             }
         } catch {
             throw .takeover(error)
@@ -81,10 +86,12 @@ struct K8sDqliteStart {
             end > (state.outline.lastTerm, state.outline.last)
         else { return }
         throw .refused(
-            "k8s-dqlite has run in \(settings.directory) since Martlet took its data over, and both have data now. "
-                + "To go on with Martlet's, move dqlite's files away: metadata1, metadata2, snapshot-* and all whose "
-                + "names are numbers or begin with open-. To go on with k8s-dqlite's, remove \(directory.path) "
-                + "and \(mark) on every node"
+            """
+            k8s-dqlite has run in \(settings.directory) since the migration to Martlet, and both now have data. To \
+            keep Martlet's data, move dqlite's files away: metadata1, metadata2, snapshot-* and all files whose \
+            names are numbers or begin with open-. To keep k8s-dqlite's data, remove \(directory.path) and \(mark) \
+            on every node
+            """
         )
     }
 
@@ -92,7 +99,8 @@ struct K8sDqliteStart {
         do throws(StorageError) {
             try files.dropImages()
         } catch {
-            logger.warning("pages of the takeover are still there", metadata: ["error": "\(error)"])
+            logger.warning(
+                "cannot remove the migration's temporary files", metadata: ["error": "\(error)"])
         }
     }
 
@@ -105,7 +113,7 @@ struct K8sDqliteStart {
         }.sorted { $0.id < $1.id }
         node.cluster = (rows, identity)
         logger.info(
-            "taking over the data of k8s-dqlite",
+            "migrating the data of k8s-dqlite",
             metadata: [
                 "member": "\(identity.memberID)", "members": "\(rows.count)",
                 "last entry": "\(node.outline.last)", "keys": "\(node.keyCount)",
@@ -125,7 +133,7 @@ struct K8sDqliteStart {
         }
         dropImages()
         logger.info(
-            "took over the data of k8s-dqlite, whose own files stay as they were",
+            "migrated the data of k8s-dqlite; its own files are unchanged",
             metadata: [
                 "took": "\(took)",
                 "the way back, without what is written from now on":
@@ -150,9 +158,12 @@ struct K8sDqliteStart {
         }
         guard taken == Self.end(of: node), !isGoingOn else { return }
         throw .refused(
-            "the data in \(settings.directory) was taken over before, and \(directory.path) with all that was written "
-                + "since is gone: put it back. If other nodes serve, leave cluster.crt and cluster.key alone here, and "
-                + "write init.yaml. To go on with the old data, remove \(mark) and \(directory.path) on every node"
+            """
+            the data in \(settings.directory) was already migrated, and \(directory.path), which holds all later \
+            writes, is gone: restore it. If other nodes are serving, remove everything here except cluster.crt and \
+            cluster.key, and write init.yaml. To continue with the old data, remove \(mark) and \(directory.path) \
+            on every node
+            """
         )
     }
 
@@ -180,7 +191,10 @@ struct K8sDqliteStart {
     private func ownID(in node: K8sDqliteNode) throws(OfflineError) -> UInt64 {
         guard !node.peers.isEmpty else {
             throw .refused(
-                "the list of nodes in \(settings.directory) can't be read. Its keys can: see \"martlet import\""
+                """
+                cannot read the list of nodes in \(settings.directory). Its keys can still be imported: see \
+                "martlet import"
+                """
             )
         }
         let info = settings.folder.info
@@ -190,8 +204,10 @@ struct K8sDqliteStart {
         guard let own else {
             let names = node.peers.map(\.address).joined(separator: ", ")
             throw .refused(
-                "\(settings.directory)/info.yaml names no node of its cluster (\(names)): it was removed from it. To "
-                    + "have it join again, leave cluster.crt and cluster.key alone there, and write init.yaml"
+                """
+                \(settings.directory)/info.yaml names no node of its cluster (\(names)): this node was removed. To \
+                rejoin, remove everything there except cluster.crt and cluster.key, and write init.yaml
+                """
             )
         }
         return own.id

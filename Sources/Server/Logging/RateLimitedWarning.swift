@@ -1,11 +1,11 @@
-// RateLimitedWarning.swift: a warning of what may go on for hours: one line a minute.
-// Belongs here: how often. Never here: what is warned of.
+// RateLimitedWarning.swift: limits a recurring warning to one log line a minute.
+// Belongs here: the rate limit. Never here: the text of any warning.
 
 internal import Logging
 internal import Member
 internal import Synchronization
 
-/// Warnings of one kind; any thread.
+/// Logs warnings of one kind at a limited rate; thread-safe.
 final class RateLimitedWarning: Sendable {
     private let logger: Logger
     private let rate = Mutex(LineRate(linesMax: 1, intervalNanoseconds: 60_000_000_000))

@@ -198,7 +198,7 @@ final class ClientOpening: @unchecked Sendable {
             switch gate.look(now: MonotonicClock.now) {
             case .open: return true
             case .openWithoutQuorum:
-                logger.warning("no quorum yet: serving what needs none")
+                logger.warning("no quorum yet: serving only requests that do not need one")
                 return true
             case .wait(let end, let isOverdue):
                 if isOverdue {

@@ -51,7 +51,7 @@ final class LoopServices {
             loop: loop, inbox: parts.inbox, pool: parts.pool, queryPool: parts.queryPool)
         let logger = parts.logger
         let store = LoopStore(pages: parts.pages) { [inbox = parts.inbox] error in
-            logger.error("a read met an error of the store", metadata: ["error": "\(error)"])
+            logger.error("a read failed with a storage error", metadata: ["error": "\(error)"])
             inbox.add(.damaged(error))
         }
         let context = LoopContext(

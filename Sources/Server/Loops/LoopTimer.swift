@@ -49,7 +49,7 @@ final class LoopTimer: Sendable {
                 .takingOwnershipOfDescriptor(input: descriptor)
                 .wait()
         } catch {
-            throw .transport("no timer for the connections between members: \(error)")
+            throw .transport("cannot create the timer for peer connections: \(error)")
         }
     }
 

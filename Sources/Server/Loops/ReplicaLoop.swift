@@ -61,7 +61,7 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
                 timer = nil
             }.wait()
         } catch {
-            preconditionFailure("the loop ended before its replica: \(error)")
+            preconditionFailure("the event loop stopped before its replica: \(error)")
         }
     }
 

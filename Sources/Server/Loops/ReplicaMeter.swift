@@ -66,8 +66,8 @@ final class ReplicaMeter {
         // Scripts look for the words before the colon, which are etcd's.
         lateHeartbeats.log(
             """
-            leader failed to send out heartbeat on time: the machine is overloaded or was paused, or one request \
-            took long
+            leader failed to send out heartbeat on time: the host is overloaded or was paused, or a request took \
+            too long
             """,
             [
                 "late by": "\(now.since(due))ms",

@@ -82,7 +82,7 @@ final class Watchdog {
             let answer = watched[place].answer
             if answer.hasCome.load(ordering: .relaxed) {
                 if watched[place].missed >= Self.missedMax {
-                    logger.info("\(Self.name(of: place)) reacts again")
+                    logger.info("\(Self.name(of: place)) is responsive again")
                 }
                 watched[place].missed = 0
                 answer.hasCome.store(false, ordering: .relaxed)
@@ -92,8 +92,8 @@ final class Watchdog {
                 guard watched[place].missed == Self.missedMax else { continue }
                 logger.error(
                     """
-                    \(Self.name(of: place)) does not react: what needs it waits in vain. See whether a disk \
-                    hangs (dmesg), and restart this node if nothing does so by itself
+                    \(Self.name(of: place)) is unresponsive, and requests that need it are blocked. Check for a \
+                    hung disk (dmesg), and restart this member unless a supervisor does so
                     """)
             }
         }

@@ -1,5 +1,6 @@
-// EtcdMigration.swift: the first start on the data directory of an etcd member.
-// Belongs here: when data is taken over, the order of steps. Never here: whose data counts (MigrationVote.swift), files.
+// EtcdMigration.swift: in-place migration at the first start on an etcd member's data directory.
+// Belongs here: when data is migrated, and the order of steps. Never here: whose data is chosen (MigrationVote.swift),
+// files.
 
 internal import Etcd
 internal import Logging
@@ -9,7 +10,7 @@ internal import Offline
 internal import Settings
 internal import Storage
 
-/// Makes an etcd member's data directory Martlet's, together with the other members.
+/// Converts an etcd member's data directory to Martlet's format, together with the other members.
 struct EtcdMigration {
     let configuration: Configuration
     let directory: DataDirectory
@@ -52,7 +53,8 @@ struct EtcdMigration {
         } catch .full(let path) {
             // A member on a full disk has to start, so that space can be reclaimed.
             logger.warning(
-                "no space for \(path): until the next start, nothing keeps etcd from starting here")
+                "no space for \(path): until the next start, nothing prevents etcd from starting on this directory"
+            )
         } catch {
             throw .storage(.disk(error), directory: directory.root)
         }
@@ -76,13 +78,15 @@ struct EtcdMigration {
         let stored = try agreement.earlierState(member.outline)
         guard member.members.rows.contains(where: { $0.id == member.identity.memberID }) else {
             throw .refused(
-                "member \(member.identity.memberID.idText) was removed from etcd's cluster: its data is not taken "
-                    + "over. To have it join anew, add it (etcdctl member add) and start it with an empty --data-dir"
+                """
+                member \(member.identity.memberID.idText) was removed from etcd's cluster, so its data is not \
+                migrated. To rejoin, add it (etcdctl member add) and start it with an empty --data-dir
+                """
             )
         }
         let seconds = member.byteCount / Self.bytesPerSecond + 1
         logger.info(
-            "taking over the data of an etcd member",
+            "migrating the data of an etcd member",
             metadata: [
                 "member": "\(member.identity.memberID.idText)",
                 "cluster": "\(member.identity.clusterID.idText)",
@@ -99,7 +103,7 @@ struct EtcdMigration {
         }
         // Else the next start would look for keys that were left out.
         try storing(in: directory.path) { () throws(StorageError) in try files.noteKeysSeen() }
-        logger.info("took over the data of an etcd member", metadata: ["took": "\(took)"])
+        logger.info("migrated the data of an etcd member", metadata: ["took": "\(took)"])
     }
 
     /// Says what became of the keys of API v2, and ends the start that wants them if they can't be read.
@@ -107,7 +111,7 @@ struct EtcdMigration {
         guard let remark = keys.remark else { return }
         guard case .unreadable = keys else { return logger.info("\(remark)") }
         guard !configuration.enableV2 else {
-            throw .refused("\(remark). To go on without them, start once without --enable-v2")
+            throw .refused("\(remark). To continue without them, start once without --enable-v2")
         }
         logger.warning("\(remark)")
     }

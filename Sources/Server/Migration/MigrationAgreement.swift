@@ -1,5 +1,5 @@
-// MigrationAgreement.swift: members of another server's cluster find out whose data they go on with, and do.
-// Belongs here: the ports and clients that it takes, what follows for this member. Never here: the vote
+// MigrationAgreement.swift: the members of a migrating cluster agree on whose data to use, and install it.
+// Belongs here: the ports and clients that this needs, and the outcome for this member. Never here: the vote
 // (MigrationVote.swift), where the data comes from (EtcdMigration.swift, K8sDqliteStart.swift).
 
 internal import Calls
@@ -14,7 +14,7 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// What a member does to agree with the others before it has a store.
+/// Runs this member's part of the agreement, before it has a store.
 struct MigrationAgreement {
     let configuration: Configuration
     let directory: DataDirectory
@@ -80,7 +80,7 @@ struct MigrationAgreement {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer {
             group.shutdownGracefully { [logger] error in
-                if let error { logger.warning("an event loop did not end: \(error)") }
+                if let error { logger.warning("an event loop failed to shut down: \(error)") }
             }
         }
         let tls = try loadedTLS()

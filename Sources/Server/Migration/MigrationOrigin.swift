@@ -1,5 +1,5 @@
-// MigrationOrigin.swift: where members that agree on their data come from, and what operators are told of them.
-// Belongs here: words, and whether the old server still runs. Never here: what the members agree on
+// MigrationOrigin.swift: the server that a cluster migrates from, and the messages that depend on it.
+// Belongs here: messages, and whether the old server still runs. Never here: what the members agree on
 // (MigrationVote.swift).
 
 internal import Etcd
@@ -8,7 +8,7 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// The server in whose place Martlet runs.
+/// The server that Martlet replaces.
 enum MigrationOrigin {
     case etcd
     case k8sDqlite(K8sDqliteSettings)
@@ -25,13 +25,17 @@ enum MigrationOrigin {
     func hasRun(since directory: String) -> String {
         switch self {
         case .etcd:
-            "etcd has run in \(directory) since this member promised the others to go on with Martlet. Stop it on all "
-                + "members. If what it has now is to count, remove the files \(directory)/takeover* on every member, "
-                + "and start Martlet again"
+            """
+            etcd has run in \(directory) since this member agreed to migrate to Martlet. Stop etcd on all members. \
+            To migrate its current data, remove the files \(directory)/takeover* on every member, and start \
+            Martlet again
+            """
         case .k8sDqlite(let settings):
-            "k8s-dqlite has run in \(settings.directory) since this node promised the others to go on with Martlet. "
-                + "Stop it on all nodes. If what it has now is to count, remove \(directory) on every node, and "
-                + "start Martlet again"
+            """
+            k8s-dqlite has run in \(settings.directory) since this node agreed to migrate to Martlet. Stop \
+            k8s-dqlite on all nodes. To migrate its current data, remove \(directory) on every node, and start \
+            Martlet again
+            """
         }
     }
 
@@ -39,7 +43,8 @@ enum MigrationOrigin {
     private var newStart: String {
         switch self {
         case .etcd: "start it with --initial-cluster-state=existing"
-        case .k8sDqlite: "start it with a new one that has init.yaml and the cluster's certificate"
+        case .k8sDqlite:
+            "start it with a new directory that has init.yaml and the cluster's certificate"
         }
     }
 
@@ -55,15 +60,22 @@ enum MigrationOrigin {
     func reason(_ answer: MigrationResponse) -> String? {
         switch answer.objection {
         case .otherCluster:
-            "a member at one of the peer URLs has the data of another cluster (\(answer.clusterID.idText)): correct "
-                + "the URL, or give that member its own data directory back"
+            """
+            a member at one of the peer URLs has the data of another cluster (\(answer.clusterID.idText)): correct \
+            the URL, or restore that member's own data directory
+            """
         case .diverged:
-            "another member agreed on another entry \(answer.index) than this one: one of the two directories is of a "
-                + "cluster that was restored or begun anew. Leave the old one out: move it away, and \(newStart) once "
-                + "the others serve"
+            """
+            another member committed a different entry at index \(answer.index): one of the two data directories \
+            belongs to a cluster that was restored or bootstrapped again. Exclude the outdated member: move its \
+            directory away, and \(newStart) once the others are serving
+            """
         case .apart:
-            "no entry is in the logs of both this member and another one, so nothing shows that they belong together. "
-                + "Leave out the one that is older: move its directory away, and \(newStart) once the others serve"
+            """
+            this member's log has no entry in common with another member's, so they cannot be shown to belong to \
+            the same cluster. Exclude the older member: move its directory away, and \(newStart) once the others \
+            are serving
+            """
         case .ownPagesOutdated:
             "another member runs on the data of an earlier migration, which lacks writes that were acknowledged since "
                 + "the rollback. To keep these writes, stop that member, and roll it back or move its directory away. "

@@ -1,5 +1,6 @@
-// MigrationSession.swift: asks the other members that come from etcd, and answers them, until a cluster is founded.
-// Belongs here: threads, saving before speaking. Never here: what is asked and answered (MigrationVote.swift), files.
+// MigrationSession.swift: exchanges votes with the other migrating members until the cluster is bootstrapped.
+// Belongs here: threads, and persisting before responding. Never here: the content of requests and responses
+// (MigrationVote.swift), files.
 
 internal import Calls
 internal import Etcd
@@ -10,7 +11,7 @@ internal import Offline
 internal import Storage
 internal import Transport
 
-/// The vote of this member while it can be spoken with.
+/// Holds this member's migration vote while peers can reach it.
 final class MigrationSession: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards the variables; the rest never changes.
     private let monitor = Monitor()
@@ -174,7 +175,7 @@ final class MigrationSession: @unchecked Sendable {
     ) throws(OfflineError) -> Bool {
         guard let row = others.first(where: { $0.id == member }) else { return false }
         logger.info(
-            "fetching the pages that the cluster goes on with",
+            "fetching the migrated database from another member",
             metadata: ["from": "\(member.idText)", "bytes": "\(image.byteCount)"])
         return try files.fetch(image) { offset in
             let question = MigrationChunkRequest.with {
@@ -279,8 +280,8 @@ final class MigrationSession: @unchecked Sendable {
         }
         logger.warning(
             """
-            waiting for a majority of \(origin.members) to run Martlet: start it on the others too. If they are lost, \
-            see "martlet recover"; --force-new-cluster does not end this wait
+            waiting for a majority of \(origin.members) to run Martlet: start it on the others too. If they are \
+            permanently lost, see "martlet recover"; --force-new-cluster does not skip this wait
             """,
             metadata: ["found": "\(found)", "needed": "\(needed)"])
     }

@@ -66,7 +66,7 @@ extension EarlyPeerPorts: PeerHandler {
 
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
         hello.channel == .bootstrap
-            ? .accept : .refuse(.busy, "this member is about to begin; try again")
+            ? .accept : .refuse(.busy, "this member is still starting; try again")
     }
 
     func peerConnected(_ connection: PeerConnection) {}

@@ -1,14 +1,14 @@
-// HeartbeatRoute.swift: when a heartbeat also takes the other connection to a member.
+// HeartbeatRoute.swift: decides when a heartbeat is also sent on the second connection to a member.
 // Belongs here: the estimate. Never here: sending (PeerNetwork.swift).
-// Why: on a slow way an entry of some 100 KiB takes longer than a leader may be silent. Heartbeats that wait behind it
-// on the log's connection come too late, and a leader that is well is replaced.
+// Why: on a slow link, an entry of some 100 KiB takes longer than the election timeout. Heartbeats queued behind it on
+// the log connection arrive too late, and a healthy leader is replaced.
 
 internal import Machine
 internal import Member
 internal import Raft
 internal import Storage
 
-/// What the log's connection to one member may still be busy with.
+/// Estimates the backlog on the log connection to one member.
 struct HeartbeatRoute {
     /// As much even a slow way takes that members share: 400 kbit/s.
     private static let bytesPerMillisecond: UInt64 = 50

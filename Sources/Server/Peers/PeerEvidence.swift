@@ -55,7 +55,7 @@ final class PeerEvidence: Sendable {
             if try directory.wasMigrated() { refusal = .diverged(evidence, marker: marker) }
         } catch {
             logger.error(
-                "the evidence can't be recorded: do not start this member again while its peers are down",
+                "cannot record that a peer has newer data; do not restart this member while its peers are down",
                 metadata: ["error": "\(error)"])
         }
         logger.critical("\(refusal)")

@@ -1,6 +1,6 @@
 // PeerNetwork+Evidence.swift: hellos and requests of peers that show data which this member lacks.
-// Belongs here: passing them to the decisions. Never here: the decisions (Supersession.swift, MigrationVote.swift), what
-// follows from them (PeerEvidence.swift).
+// Belongs here: passing them to the decisions. Never here: the decisions (Supersession.swift, MigrationVote.swift),
+// what follows from them (PeerEvidence.swift).
 
 internal import Calls
 internal import Etcd
@@ -17,7 +17,7 @@ extension PeerNetwork {
         } else if hello.clusterID == identity.clusterID, directory.isOfOtherMigration(hello) {
             evidence?.contest(
                 by: hello.from,
-                "a member has data of another migration from etcd: this one serves only with a quorum"
+                "a member has data of another migration from etcd; this member will serve only with a quorum"
             )
         }
     }
@@ -34,8 +34,8 @@ extension PeerNetwork {
             evidence?.contest(
                 by: question.from,
                 """
-                a member has data of etcd that this cluster lacks, under the same cluster ID: this one serves only \
-                with a quorum. If that data is the newer, stop this member and move its data directory away
+                a member with the same cluster ID has etcd data that this cluster lacks; this member will serve \
+                only with a quorum. If that data is newer, stop this member and move its data directory away
                 """)
         }
         tell(connection, try takeover?.answer(to: bytes, by: own))

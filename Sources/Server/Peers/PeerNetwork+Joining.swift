@@ -22,7 +22,7 @@ extension PeerNetwork {
                 connection,
                 directory.seat(of: own, named: identity.name, challenge: challenge)?.encoded())
         case .foundOrder:
-            let refusal = "\(identity.name) belongs to a cluster, or founds one"
+            let refusal = "\(identity.name) already belongs to a cluster, or is bootstrapping one"
             tell(connection, BootstrapProposalResponse.with { $0.refusal = refusal }.encoded())
         case .joinQuestion:
             let question = try AuthenticatedRequest(decoding: bytes)
@@ -45,7 +45,7 @@ extension PeerNetwork {
             guard !inbox.status.hasMemberWithoutV2Users else {
                 return refuse(
                     connection,
-                    "a member is of a release that can't be told the number of members: upgrade all of them"
+                    "a member runs a release that does not support a desired cluster size: upgrade all members"
                 )
             }
             ask(.declareMembers(request), for: connection, byteCount: bytes.count)
@@ -62,7 +62,7 @@ extension PeerNetwork {
     ) -> Bool {
         var refusal = gate.refusal(question, kind, now: MonotonicClock.now)
         if refusal == nil, connection.certificate?.isForMember(at: urls) == false {
-            refusal = "its certificate is for no host of \(urls.joined(separator: ", "))"
+            refusal = "its certificate is not valid for any host of \(urls.joined(separator: ", "))"
         }
         guard let refusal else { return true }
         refuse(connection, refusal)
@@ -71,7 +71,7 @@ extension PeerNetwork {
 
     func refuse(_ connection: PeerConnection, _ reason: String) {
         strangers.log(
-            "somebody who may not join this cluster has tried to",
+            "refused a request to join or resize the cluster",
             ["address": "\(connection.address)", "reason": "\(reason)"], at: MonotonicClock.now)
         let answer = ForwardedAnswer(
             sequence: 0, index: 0, content: .failure(RPCStatus(.permissionDenied, reason)))

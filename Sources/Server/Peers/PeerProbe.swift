@@ -83,7 +83,7 @@ struct PeerProbe {
         let difference = Int64(clamping: (isAhead ? leadMin : leadMax).magnitude)
         // Scripts look for etcd's words before the colon.
         clocksDiffer.log(
-            "high clock drift: this member and another one differ in the time of day. Set both by NTP",
+            "high clock drift: this member's clock differs from a peer's. Synchronize both with NTP",
             [
                 "member": "\(member.idText)",
                 "its clock": "\(DurationText.text(difference)) \(isAhead ? "ahead" : "behind")",

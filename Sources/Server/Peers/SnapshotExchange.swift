@@ -105,7 +105,7 @@ final class SnapshotExchange: @unchecked Sendable {
     func received(_ connection: PeerConnection, _ kind: PeerFrame?, _ bytes: [UInt8]) {
         if connection.isDialed { return receiving?.received(connection, kind, bytes) ?? () }
         guard let question = SnapshotFetchRequest(kind, bytes) else {
-            logger.warning("a member asked for a snapshot in a way that can't be read")
+            logger.warning("received a malformed snapshot request")
             return connection.close()
         }
         answer(question, on: connection)

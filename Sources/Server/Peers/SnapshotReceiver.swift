@@ -88,7 +88,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             } catch {
                 failure = error
                 logger.warning(
-                    "a snapshot could not be fetched: it will be tried again",
+                    "failed to fetch a snapshot; will retry",
                     metadata: ["member": "\(memberText)", "error": "\(error)"])
             }
             close()
@@ -146,7 +146,7 @@ final class SnapshotReceiver: @unchecked Sendable {
                 return .complete
             case .more, .outOfPlace:
                 logger.warning(
-                    "a member sent a snapshot that can't be read",
+                    "received a malformed snapshot",
                     metadata: ["member": "\(memberText)"])
                 return .brokenOff
             }
@@ -177,7 +177,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func log(mendedBy fetch: SnapshotFetch) {
         guard fetch.mendedCount > 0 else { return }
         logger.warning(
-            "mended pages of the database with another member's copies",
+            "repaired database pages from another member's copies",
             metadata: [
                 "member": "\(memberText)", "pages": "\(fetch.mendedCount)",
                 "of": "\(fetch.mendedCount + fetch.badPages.count)",
@@ -203,7 +203,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         try fetch.search { !isOver && MonotonicClock.nanoseconds < end }
         guard fetch.badPages.count > metCount else { return }
         logger.warning(
-            "more pages of the database file are damaged: they are to be mended too",
+            "found more corrupt database pages; repairing them too",
             metadata: ["pages": "\(fetch.badPages.count)"])
     }
 
@@ -224,7 +224,7 @@ final class SnapshotReceiver: @unchecked Sendable {
                 found = try promise.futureResult.wait()
             } catch {
                 logger.info(
-                    "a snapshot could not be asked for", metadata: ["reason": "\(error)"])
+                    "failed to request a snapshot", metadata: ["reason": "\(error)"])
                 continue
             }
             monitor.lock()

@@ -45,9 +45,7 @@ final class SnapshotRepeats: Sendable {
         }
         guard let former, now.since(former.time) <= Self.soonMilliseconds else { return }
         warning.log(
-            """
-            a member needs a snapshot again: it can't keep up with the writes. See its disk, and the network to it
-            """,
+            "a member needs a snapshot again: it cannot keep up with the writes. Check its disk and its network link",
             [
                 "member": "\(member.idText)",
                 "since the last": "\(now.since(former.time) / 1000)s",

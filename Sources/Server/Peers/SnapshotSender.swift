@@ -53,7 +53,7 @@ final class SnapshotSender: @unchecked Sendable {
                 isComplete = try run()
             } catch {
                 logger.warning(
-                    "a snapshot could not be sent: the member will ask again",
+                    "failed to send a snapshot; the member will request it again",
                     metadata: ["member": "\(memberText)", "error": "\(error)"])
             }
             counts.snapshotsSent.ended(
@@ -137,7 +137,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     private func log(_ reply: SnapshotReply) {
         guard let source = reply.source else {
-            return logger.info("sending single pages", metadata: ["member": "\(memberText)"])
+            return logger.info("sending individual pages", metadata: ["member": "\(memberText)"])
         }
         logger.info(
             "sending a snapshot",
@@ -155,7 +155,7 @@ final class SnapshotSender: @unchecked Sendable {
     private func isTooOld(_ source: SnapshotSource?) -> Bool {
         guard let source, source.isTooOld() else { return false }
         logger.info(
-            "a snapshot is taken too slowly: it goes on with a newer state",
+            "a snapshot transfer is too slow; continuing from a newer state",
             metadata: ["member": "\(memberText)"])
         return true
     }

@@ -103,7 +103,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
     let audit = openAudit(configuration, logger, sink)
     signals.hungUp = { reopen(sink, audit, logger) }
     let stopped: @Sendable () -> Void = {
-        logger.info("stopped during the start")
+        logger.info("stopped during startup")
         ServiceManager.tell(.stopping)
         end(0, audit, sink)
     }
@@ -138,7 +138,8 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
                 try ServerNode.storing(in: directory) { () throws(StorageError) in
                     try directory.noteRemoval()
                 }
-                logger.info("starting anew: it joins again once there are to be more members")
+                logger.info(
+                    "restarting; waiting to rejoin once the desired cluster size allows it")
             case .signal, .node(.removed): end(0, audit, sink)
             case .node(.failed): end(1, audit, sink)
             // A leader may have come since.
@@ -147,7 +148,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
                     loops.openProbePortsEarly(settings, logger: logger)
                     try ForcedStart.force(in: directory, logger)
                 }
-            case .node(.leaderless), .node(.reinstall): logger.info("starting anew")
+            case .node(.leaderless), .node(.reinstall): logger.info("restarting the member")
             }
         }
     } catch {
@@ -183,10 +184,10 @@ private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (L
 /// Opens the files of logs anew, which may have been moved.
 private func reopen(_ sink: LogSink, _ audit: AuditLog?, _ logger: Logger) {
     sink.reopen { reason in
-        logger.error("a log file cannot be opened anew", metadata: ["error": "\(reason)"])
+        logger.error("cannot reopen a log file", metadata: ["error": "\(reason)"])
     }
     audit?.reopen()
-    logger.info("opened the log files anew")
+    logger.info("reopened the log files")
 }
 
 /// Waits until the node has to end, and looks after its loops meanwhile.
@@ -201,7 +202,7 @@ private func awaitEnd(
     while reason.isAnotherStart, let fault = configuration.faultOfFiles() {
         if looks % 60 == 0 {
             logger.error(
-                "the database is repaired, but starting anew with it has to wait for a file",
+                "the database is repaired, but the member cannot restart until a configured file is readable",
                 metadata: ["error": "\(fault)"])
         }
         looks += 1

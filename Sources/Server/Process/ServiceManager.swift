@@ -32,8 +32,8 @@ enum ServiceManager {
         guard let code = tell(.ready) else { return }
         logger.warning(
             """
-            the service manager can't be told by NOTIFY_SOCKET that this node serves: does the unit's \
-            RestrictAddressFamilies= lack AF_UNIX?
+            cannot report readiness to the service manager through NOTIFY_SOCKET; check that the unit's \
+            RestrictAddressFamilies= includes AF_UNIX
             """, metadata: ["error": "\(String(cString: strerror(code)))"])
     }
 

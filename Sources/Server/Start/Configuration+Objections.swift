@@ -16,7 +16,8 @@ extension Configuration {
         }
         for objection in objections {
             logger.warning(
-                "no effect: \(objection.setting): this member has data and keeps to its cluster")
+                "no effect: \(objection.setting): this member already has data and stays in its cluster"
+            )
         }
     }
 }

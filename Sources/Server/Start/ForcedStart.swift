@@ -47,7 +47,8 @@ final class ForcedStart: Sendable {
                 return false
             }
             guard try !ForcedCluster.isSettled(in: directory) else {
-                logger.warning("--force-new-cluster was heeded, and is not again: start without it")
+                logger.warning(
+                    "--force-new-cluster was already applied and is ignored: remove the flag")
                 return false
             }
             guard let cluster = try ForcedCluster.finishInterrupted(in: directory) else {
@@ -106,7 +107,7 @@ final class ForcedStart: Sendable {
         logger.warning(
             """
             --force-new-cluster: no member table lists this peer URL, so this directory counts as a copy. Unless a \
-            member connects to it, it becomes a cluster of its own, whether or not the others run
+            member connects to it, it becomes a separate cluster, even if the others are running
             """)
     }
 
@@ -161,8 +162,8 @@ final class ForcedStart: Sendable {
     private static func tell(_ cluster: UInt64, dropped members: [String], _ logger: Logger) {
         logger.warning(
             """
-            --force-new-cluster: this member is the only one of a new cluster, with all of its data. Start without the \
-            flag from now on, and add the others anew, with empty directories
+            --force-new-cluster: this member is the only one of a new cluster, and keeps all of its data. Remove \
+            the flag, and add the other members again with empty data directories
             """,
             metadata: [
                 "dropped": "\(members.joined(separator: ", "))", "cluster": "\(cluster.idText)",

@@ -147,7 +147,7 @@ import Testing
             try rig.writer().checkSpace(for: 1 << 60)
             Issue.record("there is space")
         } catch {
-            #expect("\(error)".contains("2 of the backups there are of other clusters"))
+            #expect("\(error)".contains("2 of the backups there belong to other clusters"))
         }
     }
 
@@ -305,7 +305,7 @@ import Testing
         let files = try rig.files
         #expect(files.count == 3 && Array(files.prefix(2)) == kept)
         #expect(!old.contains { files.contains($0) })
-        let warnings = rig.lines.all.filter { $0.contains("another beginning") }
+        let warnings = rig.lines.all.filter { $0.contains("another incarnation") }
         #expect(warnings.count == 1 && warnings.first?.contains("count=2") == true)
     }
 

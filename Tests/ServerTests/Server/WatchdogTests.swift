@@ -62,8 +62,8 @@ import Testing
         sink.stop(within: patienceNanoseconds)
         let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
         #expect(lines.count == 2)
-        #expect(lines.first?.contains("client loop 1 does not react") == true)
-        #expect(lines.last?.contains("client loop 1 reacts again") == true)
+        #expect(lines.first?.contains("client loop 1 is unresponsive") == true)
+        #expect(lines.last?.contains("client loop 1 is responsive again") == true)
         try group.syncShutdownGracefully()
     }
 
