@@ -263,7 +263,7 @@ final class MembershipOperator {
                 !numbers.contains(where: { place >= $0 })
             else { continue }
             world.fail(
-                "desired cluster size",
+                "declared number",
                 "n\(place) was removed although the desired cluster size was \(numbers) throughout")
         }
         known = (index, rows, number)
@@ -314,7 +314,7 @@ extension World {
         do throws(StorageError) {
             try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk).noteRemoval()
         } catch {
-            fail("bootstrap", "\(node.name) cannot persist its removal: \(error)")
+            fail("founding", "\(node.name) cannot persist its removal: \(error)")
         }
         node.disk.processEnded()
         startLater(node, after: .milliseconds(10))

@@ -136,12 +136,12 @@ extension World {
             stored = try directory.identity()
         } catch {
             node.disk.processEnded()
-            fail("bootstrap", "\(node.name) cannot read its identity: \(error)")
+            fail("founding", "\(node.name) cannot read its identity: \(error)")
             return false
         }
         node.disk.processEnded()
         guard let stored else {
-            fail("bootstrap", "\(node.name) has data but no identity")
+            fail("founding", "\(node.name) has data but no identity")
             return false
         }
         let isNew = node.identity != stored.identity

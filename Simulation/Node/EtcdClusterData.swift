@@ -78,7 +78,7 @@ final class EtcdClusterData {
     func judge(_ answer: MigrationResponse, of one: EtcdMemberData, to other: EtcdMemberData) {
         guard answer.isYes, one.past != other.past else { return }
         world.fail(
-            "migration",
+            "takeover",
             "member \(answer.from.idText) with history \"\(one.past)\" voted for one with history \"\(other.past)\""
         )
     }
@@ -86,7 +86,7 @@ final class EtcdClusterData {
     /// A machine goes on as a member of the cluster that was founded on some pages.
     func judge(_ digest: String, _ pages: Pages, for legacy: EtcdMemberData) {
         func fail(_ text: String) {
-            world.fail("migration", "the cluster was bootstrapped \(text)")
+            world.fail("takeover", "the cluster was bootstrapped \(text)")
         }
         guard legacy.past == .common, pages.legacy.past == .common else {
             return fail("on data of \"\(pages.legacy.past)\" by a member with \"\(legacy.past)\"")

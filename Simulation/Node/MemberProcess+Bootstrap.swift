@@ -35,7 +35,7 @@ extension MemberProcess {
         else { return .none }
         if response.hasTakenPart, !node.isEmptied {
             world.fail(
-                "bootstrap",
+                "founding",
                 "\(node.name) restarted without data although it had participated and lost no disk")
         }
         return BootstrapVerdict(response, to: node.identity)
@@ -85,7 +85,7 @@ extension MemberProcess {
             try DataDirectory(path: Self.directoryPath, disk: node.disk)
                 .disown(because: "\(reason)")
         } catch {
-            world.fail("bootstrap", "\(node.name) cannot persist why it was rejected: \(error)")
+            world.fail("founding", "\(node.name) cannot persist why it was rejected: \(error)")
         }
         node.disk.processEnded()
         world.startLater(node, after: .seconds(1))

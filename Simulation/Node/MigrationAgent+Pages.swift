@@ -60,7 +60,7 @@ extension MigrationAgent {
                 bytes: bytes, header: header, legacy: legacy)
             return image
         } catch {
-            world.fail("migration", "cannot build pages on a healthy disk: \(error)")
+            world.fail("takeover", "cannot build pages on a healthy disk: \(error)")
             return nil
         }
     }

@@ -148,7 +148,7 @@ final class ProcessOutput: ReplicaOutput {
         }
         guard node.disk.isSound else { return }
         process?.world.fail(
-            "healthy disk", "\(node.name) reported a failure on a disk that never failed: \(event)")
+            "sound disk", "\(node.name) reported a failure on a disk that never failed: \(event)")
     }
 
     private func place(of member: UInt64) -> Int {

@@ -84,7 +84,7 @@ extension Invariants {
             node.entry(at: former.index).id == former
         {
             world.fail(
-                "one membership change",
+                "one change of the members",
                 "the log of \(process.node.name) changes membership at entry \(index.rawValue) while entry "
                     + "\(former.index.rawValue), an earlier change, is uncommitted")
         }

@@ -160,7 +160,7 @@ final class Invariants {
         let applied = process.status.applied
         if let wake = replica.nextWake, wake <= replica.now {
             world.fail(
-                "busy loop",
+                "no turn for nothing",
                 "\(process.node.name) requests another turn immediately, for a deadline that passed "
                     + "\(replica.now.since(wake)) ms ago")
         }

@@ -186,7 +186,7 @@ extension World {
         // Members that contradict each other never agree: what each of them holds is judged.
         guard judges != .ownChecks else { return judge() }
         if let organiser, !organiser.isShaped {
-            return fail("desired cluster size", organiser.state)
+            return fail("declared number", organiser.state)
         }
         let places = nodes.filter { !$0.isRetired }.map { node in
             "\(node.name) at \(node.process?.status.applied ?? 0)"

@@ -93,7 +93,7 @@ struct InvariantTests {
                 let process = try #require(node.process)
                 process.add(news)
                 world.run(until: Moment(microseconds: .seconds(11)))
-                #expect(world.failure?.rule == (isAtFault ? nil : "healthy disk"))
+                #expect(world.failure?.rule == (isAtFault ? nil : "sound disk"))
             }
         }
     }
