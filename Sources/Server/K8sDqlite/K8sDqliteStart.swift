@@ -136,7 +136,7 @@ struct K8sDqliteStart {
             "migrated the data of k8s-dqlite; its own files are unchanged",
             metadata: [
                 "took": "\(took)",
-                "the way back, without what is written from now on":
+                "rollback, without the writes made from now on":
                     "stop Martlet, remove \(directory.path) and \(mark), start k8s-dqlite",
             ])
     }
