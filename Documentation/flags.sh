@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# flags.sh: writes the table of flags in Flags.md anew, from `martlet --help`.
+# flags.sh: regenerates the flag table in Flags.md from `martlet --help`.
 #   Documentation/flags.sh [MARTLET]     default: .build/release/martlet
-# Belongs here: turning help text into a table. Never here: what a flag does; that is said in the
-# flag table of Sources/Settings, which --help prints.
+# Belongs here: turning help text into a table. Never here: flag descriptions, which are in the
+# flag table in Sources/Settings, which --help prints.
 set -euo pipefail
 HERE=$(cd "$(dirname "$0")" && pwd)
 MARTLET=${1:-$HERE/../.build/release/martlet}
@@ -11,7 +11,7 @@ TABLE=$(mktemp)
 trap 'rm -f "$TABLE" "$PAGE.new"' EXIT
 
 "$MARTLET" --help | awk '
-  # Neighbours that say nothing but the same reason share a row.
+  # Adjacent flags with no description and the same reason share a row.
   function put() {
     if (names != "") printf "| %s | %s | %s |\n", names, shown, rest
     names = ""; reasons = ""
@@ -26,13 +26,13 @@ trap 'rm -f "$TABLE" "$PAGE.new"' EXIT
       help = substr(help, 1, RSTART - 1)
     }
     older = ""
-    if (match(help, / *Older name: [^.]*\./)) {
+    if (match(help, / *Deprecated name: [^.]*\./)) {
       older = substr(help, RSTART, RLENGTH)
       help = substr(help, 1, RSTART - 1) substr(help, RSTART + RLENGTH)
-      sub(/ *Older name: /, "", older); sub(/\.$/, "", older)
+      sub(/ *Deprecated name: /, "", older); sub(/\.$/, "", older)
       gsub(/, /, "`, `", older); older = " (`" older "`)"
     }
-    if (help == "See etcd.") help = ""
+    if (help == "Accepted for compatibility with etcd.") help = ""
     gsub(/\|/, "\\|", help); gsub(/\|/, "\\|", standard)
     text = help; if (reason != "") text = (help == "" ? "" : help " ") "*" reason "*"
     shared = (help older == "" ? standing reason (standing == "refused" ? standard : "") : "")
@@ -43,7 +43,7 @@ trap 'rm -f "$TABLE" "$PAGE.new"' EXIT
     }
     flag = ""; help = ""
   }
-  /^[A-Z].*:$/ { emit(); put(); printf "\n**%s**\n\n| flag | default | standing | what it does, or why not |\n|---|---|---|---|\n", substr($0, 1, length($0) - 1); next }
+  /^[A-Z].*:$/ { emit(); put(); printf "\n**%s**\n\n| flag | default | status | description |\n|---|---|---|---|\n", substr($0, 1, length($0) - 1); next }
   /^  --/ {
     emit(); flag = $1; standard = ""
     if (match($0, /\(default .*\)$/)) standard = substr($0, RSTART + 9, RLENGTH - 10)

@@ -41,14 +41,14 @@ package struct JWTSetting: Equatable, Sendable {
         var values: [String: String] = [:]
         for option in options {
             guard let equals = option.firstIndex(of: "="), equals != option.startIndex else {
-                throw ValueProblem(expected: "NAME=VALUE in place of \"\(option)\"")
+                throw ValueProblem(expected: "NAME=VALUE instead of \"\(option)\"")
             }
             let name = String(option[..<equals])
             guard ["sign-method", "pub-key", "priv-key", "ttl"].contains(name) else {
                 throw ValueProblem(
-                    expected: "sign-method, pub-key, priv-key or ttl in place of \"\(name)\"")
+                    expected: "sign-method, pub-key, priv-key or ttl instead of \"\(name)\"")
             }
-            guard values[name] == nil else { throw ValueProblem(expected: "\(name) once") }
+            guard values[name] == nil else { throw ValueProblem(expected: "\(name) only once") }
             values[name] = String(option[option.index(after: equals)...])
         }
         guard let name = values["sign-method"], let method = JWTMethod(name) else {

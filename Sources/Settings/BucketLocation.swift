@@ -1,10 +1,10 @@
-// BucketLocation.swift: where copies of backups go: a bucket of Amazon S3, or of a server that speaks its protocol.
-// Belongs here: reading the flag, and the variables that all tools for S3 know. Never here: requests (S3Bucket.swift).
+// BucketLocation.swift: the S3 or S3-compatible bucket to which backups are uploaded.
+// Belongs here: parsing the flag and the standard AWS environment variables. Never here: requests (S3Bucket.swift).
 // Source: AWS SDKs and Tools Reference Guide, "Environment variables".
 
 package import Etcd
 
-/// A place in a bucket, as `s3://BUCKET/PREFIX`.
+/// A bucket and key prefix, written as `s3://BUCKET/PREFIX`.
 package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
     package let bucket: String
     /// In front of each name; empty, or with a slash at its end.
@@ -35,7 +35,7 @@ package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
         self.prefix = prefix.isEmpty ? "" : "\(prefix)/"
     }
 
-    private static let form = ValueProblem(expected: "a place such as s3://bucket/folder")
+    private static let form = ValueProblem(expected: "a location such as s3://bucket/prefix")
     /// An object's name has 1024 bytes at most; a backup's own are below 200.
     private static let prefixBytesMax = 800
 }
@@ -65,7 +65,7 @@ package struct BucketAccess: Sendable {
         guard !keyID.isEmpty, !secret.isEmpty else {
             throw .conflict(
                 text: """
-                    --martlet-backup-s3 needs a key in the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+                    --martlet-backup-s3 needs credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
                     """)
         }
         sessionToken = first("AWS_SESSION_TOKEN")

@@ -53,14 +53,14 @@ extension Configuration {
             if GoInteger.parse(text, as: Int64.self) == nil, GoDuration.parse(text) != nil {
                 // etcd takes its nanoseconds for a number of revisions, which no store ever has.
                 given.warnings.append(
-                    "\(label): \(text) is a time, but --auto-compaction-mode is revision: nothing is "
-                        + "compacted")
+                    "\(label): \(text) is a duration, but --auto-compaction-mode is revision: nothing is compacted"
+                )
                 return .off
             }
             guard let count = GoInteger.parse(text, as: Int64.self), count >= 0 else {
                 throw .badValue(
                     setting: label, value: shown,
-                    expected: "a number of revisions, as --auto-compaction-mode is revision")
+                    expected: "a number of revisions, because --auto-compaction-mode is revision")
             }
             return count == 0 ? .off : .revisions(count)
         }
@@ -80,19 +80,22 @@ extension Configuration {
         for name in [name] + initialCluster.map(\.name) {
             guard name.utf8.count <= ClusterLimits.nameBytesMax else {
                 throw .conflict(
-                    text: "a member's name has at most \(ClusterLimits.nameBytesMax) bytes")
+                    text: "a member name must not exceed \(ClusterLimits.nameBytesMax) bytes")
             }
         }
         guard initialCluster.count <= ClusterLimits.membersMax else {
             throw .conflict(
-                text: "--initial-cluster has at most \(ClusterLimits.membersMax) members")
+                text:
+                    "--initial-cluster must not list more than \(ClusterLimits.membersMax) members")
         }
         for urls in [advertiseClientURLs, initialAdvertisePeerURLs] + initialCluster.map(\.peerURLs)
         {
             guard ClusterLimits.allow(urls: urls.map(\.description)) else {
                 throw .conflict(
-                    text: "a member has at most \(ClusterLimits.urlsPerMemberMax) URLs of a kind, "
-                        + "each of at most \(ClusterLimits.urlBytesMax) bytes")
+                    text: """
+                        a member can have at most \(ClusterLimits.urlsPerMemberMax) URLs of each kind \
+                        (client or peer), each of at most \(ClusterLimits.urlBytesMax) bytes
+                        """)
             }
         }
     }
@@ -106,21 +109,22 @@ extension Configuration {
                     text: "--advertise-client-urls is required when --listen-client-urls is given")
             }
             given.warnings.append(
-                "advertise-client-urls is not given: other machines are told http://localhost:2379")
+                "advertise-client-urls is not set: advertising http://localhost:2379 to other hosts"
+            )
         }
         let peerURLs = initialCluster.flatMap(\.peerURLs)
         let listening = listenClientURLs + listenClientHTTPURLs + listenMetricsURLs + listenPeerURLs
         for url in listening + initialAdvertisePeerURLs + peerURLs
         where url.scheme.isUnix && url.host.utf8.count > Self.socketPathBytesMax {
             throw .conflict(
-                text: "\(url): a Unix socket's path has at most \(Self.socketPathBytesMax) bytes")
+                text: "\(url): a Unix socket path must not exceed \(Self.socketPathBytesMax) bytes")
         }
         for url in listenMetricsURLs where url.port != 0 {
             let clash = (listenClientURLs + listenClientHTTPURLs).first {
                 $0.host == url.host && $0.port == url.port
             }
             if let clash {
-                throw .conflict(text: "--listen-metrics-urls: \(url) is taken by \(clash)")
+                throw .conflict(text: "--listen-metrics-urls: \(url) conflicts with \(clash)")
             }
         }
     }
@@ -142,17 +146,19 @@ extension Configuration {
             clientCertAuth = !certFile.isEmpty && secure != nil
             given.warnings.append(
                 clientCertAuth
-                    ? "--client-cert-auth without --trusted-ca-file: any authority that this system "
-                        + "trusts can let clients in"
+                    ? """
+                    --client-cert-auth without --trusted-ca-file: client certificates from any CA in \
+                    the system trust store are accepted
+                    """
                     : "--client-cert-auth has no effect without --trusted-ca-file: clients need no "
                         + "certificate")
         }
         if autoTLS, !certFile.isEmpty {
-            given.warnings.append("--auto-tls has no effect: --cert-file is given")
+            given.warnings.append("--auto-tls has no effect: --cert-file is set")
         }
         if !oldCipherSuites.isEmpty {
             given.warnings.append(
-                "--cipher-suites: left out, as TLS 1.2 should no longer use them: "
+                "--cipher-suites: ignoring obsolete cipher suites: "
                     + oldCipherSuites.joined(separator: ", "))
         }
         for url in listenClientURLs + listenClientHTTPURLs where !url.scheme.isSecure {
@@ -165,13 +171,13 @@ extension Configuration {
         }
         if tlsMinVersion == .tls13, !cipherSuites.isEmpty || !oldCipherSuites.isEmpty {
             throw .conflict(
-                text: "--cipher-suites chooses for TLS1.2, which --tls-min-version excludes")
+                text: "--cipher-suites applies only to TLS1.2, which --tls-min-version excludes")
         }
     }
 
     /// What of the settings a place without TLS ignores; nil if nothing.
     private func whatIsMissing(at url: EndpointURL) -> String? {
-        if requiresClientCertificate { return "no client certificate is asked for there" }
+        if requiresClientCertificate { return "client certificates are not required there" }
         let given = [
             ("--auto-tls", autoTLS), ("--cert-file", !certFile.isEmpty),
             ("--key-file", !keyFile.isEmpty), ("--client-crl-file", !clientCRLFile.isEmpty),
@@ -182,7 +188,7 @@ extension Configuration {
 
     private func checkCertificates(for url: EndpointURL) throws(ConfigurationError) {
         guard certFile.isEmpty == keyFile.isEmpty else {
-            throw .conflict(text: "--cert-file and --key-file are needed together")
+            throw .conflict(text: "--cert-file and --key-file must be set together")
         }
         guard !certFile.isEmpty || autoTLS else {
             throw .conflict(text: "\(url) needs --cert-file and --key-file, or --auto-tls")
@@ -195,7 +201,7 @@ extension Configuration {
         ] where isGiven {
             // What a certificate says means nothing unless its issuer is known, and etcd lets everybody in.
             throw .conflict(
-                text: "\(flag) needs --trusted-ca-file with the authority of your clients")
+                text: "\(flag) needs --trusted-ca-file with the CA that issues client certificates")
         }
     }
 
@@ -203,8 +209,10 @@ extension Configuration {
         guard !cipherSuites.isEmpty || oldCipherSuites.isEmpty else {
             throw .conflict(
                 text:
-                    "--cipher-suites has only suites that TLS 1.2 should no longer use: add one such "
-                    + "as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, or leave the flag out")
+                    """
+                    --cipher-suites lists only obsolete cipher suites: add a current one, such as \
+                    TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, or omit the flag
+                    """)
         }
     }
 
@@ -240,11 +248,11 @@ extension Configuration {
         // Whoever asked for more than there can be was told.
         if maxRequestBytes > 10 << 20, maxRequestBytes < ReplicaLimits.requestBytesMax {
             given.warnings.append(
-                "--max-request-bytes is above 10 MiB: large requests slow all others")
+                "--max-request-bytes is above 10 MiB: large requests delay all other requests")
         }
         if unsafeNoFsync {
             given.warnings.append(
-                "--unsafe-no-fsync: a crash of the machine will lose acknowledged writes")
+                "--unsafe-no-fsync: a host crash will lose acknowledged writes")
         }
     }
 }

@@ -34,7 +34,8 @@ extension Configuration {
                 guard !decided.contains(flag.name), !flag.name.hasPrefix("peer-") else {
                     throw .conflict(
                         text:
-                            "\(label) does not go with --\(FlagTable.storageFlag), which says that")
+                            "\(label) cannot be used with --\(FlagTable.storageFlag), which determines this setting"
+                    )
                 }
                 others.give(flag, as: item.name, text: item.text, label: label)
             }
@@ -45,8 +46,11 @@ extension Configuration {
         }
         if !variables.isEmpty {
             own.warnings.append(
-                "no effect: \(variables.sorted().joined(separator: ", ")): beside --\(FlagTable.storageFlag) only "
-                    + "flags count; --log-level=debug says more")
+                """
+                no effect: \(variables.sorted().joined(separator: ", ")): environment variables are \
+                ignored with --\(FlagTable.storageFlag); use flags, such as --log-level=debug for verbose \
+                logs
+                """)
         }
         var configuration = Configuration()
         try configuration.apply(FlagTable.k8sDqlite, &own)
@@ -60,7 +64,7 @@ extension Configuration {
         configuration.listensToPeersByDefault = false
         if !configuration.k8sDqlite.isSecure {
             own.warnings.append(
-                "--enable-tls=false: whoever reaches \(configuration.name) can read and write everything"
+                "--enable-tls=false: anyone who can reach \(configuration.name) can read and write all data"
             )
         }
         return .run(configuration, warnings: own.warnings + others.warnings)
@@ -72,8 +76,11 @@ extension Configuration {
         guard let address = settings.folder.address, let url = settings.peerURL(of: address) else {
             throw .conflict(
                 text:
-                    "\(settings.directory) has no info.yaml of a node and no init.yaml for a new one: write "
-                    + "\"Address: HOST:PORT\" into init.yaml, and \"Cluster:\" with a list of HOST:PORT to join others"
+                    """
+                    \(settings.directory) has neither info.yaml (existing node) nor init.yaml (new node): \
+                    create init.yaml with "Address: HOST:PORT" and, to join a cluster, "Cluster:" with \
+                    a list of HOST:PORT
+                    """
             )
         }
         name = address

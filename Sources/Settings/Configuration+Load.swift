@@ -38,7 +38,7 @@ struct GivenSettings {
         byName[flag.name] = Setting(text: text, label: label)
         // Of one without effect it is told that it has none.
         if name != flag.name, flag.standing == .implemented {
-            warnings.append("\(label) is an old name: use --\(flag.name)")
+            warnings.append("\(label) is deprecated: use --\(flag.name)")
         }
     }
 }
@@ -117,10 +117,10 @@ extension Configuration {
                 continue
             }
             if flagNames.contains(flag.name) {
-                given.warnings.append("\(variable) has no effect: --\(flag.name) is given too")
+                given.warnings.append("\(variable) has no effect: --\(flag.name) overrides it")
             } else if name != flag.name, variables[Flag.variable(flag.name)] != nil {
                 given.warnings.append(
-                    "\(variable) has no effect: \(Flag.variable(flag.name)) is given too")
+                    "\(variable) has no effect: \(Flag.variable(flag.name)) overrides it")
             } else {
                 given.give(flag, as: name, text: text, label: variable)
             }
@@ -169,7 +169,7 @@ extension Configuration {
         let ignored = names.filter { $0 != "--config-file" && $0 != "ETCD_CONFIG_FILE" }
         guard !ignored.isEmpty else { return }
         given.warnings.append(
-            "\(path) is read, so these are ignored: " + ignored.joined(separator: ", "))
+            "\(path) takes precedence, so these are ignored: " + ignored.joined(separator: ", "))
     }
 
     /// Runs each flag's parser and its standing.

@@ -27,11 +27,13 @@ package enum ConfigurationError: Error, Equatable, CustomStringConvertible {
             let hint = suggestion.map { "; did you mean --\($0)?" } ?? "; see --help for the list"
             return "unknown flag --\(name)\(hint)"
         case .strayArgument(let text):
-            return "\"\(text)\" is not a flag; booleans take their value as --flag=false"
+            return "\"\(text)\" is not a flag; write boolean values as --flag=false"
         case .etcdCommand(let name):
             return
-                "etcd's proxies are not part of this program: run \"\(name)\" with etcd's own binary, "
-                + "which works in front of this server too"
+                """
+                Martlet does not include etcd's proxies: run "\(name)" with etcd's own binary, which \
+                also works in front of Martlet
+                """
         case .missingValue(let flag):
             return "--\(flag) needs a value"
         case .badValue(let setting, let value, let expected):

@@ -37,7 +37,8 @@ extension ConfigurationFile.Item {
             return nil
         }
         guard let proper = flag.key else {
-            return "\(ignored): --\(flag.name) has no key, and works only without --config-file"
+            return
+                "\(ignored): --\(flag.name) has no configuration file key, and works only without --config-file"
         }
         let (head, tail) = proper.splitOnce(at: ".")
         let place = tail.map { "\($0) in the section \(head)" } ?? "\(head) at the top level"

@@ -48,7 +48,7 @@ package struct ConfigurationFile {
             case .list(let list):
                 let words = list.compactMap(\.text)
                 guard words.count == list.count else {
-                    throw .file(path: path, problem: "\(key) must be a list of words")
+                    throw .file(path: path, problem: "\(key) must be a list of strings")
                 }
                 items.append(Item(key: key, text: words.joined(separator: ",")))
             case .mapping(let section) where prefix.isEmpty:
@@ -66,7 +66,7 @@ package struct ConfigurationFile {
         var (merged, own): ([(key: String, value: YAML)], [(key: String, value: YAML)]) = ([], [])
         for (key, value) in members {
             guard let word = key.text else {
-                throw .file(path: path, problem: "a key is not a word")
+                throw .file(path: path, problem: "a key is not a string")
             }
             if word == "<<", case .mapping(let other) = value {
                 merged += try inOrder(other)

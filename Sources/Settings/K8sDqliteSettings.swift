@@ -22,7 +22,7 @@ package struct K8sDqliteSettings: Equatable, Sendable {
     package internal(set) var folder = StorageFolder()
 
     /// What to do with a node that has a new address and is not alone.
-    package static let howToMove = "remove this node, and have it join again with its new address"
+    package static let howToMove = "remove this node, then rejoin it with its new address"
 
     /// Whether the process was started in the place of k8s-dqlite.
     package var isOn: Bool { !directory.isEmpty }

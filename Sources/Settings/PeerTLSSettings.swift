@@ -66,7 +66,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
         listening: [EndpointURL], advertised: [EndpointURL], hasOthers: Bool
     ) throws(ConfigurationError) {
         guard certFile.isEmpty == keyFile.isEmpty else {
-            throw .conflict(text: "--peer-cert-file and --peer-key-file are needed together")
+            throw .conflict(text: "--peer-cert-file and --peer-key-file must be set together")
         }
         for (flag, urls) in [
             // Others connect there by TLS, which something in front of this member may speak; it connects to them too.
@@ -85,18 +85,22 @@ package struct PeerTLSSettings: Equatable, Sendable {
         }
         guard clientCertFile.isEmpty == clientKeyFile.isEmpty else {
             throw .conflict(
-                text: "--peer-client-cert-file and --peer-client-key-file are needed together")
+                text: "--peer-client-cert-file and --peer-client-key-file must be set together")
         }
         guard allowedCommonNames.isEmpty || allowedHostnames.isEmpty else {
             throw .conflict(
-                text: "--peer-cert-allowed-cn and --peer-cert-allowed-hostname exclude each other")
+                text:
+                    "--peer-cert-allowed-cn and --peer-cert-allowed-hostname are mutually exclusive"
+            )
         }
         guard !trustedCAFile.isEmpty else { return try checkWithoutAuthority() }
         guard !isOwnMake || !hasOthers else {
             throw .conflict(
                 text:
-                    "--peer-auto-tls: members would refuse each other, for the certificates that they "
-                    + "make are not of --peer-trusted-ca-file: leave one of the two out")
+                    """
+                    --peer-auto-tls: members would reject each other, because their self-signed \
+                    certificates are not issued by --peer-trusted-ca-file: remove one of the two flags
+                    """)
         }
     }
 
@@ -109,7 +113,9 @@ package struct PeerTLSSettings: Equatable, Sendable {
             ("--peer-crl-file", !crlFile.isEmpty),
         ] where isGiven {
             throw .conflict(
-                text: "\(flag) needs --peer-trusted-ca-file with the authority of your members")
+                text:
+                    "\(flag) needs --peer-trusted-ca-file with the CA that issues peer certificates"
+            )
         }
     }
 
@@ -139,20 +145,26 @@ package struct PeerTLSSettings: Equatable, Sendable {
     func warnings(listening: [EndpointURL], hasOthers: Bool) -> [String] {
         var warnings: [String] = []
         if isAutomatic, isComplete {
-            warnings.append("--peer-auto-tls has no effect: --peer-cert-file is given")
+            warnings.append("--peer-auto-tls has no effect: --peer-cert-file is set")
         }
         if clientCertAuth, trustedCAFile.isEmpty, listening.contains(where: \.scheme.isSecure) {
             warnings.append(
                 isComplete
-                    ? "--peer-client-cert-auth without --peer-trusted-ca-file: any authority that this "
-                        + "system trusts can let members in"
-                    : "--peer-client-cert-auth has no effect without --peer-trusted-ca-file: whoever "
-                        + "reaches the peer port can pass for a member")
+                    ? """
+                    --peer-client-cert-auth without --peer-trusted-ca-file: peer certificates from any \
+                    CA in the system trust store are accepted
+                    """
+                    : """
+                    --peer-client-cert-auth has no effect without --peer-trusted-ca-file: anyone who \
+                    can reach the peer port can impersonate a member
+                    """)
         }
         if let flag = flagThatMixesMembers, listening.contains(where: { $0.scheme.isSecure }) {
             warnings.append(
-                "\(flag): any certificate of --peer-trusted-ca-file passes for any member: use a CA "
-                    + "for members alone, or --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
+                """
+                \(flag): any certificate from --peer-trusted-ca-file can impersonate any member: use a \
+                dedicated peer CA, --peer-cert-allowed-cn or --peer-cert-allowed-hostname
+                """
             )
         }
         for url in listening where !url.scheme.isSecure {
@@ -173,11 +185,11 @@ package struct PeerTLSSettings: Equatable, Sendable {
     /// What a place without TLS lacks; nil if nobody expects it there.
     private func warning(ofPlain url: EndpointURL, hasOthers: Bool) -> String? {
         if hasOthers, !url.isLoopback {
-            "whoever reaches it can pass for a member, and needs no certificate and no user"
+            "anyone who can reach it can impersonate a member, without a certificate or password"
         } else if isAutomatic, !isComplete {
             "--peer-auto-tls has no effect there"
         } else if requiresCertificate {
-            "no certificate of other members is asked for there"
+            "peer certificates are not required there"
         } else {
             flagsOfFiles.first { !$0.file.isEmpty }.map { "\($0.flag) has no effect there" }
         }

@@ -41,11 +41,12 @@ extension Rotation {
             case "maxage": days = try number(value)
             case "localtime":
                 if try isOn(value) {
-                    ineffective.append("localtime has no effect: old files are numbered")
+                    ineffective.append(
+                        "localtime has no effect: rotated files are numbered, not timestamped")
                 }
             case "compress":
                 if try isOn(value) {
-                    ineffective.append("compress has no effect: old files are kept as they are")
+                    ineffective.append("compress has no effect: rotated files are not compressed")
                 }
             default: continue
             }

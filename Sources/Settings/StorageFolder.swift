@@ -72,7 +72,7 @@ package struct StorageFolder: Equatable, Sendable {
                 throw .file(
                     path: "\(directory)/\(name)",
                     problem: text.isEmpty
-                        ? "it has no Address: write HOST:PORT there"
+                        ? "Address is missing: set it to HOST:PORT"
                         : "Address: \"\(text)\" is not valid: expected HOST:PORT")
             }
             return text
@@ -156,13 +156,16 @@ package struct StorageFolder: Equatable, Sendable {
         var warnings: [String] = []
         if newAddress != nil, !moves {
             warnings.append(
-                "no effect: update.yaml: it counts for a single node, and cluster.yaml has \(nodes.count): "
+                "no effect: update.yaml: it applies only to a single-node cluster, and cluster.yaml lists "
+                    + "\(nodes.count) nodes: "
                     + K8sDqliteSettings.howToMove)
         }
         if !tuning.isEmpty {
             warnings.append(
-                "no effect: tuning.yaml (\(tuning.joined(separator: ", "))): it tunes dqlite, which is not used here. "
-                    + "For a slow network there are --heartbeat-interval and --election-timeout")
+                """
+                no effect: tuning.yaml (\(tuning.joined(separator: ", "))): it tunes dqlite, which Martlet \
+                does not use. On a slow network, set --heartbeat-interval and --election-timeout
+                """)
         }
         return warnings
     }

@@ -23,7 +23,9 @@ enum YAML {
         // The parser points to itself.
         let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
         defer { parser.deallocate() }
-        guard yaml_parser_initialize(parser) == 1 else { throw Problem(description: "no memory") }
+        guard yaml_parser_initialize(parser) == 1 else {
+            throw Problem(description: "out of memory")
+        }
         defer { yaml_parser_delete(parser) }
         var text = text
         let result = text.withUTF8 { bytes -> Result<YAML?, Problem> in
@@ -93,7 +95,7 @@ private struct YAMLReader {
             // Its own end, and that of the text.
             _ = try next()
             if isOnly, case .other(isLast: false) = try next() {
-                throw problem("a second document begins")
+                throw problem("unexpected second document")
             }
             return value
         }
@@ -104,7 +106,7 @@ private struct YAMLReader {
         case .word(let word, let anchor):
             return named(anchor, (word, 0))
         case .alias(let name):
-            guard let tree = anchors[name] else { throw problem("nothing is named &\(name)") }
+            guard let tree = anchors[name] else { throw problem("undefined anchor &\(name)") }
             return tree
         case .list(let anchor):
             var (items, height): ([YAML], Int) = ([], 0)
@@ -127,7 +129,7 @@ private struct YAMLReader {
             }
             return named(anchor, (.mapping(members), try higher(height)))
         case .end, .other:
-            preconditionFailure("libyaml ended what did not begin")
+            preconditionFailure("libyaml sent an end event without a start event")
         }
     }
 
@@ -140,7 +142,7 @@ private struct YAMLReader {
 
     private func higher(_ height: Int) throws(YAML.Problem) -> Int {
         guard height < Self.heightMax else {
-            throw problem("more than \(Self.heightMax) lists or mappings lie in each other")
+            throw problem("lists or mappings are nested more than \(Self.heightMax) levels deep")
         }
         return height + 1
     }
@@ -183,7 +185,7 @@ private struct YAMLReader {
     /// What libyaml has against the text.
     private mutating func parserProblem() -> YAML.Problem {
         let parser = parser.pointee
-        var text = parser.problem.map { String(cString: $0) } ?? "no memory"
+        var text = parser.problem.map { String(cString: $0) } ?? "out of memory"
         mark = parser.problem_mark
         if parser.error == YAML_READER_ERROR {
             let before = bytes.prefix(parser.problem_offset)

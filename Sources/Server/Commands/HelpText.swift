@@ -11,11 +11,11 @@ enum HelpText {
         var text = """
             Usage: martlet [flags]
                    martlet COMMAND [flags]
-                   martlet --storage-dir DIR [flags]    in the place of k8s-dqlite; with --help its flags
+                   martlet --storage-dir DIR [flags]    replace k8s-dqlite; add --help for its flags
 
-            Runs one node that etcd's clients can use. Each flag can also be set by a variable
-            (--data-dir: ETCD_DATA_DIR) or, with --config-file, by its key in a YAML file.
-            Flags are written --flag value or --flag=value; booleans --flag or --flag=false.
+            Runs one member of an etcd-compatible cluster. Each flag can also be set as an environment
+            variable (ETCD_DATA_DIR for --data-dir) or as a key in the YAML file given by --config-file.
+            Write flags as --flag value or --flag=value, and booleans as --flag or --flag=false.
 
             """
         for group in Flag.Group.allCases {
@@ -30,7 +30,8 @@ enum HelpText {
         """
         Usage: k8s-dqlite [flags]
 
-        Runs Martlet in the place of k8s-dqlite, on its storage directory. Flags of martlet count as well.
+        Runs Martlet as a drop-in replacement for k8s-dqlite, on its storage directory. Martlet's own flags
+        are also accepted, except those that the storage directory or the flags below determine.
 
         """ + FlagTable.k8sDqlite.map(entry).joined()
     }
@@ -42,7 +43,7 @@ enum HelpText {
         line += "\n      \(flag.help)"
         if !flag.formerNames.isEmpty {
             let names = flag.formerNames.map { "--\($0)" }.joined(separator: ", ")
-            line += " Older name: \(names)."
+            line += " Deprecated name: \(names)."
         }
         switch flag.standing {
         case .implemented: break

@@ -49,13 +49,17 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .nameUnknown(let name, let cluster):
-            "couldn't find local name \"\(name)\" in the initial cluster configuration: "
-                + "--initial-cluster is \(cluster); give --name as it stands there"
+            """
+            couldn't find local name "\(name)" in the initial cluster configuration: --initial-cluster \
+            is \(cluster); set --name to one of the names in it
+            """
         case .nameMissing(let cluster):
-            "initial cluster \(cluster) has a URL without a name: only a member that was added to a running "
-                + "cluster may have none, with --initial-cluster-state=existing"
+            """
+            initial cluster \(cluster) has a URL without a name: this is allowed only for a member that \
+            was added to a running cluster, with --initial-cluster-state=existing
+            """
         case .duplicateURL(let cluster):
-            "initial cluster \(cluster) has duplicated url: each member needs URLs of its own"
+            "initial cluster \(cluster) has duplicated url: each member needs unique peer URLs"
         case .notAdvertised(let urls, let advertised):
             "--initial-cluster has \(list(urls)) but missing from "
                 + "--initial-advertise-peer-urls=\(list(advertised))"
@@ -63,33 +67,45 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
             "--initial-advertise-peer-urls has \(list(urls)) but missing from "
                 + "--initial-cluster=\(cluster)"
         case .noAnswer(let urls):
-            "cannot fetch cluster info from peer urls: no member answered at "
-                + "\(urls.isEmpty ? "none, as --initial-cluster names no other" : list(urls)); "
-                + "give all members in --initial-cluster, and see that they run"
+            """
+            cannot fetch cluster info from peer urls: no member responded \
+            \(urls.isEmpty ? "(no other member is listed)" : "at " + list(urls)); list all members in \
+            --initial-cluster, and check that they are running
+            """
         case .memberCount, .unmatched, .ownURLsUnknown: mismatch
         case .alreadyBootstrapped(let id):
-            "member \(id.idText) has already been bootstrapped: its data is gone from this "
-                + "directory. Put it back, or start with --initial-cluster-state=existing: the "
-                + "member then rejoins with a fresh identity"
+            """
+            member \(id.idText) has already been bootstrapped: its data is missing from this directory. \
+            Restore the data, or start with --initial-cluster-state=existing to rejoin with a new member \
+            ID
+            """
         case .identityMissing(let directory):
-            "\(directory) has the data of a member, but its file identity is missing: nothing was "
-                + "changed. Put that file back. If it is lost, move the directory away: where there "
-                + "are other members, start with --initial-cluster-state=existing, and the member "
-                + "rejoins; where this is the only one, restore a backup"
+            """
+            \(directory) contains member data, but its identity file is missing; nothing was changed. \
+            Restore that file. If it is lost, move the directory away. Then start with \
+            --initial-cluster-state=existing to rejoin the other members, or restore a backup if this is \
+            the only member
+            """
         case .removed(let id):
-            "the member has been permanently removed from the cluster: id \(id.idText) never comes "
-                + "back. Start it with an empty --data-dir and --initial-cluster-state=existing. Only if "
-                + "you removed it yourself, add it first (etcdctl member add)"
+            """
+            the member has been permanently removed from the cluster: ID \(id.idText) cannot be reused. \
+            Start it with an empty --data-dir and --initial-cluster-state=existing. If you removed it \
+            manually, add it first (etcdctl member add)
+            """
         case .refusedBefore(let file):
-            "this member has already been bootstrapped, as another one said at an earlier start (\(file)): "
-                + "it founds no new cluster, whether or not the others run. Put its data back, or start with "
-                + "--initial-cluster-state=existing: the member then rejoins. Only if there is to be a new, "
-                + "empty cluster, empty this directory"
+            """
+            this member has already been bootstrapped, as a peer reported at an earlier start (\(file)): \
+            it will not bootstrap a new cluster, even if the other members are down. Restore its data, or \
+            start with --initial-cluster-state=existing to rejoin. Empty this directory only if you want a \
+            new, empty cluster
+            """
         case .superseded, .diverged, .migrationWaits, .etcdRuns: evidence
         case .otherCluster(let running, let own):
-            "cluster ID mismatch: the other members run cluster \(running.idText), the settings "
-                + "found \(own.idText). To join them, add this member there (etcdctl member add) and "
-                + "start it with --initial-cluster-state=existing"
+            """
+            cluster ID mismatch: the other members belong to cluster \(running.idText), but these settings \
+            would bootstrap cluster \(own.idText). To join them, add this member (etcdctl member add) and \
+            start it with --initial-cluster-state=existing
+            """
         case .notReplaced(let id, let error): Self.notReplaced(id, error)
         }
     }
@@ -97,25 +113,35 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     private var evidence: String {
         switch self {
         case .superseded(let evidence, let marker):
-            "this member's data is not that of its cluster: \(evidence). Its disk was probably lost, not mounted or "
-                + "set back, so it serves nothing. Put its data back, or start with --initial-cluster-state=existing "
-                + "and all members in --initial-cluster: it then rejoins, and keeps its present database in a file. "
-                + "Only if this member's data is the one to keep, stop the other members permanently and "
-                + "remove \(marker)"
+            """
+            this member's data does not match its cluster: \(evidence). Its disk was probably lost, not \
+            mounted or rolled back, so it serves no requests. Restore its data, or start with \
+            --initial-cluster-state=existing and all members in --initial-cluster: it then rejoins, and \
+            keeps its current database in a separate file. Only if this member's data is the copy to keep, \
+            stop the other members permanently and remove \(marker)
+            """
         case .diverged(let evidence, let marker):
-            "this member's data is not that of its cluster: \(evidence). Either side may have writes that the other "
-                + "lacks, so this member serves nothing. If you rolled back to etcd or restored a snapshot here, stop "
-                + "the other members permanently and remove \(marker). If their data is the one to keep, move this "
-                + "data directory away and start with --initial-cluster-state=existing and all members in "
-                + "--initial-cluster"
+            """
+            this member's data does not match its cluster: \(evidence). Either side may have writes that \
+            the other lacks, so this member serves no requests. If you rolled back to etcd or restored a \
+            snapshot here, stop the other members permanently and remove \(marker). If their data is the \
+            copy to keep, move this data directory away and start with --initial-cluster-state=existing \
+            and all members in --initial-cluster
+            """
         case .migrationWaits(let peer):
-            "this member has already been bootstrapped: member \(peer.idText) has etcd's data of this cluster and "
-                + "waits for a majority to migrate it, but this data directory is empty. Start this member on its "
-                + "etcd data directory. If that is lost, start it with --initial-cluster-state=existing once the "
-                + "others serve; if a majority is lost, run \"martlet recover\" on the member that has the data"
+            """
+            this member has already been bootstrapped: member \(peer.idText) has this cluster's etcd data \
+            and is waiting for a quorum to migrate it, but this data directory is empty. Start this member \
+            on its etcd data directory. If that is lost, start it with --initial-cluster-state=existing \
+            once the others are serving; if a majority is lost, run "martlet recover" on the member that \
+            has the data
+            """
         case .etcdRuns(let url):
-            "etcd runs at \(url), and this data directory is empty: no new cluster is bootstrapped beside it. To "
-                + "migrate its data, start Martlet on the data directory of each etcd member; to give it up, stop etcd"
+            """
+            etcd is running at \(url) and this data directory is empty: refusing to bootstrap a second \
+            cluster. To migrate etcd's data, start Martlet on the data directory of each etcd member; to \
+            abandon it, stop etcd
+            """
         default: ""
         }
     }
@@ -123,19 +149,23 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     private var mismatch: String {
         switch self {
         case .memberCount(let running, let given):
-            "error validating peerURLs \(Self.show(running)): member count is unequal: the "
-                + "cluster has \(running.count), --initial-cluster \(given)\(Self.hint)"
+            """
+            error validating peerURLs \(Self.show(running)): member count is unequal: the cluster has \
+            \(running.count), --initial-cluster has \(given)\(Self.hint)
+            """
         case .unmatched(let member, let running):
             "error validating peerURLs \(Self.show(running)): unmatched member while checking "
                 + "PeerURLs (\(Self.show([member])) is not in --initial-cluster)\(Self.hint)"
         case .ownURLsUnknown(let urls, let running):
-            "error validating peerURLs \(Self.show(running)): no member has the URLs "
-                + "\(list(urls)): add this one first (etcdctl member add)"
+            """
+            error validating peerURLs \(Self.show(running)): no member has the URLs \(list(urls)): add \
+            this member first (etcdctl member add)
+            """
         default: ""
         }
     }
 
-    private static let hint = ": name all current members in it, as etcdctl member list shows them"
+    private static let hint = ": list all current members there, as shown by etcdctl member list"
 
     private static func show(_ members: [WireMember]) -> String {
         members.map { "{\($0.id.idText) \($0.name) \(list($0.peerURLs))}" }.joined(separator: " ")
@@ -145,13 +175,15 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
         let advice =
             switch error {
             case .memberExists:
-                "it is still connected to the cluster: stop the process that runs as this member, "
-                    + "or wait until its connections have ended"
+                """
+                it is still connected to the cluster: stop the process that runs as this member, or wait \
+                until its connections have closed
+                """
             case .tooManyLearners:
                 "another learner is catching up: wait for its promotion, or raise --max-learners"
             case .notEnoughStartedMembers, .unhealthy:
-                "the cluster needs every member it has left: start the others first"
-            case .memberNotFound: "it was removed meanwhile: add it anew (etcdctl member add)"
+                "the cluster needs all remaining members for a quorum: start them first"
+            case .memberNotFound: "it has been removed: add it again (etcdctl member add)"
             default: "try again"
             }
         return "member \(id.idText) was not replaced (\(error.rawValue)): \(advice)"

@@ -75,14 +75,18 @@ extension BootstrapPlan: CustomStringConvertible {
     package var description: String {
         switch self {
         case .found(let identity, let members):
-            "member \(identity.memberID.idText) founds cluster \(identity.clusterID.idText) "
-                + "with \(members.count) members"
+            """
+            member \(identity.memberID.idText) is bootstrapping cluster \(identity.clusterID.idText) with \
+            \(members.count) members
+            """
         case .join(let identity, _):
-            "member \(identity.memberID.idText) joins cluster \(identity.clusterID.idText)"
-        case .askAgain: "waiting for the leader of the cluster to say who its members are"
+            "member \(identity.memberID.idText) is joining cluster \(identity.clusterID.idText)"
+        case .askAgain: "waiting for the member list from the cluster's leader"
         case .rejoin(let old, let clusterID, _):
-            "the data of member \(old.id.idText) is gone: asking cluster \(clusterID.idText) for a "
-                + "fresh identity in its place; it will vote again once it has caught up"
+            """
+            the data of member \(old.id.idText) is missing: asking cluster \(clusterID.idText) to replace \
+            it with a new member ID; it will vote again once it has caught up
+            """
         }
     }
 }

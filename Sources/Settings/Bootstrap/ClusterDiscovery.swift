@@ -29,9 +29,9 @@ package enum LookupFault: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unknown: "no such host"
-        case .noAnswer: "no name server had an answer"
-        case .malformed: "the answer is cut, malformed or far too long"
-        case .late: "the name servers take too long"
+        case .noAnswer: "no DNS server returned an answer"
+        case .malformed: "the DNS response is truncated, malformed or too large"
+        case .late: "the DNS lookup timed out"
         }
     }
 }
@@ -51,14 +51,19 @@ package enum DiscoveryError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .noRecords(let faults): faults.joined(separator: "; ")
         case .hostUnknown(let host, let fault):
-            "lookup \(host): \(fault): every host of the SRV records, and of "
-                + "--initial-advertise-peer-urls, needs an address"
+            """
+            lookup \(host): \(fault): every host in the SRV records and in --initial-advertise-peer-urls \
+            must resolve to an address
+            """
         case .notListed(let name, let reason):
             "cannot find local etcd member \"\(name)\" in SRV records: "
-                + (reason ?? "none has an address and port of --initial-advertise-peer-urls")
+                + (reason
+                    ?? "no record matches an address and port in --initial-advertise-peer-urls")
         case .needsAuthority(let url):
-            "\(url) comes from DNS, and a certificate of any public authority would do for it: "
-                + "--discovery-srv with TLS needs --peer-trusted-ca-file"
+            """
+            \(url) comes from DNS, and a certificate from any public CA would be accepted for it: \
+            --discovery-srv with TLS needs --peer-trusted-ca-file
+            """
         }
     }
 }

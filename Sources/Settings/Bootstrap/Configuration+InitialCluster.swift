@@ -1,14 +1,14 @@
-// Configuration+InitialCluster.swift: what the --initial-… settings say of this member and the others.
-// Belongs here: checks and lists that need no running member. Never here: which plan follows
+// Configuration+InitialCluster.swift: the initial members, as derived from the --initial-… settings.
+// Belongs here: checks and member lists that need no running member. Never here: choosing how to start
 // (BootstrapPlan).
-// Source: etcd 3.5.16's checks before bootstrap, observed; Rules.md G17. They bind an empty
-// directory only, so they are not part of loading the settings.
+// Source: etcd 3.5.16's checks before bootstrap, observed; Rules.md G17. They apply only to an empty
+// data directory, so they are not part of loading the settings.
 
 internal import Etcd
 package import Storage
 
 extension Configuration {
-    /// The members that found a cluster together, as each of them computes the list: by ascending id.
+    /// The initial members, sorted by ID so that each of them computes the same list.
     ///
     /// Client URLs follow when a member publishes them (K9).
     package var foundingMembers: [MemberRow] {

@@ -1,9 +1,9 @@
-// InitialMemberList.swift: who founds a cluster, by what members have registered at a discovery service.
-// Belongs here: the decision, from size and registrations. Never here: asking for them (Server/Bootstrap).
+// InitialMemberList.swift: derives the initial members from the registrations at a discovery service.
+// Belongs here: the decision, given size and registrations. Never here: fetching them (Server/Bootstrap).
 // Source: etcd's server/etcdserver/api/v2discovery and v3discovery, with its texts.
 //
-// Registrations are never changed, and their order is that in which the service took them. So whatever moment of it
-// somebody sees, the first ones are the same: all founders come to the same list, however old their answers are.
+// Registrations are immutable and ordered by arrival at the service. Every view therefore starts with the same ones,
+// and all initial members compute the same list, however stale their responses are.
 
 internal import Etcd
 
@@ -42,15 +42,19 @@ package enum RegistryError: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unknownToken(let place):
-            "discovery: size key not found: \(place) does not know the token, or its time is over: ask for a new one"
+            "discovery: size key not found: the token is unknown to \(place) or has expired; request a new one"
         case .badSize(let text): "discovery: size key is bad: \"\(text)\""
         case .full:
-            "discovery: cluster is full: it has its founders without this member. To have it join them, start it "
-                + "with --discovery-fallback=join"
+            """
+            discovery: cluster is full: all initial members have already registered. To join them, start \
+            this member with --discovery-fallback=join
+            """
         case .malformed(let found): "discovery: invalid peer URL: \"\(found.text)\" of \(found.id)"
         case .duplicate(let name):
-            "discovery: found duplicate name: \(name), or its URL, is registered twice: give each member --name and "
-                + "--initial-advertise-peer-urls of its own, and use a new token"
+            """
+            discovery: found duplicate name: \(name), or its URL, is registered twice: give each member a \
+            unique --name and --initial-advertise-peer-urls, and use a new token
+            """
         case .registeredOtherwise(let found):
             "discovery: found duplicate id: a member with these URLs is registered as \"\(found.text)\""
         case .foreign(let reason): "discovery: bad discovery endpoint: \(reason)"
@@ -59,7 +63,7 @@ package enum RegistryError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// What the registrations of a moment come to.
+/// The initial members, as far as the current registrations determine them.
 package enum InitialMemberList: Equatable, Sendable {
     /// Others have to register first.
     case incomplete(found: Int)

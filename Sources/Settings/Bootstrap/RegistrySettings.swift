@@ -46,7 +46,7 @@ package struct RegistrySettings: Equatable, Sendable {
             throw .conflict(text: "--discovery-endpoints needs --discovery-token")
         }
         guard certFile.isEmpty == keyFile.isEmpty else {
-            throw .conflict(text: "--discovery-cert and --discovery-key are needed together")
+            throw .conflict(text: "--discovery-cert and --discovery-key must be set together")
         }
     }
 }

@@ -12,13 +12,13 @@ package struct Flag: Sendable {
         case cluster = "Cluster"
         case security = "Security"
         case limits = "Limits and compaction"
-        case service = "gRPC, HTTP and metrics"
-        case logging = "Logs"
+        case service = "Protocols and metrics"
+        case logging = "Logging"
         case integrity = "Integrity and storage"
         case backup = "Backups"
-        case auth = "Auth"
+        case auth = "Authentication"
         case unsafe = "Unsafe"
-        case other = "Other flags of etcd"
+        case other = "Other etcd flags"
     }
 
     /// What a value of this flag leads to.
@@ -126,7 +126,7 @@ package struct FlagValue: Sendable {
             let limit = min(max(Number(clamping: number), bounds.lowerBound), bounds.upperBound)
             configuration[keyPath: field] = limit
             if Int64(clamping: limit) != number {
-                configuration.remarks.append("\(limit) is used in place of \(number)")
+                configuration.remarks.append("\(number) is out of range; using \(limit)")
             }
         }
     }
@@ -156,7 +156,7 @@ package struct FlagValue: Sendable {
             configuration[keyPath: field] = choice ?? standard
             if choice == nil, !text.isEmpty {
                 configuration.remarks.append(
-                    "\"\(text)\" is unknown: \"\(standard.rawValue)\" is used")
+                    "\"\(text)\" is unknown; using \"\(standard.rawValue)\"")
             }
         }
     }

@@ -7,29 +7,35 @@ extension FlagTable {
     static let backup: [Flag] = [
         Flag(
             "martlet-backup-dir", default: "", .backup, .text(\.backup.directory),
-            "Makes full backups into this directory, on the schedule below; empty = none."),
+            "Directory for scheduled full backups. If empty, scheduled backups are disabled."),
         Flag(
             "martlet-backup-interval", default: "1h", .backup,
-            .duration(\.backup.interval, atLeast: .seconds(1)), "Time between two backups."),
+            .duration(\.backup.interval, atLeast: .seconds(1)),
+            "Interval between scheduled backups."),
         Flag(
             "martlet-backup-keep", default: "24", .backup,
             .integer(\.backup.keep, in: 1...100_000),
-            "Backups of this cluster that are kept; the oldest go."),
+            "Number of backups of this cluster to retain. The oldest are deleted first."),
         Flag(
             "martlet-backup-from", default: "leader", .backup, .choice(\.backup.source),
-            "\"leader\": whoever leads makes them; \"member\": this member does."),
+            "Which member takes the backups: \"leader\" (the current leader) or \"member\" (this member)."
+        ),
         Flag(
             "martlet-backup-bytes-per-second", default: "67108864", .backup,
             .custom("number") { text, configuration throws(ValueProblem) in
                 let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
                 configuration.backup.bytesPerSecond = rate == 0 ? nil : rate
-            }, "How fast a backup is written, and copied; 0 = as fast as the disk takes it."),
+            },
+            "Rate limit for writing and uploading a backup, in bytes per second. 0 means no limit."),
         Flag(
             "martlet-backup-s3", default: "", .backup,
             .custom("place") { text, configuration throws(ValueProblem) in
                 configuration.backup.bucket = text.isEmpty ? nil : try BucketLocation(text)
             },
-            "Copies each backup to a bucket, s3://BUCKET/PREFIX, with the key of the AWS variables; empty = none."
+            """
+            Upload each backup to s3://BUCKET/PREFIX, using the credentials in AWS_ACCESS_KEY_ID and \
+            AWS_SECRET_ACCESS_KEY. If empty, nothing is uploaded.
+            """
         ),
     ]
 }

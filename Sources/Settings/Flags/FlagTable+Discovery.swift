@@ -7,7 +7,7 @@ internal import Etcd
 
 extension FlagTable {
     private static let askedShortly =
-        "each question has a connection of its own, and takes 5 s at most"
+        "each discovery request opens its own connection and times out after 5 s"
 
     static let discovery: [Flag] = organisation + registry
 
@@ -17,14 +17,19 @@ extension FlagTable {
             .custom("hosts") { text, configuration throws(ValueProblem) in
                 configuration.seeds = try MemberSeeds(text)
             },
-            "Where members are found: one DNS name of all, an SRV name, or a list of HOST[:PORT]; see Members.md."
+            """
+            Enable automatic membership. The value is a DNS name that resolves to all members, an SRV \
+            name, or a list of HOST[:PORT]. See Members.md.
+            """
         ),
         Flag(
             "martlet-join-token-file", default: "", .cluster, .text(\.joinTokenFile),
-            "File with the secret that all members share, for peer URLs without certificates."),
+            "File with the shared secret that authenticates members when peer URLs have no certificates."
+        ),
         Flag(
             "martlet-discovery-service", default: "false", .cluster, .boolean(\.servesDiscovery),
-            "Answer GET /new?size=3 on the client port with a URL for --discovery."),
+            "Run a discovery service on the client port. GET /new?size=3 returns a URL for --discovery."
+        ),
     ]
 
     private static let registry: [Flag] = [
@@ -32,7 +37,9 @@ extension FlagTable {
             "discovery", default: "", .cluster,
             .custom("url") { text, configuration throws(ValueProblem) in
                 configuration.discovery.registry.url = text.isEmpty ? nil : try WebURL(text)
-            }, "URL of a discovery service, at which founders register at the first start."),
+            },
+            "URL of the v2 discovery service where the initial members register to bootstrap the cluster."
+        ),
         Flag(
             "discovery-proxy", default: "", .cluster,
             .custom("url") { text, configuration throws(ValueProblem) in
@@ -46,31 +53,39 @@ extension FlagTable {
                 configuration.discovery.registry.fallback = fallback
                 if fallback == .proxy {
                     configuration.remarks.append(
-                        "there is no proxy: the start of a member that comes after the founders ends"
+                        "proxy mode is not supported: a member that finds the cluster full exits instead"
                     )
                 }
-            }, "\"join\" has a member that comes after the founders join them; else its start ends."
+            },
+            "What a member does if all initial members have already registered: \"exit\" or \"join\"."
         ),
         own(
             "endpoints", "", .words(\.discovery.registry.endpoints),
-            "Client URLs of an etcd at which founders register, with --discovery-token."),
-        own("token", "", .text(\.discovery.registry.token), "Name of the new cluster there."),
-        own("cacert", "", .text(\.discovery.registry.trustedCAFile), "Authorities of that etcd."),
+            "Client URLs of the v3 discovery service, an etcd cluster. Requires --discovery-token."),
+        own(
+            "token", "", .text(\.discovery.registry.token),
+            "Token that identifies the new cluster at the discovery service."),
+        own(
+            "cacert", "", .text(\.discovery.registry.trustedCAFile),
+            "CA bundle for verifying the discovery service."),
         own(
             "cert", "", .text(\.discovery.registry.certFile),
-            "Certificate that is shown to that etcd."),
-        own("key", "", .text(\.discovery.registry.keyFile), "Its key."),
+            "Client certificate for the discovery service."),
+        own("key", "", .text(\.discovery.registry.keyFile), "Private key for --discovery-cert."),
         own(
             "insecure-skip-tls-verify", "false", .boolean(\.discovery.registry.skipsVerification),
-            "Believe any server there."),
+            "Skip verification of the discovery service's certificate. Allows man-in-the-middle attacks."
+        ),
         own(
             "insecure-transport", "true", .boolean(\.discovery.registry.isPlain),
-            "Speak plain text to endpoints without a scheme."),
+            "Connect without TLS to discovery endpoints that have no scheme."),
         own(
             "request-timeout", "5s", .duration(\.discovery.registry.requestTimeout),
-            "How long that etcd may take for a request."),
-        own("user", "", .text(\.discovery.registry.user), "NAME or NAME:PASSWORD there."),
-        own("password", "", .text(\.discovery.registry.password), "See --discovery-user."),
+            "Timeout for requests to the discovery service."),
+        own(
+            "user", "", .text(\.discovery.registry.user),
+            "User for the discovery service, as NAME or NAME:PASSWORD."),
+        own("password", "", .text(\.discovery.registry.password), "Password for --discovery-user."),
         ignored("dial-timeout", "2s"), ignored("keepalive-time", "2s"),
         ignored("keepalive-timeout", "6s"),
     ]
@@ -87,6 +102,6 @@ extension FlagTable {
     private static func ignored(_ name: String, _ defaultText: String) -> Flag {
         Flag(
             "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText, .other,
-            .withoutEffect(askedShortly), .anyDuration, "See etcd.")
+            .withoutEffect(askedShortly), .anyDuration, "Accepted for compatibility with etcd.")
     }
 }

@@ -9,12 +9,13 @@ extension FlagTable {
     package static let storageFlag = "storage-dir"
 
     private static let noProfiles =
-        "there are no Go profiles; see Monitoring.md for what is measured"
-    private static let noTraces = "no traces are sent"
-    private static let noPool = "the store has no pool of database connections"
-    private static let ownAdmission = "requests are admitted by how much waits, see Architecture.md"
+        "Go profiling is not available; see Monitoring.md for the metrics"
+    private static let noTraces = "tracing is not implemented"
+    private static let noPool = "the storage engine has no connection pool"
+    private static let ownAdmission =
+        "admission control is always on and is based on queue depth; see Architecture.md"
     private static let ownSpaceGuard =
-        "a member without space refuses writes and hands leadership over by itself"
+        "a member that runs out of disk space always rejects writes and transfers leadership"
 
     /// All flags of k8s-dqlite.
     package static let k8sDqlite: [Flag] = places + ignored
@@ -26,16 +27,17 @@ extension FlagTable {
                 let end = text.lastIndex { $0 != "/" }
                 guard let end else { throw ValueProblem(expected: "a directory") }
                 configuration.k8sDqlite.directory = String(text[...end])
-            }, "Directory of k8s-dqlite, which is taken over; the data is in its folder martlet."),
+            },
+            "Storage directory of k8s-dqlite. Its data is migrated into the subdirectory martlet."),
         flag(
             "listen", "tcp://127.0.0.1:12379",
             .custom("address") { text, configuration throws(ValueProblem) in
                 configuration.k8sDqlite.listenURL = try listenURL(text)
-            }, "Where API servers connect: tcp://ADDRESS:PORT or unix://PATH."),
+            }, "Address to listen on for API servers: tcp://ADDRESS:PORT or unix://PATH."),
         flag(
             "enable-tls", "true", .boolean(\.k8sDqlite.isSecure),
-            "Speak TLS between nodes, with cluster.crt and cluster.key."),
-        flag("debug", "false", .boolean(\.k8sDqlite.isDebug), "The same as --log-level=debug."),
+            "Use TLS between nodes, with cluster.crt and cluster.key."),
+        flag("debug", "false", .boolean(\.k8sDqlite.isDebug), "Same as --log-level=debug."),
         flag(
             "log-level", "info",
             .custom("word") { text, configuration throws(ValueProblem) in
@@ -46,31 +48,35 @@ extension FlagTable {
                         expected: "trace, debug, info, warning, error, fatal or panic")
                 }
                 configuration.k8sDqlite.logLevel = level
-            }, "How much the log says."),
-        flag("metrics", "false", .boolean(\.k8sDqlite.servesMetrics), "Serve /metrics."),
+            }, "Log level: trace, debug, info, warning, error, fatal or panic."),
+        flag(
+            "metrics", "false", .boolean(\.k8sDqlite.servesMetrics),
+            "Serve Prometheus metrics at /metrics."),
         flag(
             "metrics-listen", "127.0.0.1:9042",
             .custom("address") { text, configuration throws(ValueProblem) in
                 configuration.k8sDqlite.metricsURL = try listenURL("tcp://\(text)")
-            }, "Where to serve them."),
+            }, "Address to listen on for /metrics."),
         flag(
             "watch-progress-notify-interval", "5s", .duration(\.k8sDqlite.progressInterval),
-            "How often a quiet watch is told the current revision."),
+            "Interval between progress notifications on an idle watch."),
     ]
 
     private static let ignored: [Flag] = [
         ignored("profiling", "false", noProfiles, .anyBoolean),
         ignored("profiling-listen", "127.0.0.1:4000", noProfiles, .anyText),
         ignored("profiling-dir", "", noProfiles, .anyText),
-        ignored("disk-mode", "false", "the data is on the disk always", .anyBoolean),
+        ignored("disk-mode", "false", "data is always stored on disk", .anyBoolean),
         ignored(
-            "tls-client-session-cache-size", "0", "nodes keep their connections", .anyNumber),
-        ignored("min-tls-version", "tls12", "nodes speak TLS 1.3 to each other", .tlsVersion),
+            "tls-client-session-cache-size", "0", "connections between nodes are long-lived",
+            .anyNumber),
+        ignored(
+            "min-tls-version", "tls12", "nodes always use TLS 1.3 with each other", .tlsVersion),
         ignored("watch-storage-available-size-interval", "5s", ownSpaceGuard, .anyDuration),
         ignored(
             "watch-storage-available-size-min-bytes", "10485760", ownSpaceGuard, .anyNumber),
         ignored("low-available-storage-action", "none", ownSpaceGuard, .anyText),
-        ignored("watch-query-timeout", "20s", "watches ask no database", .anyDuration),
+        ignored("watch-query-timeout", "20s", "watches do not poll a database", .anyDuration),
         ignored("admission-control-policy", "allow-all", ownAdmission, .anyText),
         ignored(
             "admission-control-policy-limit-max-concurrent-transactions", "300", ownAdmission,
@@ -98,7 +104,7 @@ extension FlagTable {
     ) -> Flag {
         Flag(
             name, key: nil, default: defaultText, .member, .withoutEffect(reason), value,
-            "See k8s-dqlite.")
+            "Accepted for compatibility with k8s-dqlite.")
     }
 
     /// Reads a place to listen at in Go's words; without a host it is every address.
@@ -110,7 +116,7 @@ extension FlagTable {
         guard scheme.lowercased() == "tcp" else { return try EndpointURL("unix://\(rest)") }
         let url = try EndpointURL("http://\(rest.hasPrefix(":") ? "0.0.0.0" : "")\(rest)")
         guard url.isBindable else {
-            throw ValueProblem(expected: "an IP address or localhost as host")
+            throw ValueProblem(expected: "an IP address or localhost as the host")
         }
         return url
     }

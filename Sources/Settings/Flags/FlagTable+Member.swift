@@ -6,104 +6,120 @@ internal import Etcd
 
 extension FlagTable {
     private static let peersArePinged =
-        "a peer from which nothing comes for 5 s is connected to anew"
+        "an unresponsive peer is always reconnected after three missed pings (6 s)"
 
     static let member: [Flag] = [
-        Flag("name", default: "default", .member, .text(\.name), "Human name of this member."),
+        Flag(
+            "name", default: "default", .member, .text(\.name),
+            "Human-readable name of this member."),
         Flag(
             "data-dir", default: "${name}.martlet", .member, .text(\.dataDirectory),
-            "Directory of the data; created with mode 0700."),
+            "Path to the data directory, which is created with mode 0700."),
         Flag(
             "wal-dir", default: "", .member, .text(\.walDirectory),
-            "Directory of the log at the first start; without it the log is in --data-dir."),
+            "Dedicated WAL directory, used at the first start. If empty, the WAL is in --data-dir."),
         Flag(
             "listen-client-urls", default: "http://localhost:2379", .member,
-            .bindURLs(\.listenClientURLs), "Where to serve clients."),
+            .bindURLs(\.listenClientURLs), "URLs to listen on for client traffic."),
         Flag(
             "listen-client-http-urls", default: "", .member,
             .bindURLs(\.listenClientHTTPURLs, mayBeEmpty: true),
-            "Where to serve HTTP instead of on the client URLs."),
+            "URLs to listen on for HTTP requests. If set, --listen-client-urls serves only gRPC."),
         Flag(
             "listen-metrics-urls", default: "", .member,
             .bindURLs(\.listenMetricsURLs, mayBeEmpty: true),
-            "Where to serve only /metrics, /health, /livez and /readyz."),
+            "Additional URLs that serve only /metrics, /health, /livez and /readyz."),
         Flag(
             "listen-peer-urls", default: "http://localhost:2380", .member,
-            .bindURLs(\.listenPeerURLs), "Where to listen for other members."),
+            .bindURLs(\.listenPeerURLs), "URLs to listen on for peer traffic."),
         Flag(
             "snapshot-count", default: "10000", .member,
-            .withoutEffect("checkpoints follow the memory that changed pages take"),
-            .unsignedNumber, "Log entries between two checkpoints of the database."),
+            .withoutEffect("checkpoints are triggered by the memory that dirty pages use"),
+            .unsignedNumber, "Number of log entries between database checkpoints."),
         Flag(
             "heartbeat-interval", default: "100", .member,
             .integer(\.heartbeatIntervalMilliseconds, in: 1...50_000),
-            "Milliseconds between heartbeats of the leader."),
+            "Interval between the leader's heartbeats, in milliseconds."),
         Flag(
             "election-timeout", default: "1000", .member,
             .integer(\.electionTimeoutMilliseconds, in: 1...Int(Int32.max)),
-            "Most milliseconds without heartbeat before an election; if given, the least, too."),
+            """
+            Election timeout in milliseconds. Setting this flag, even to its default, turns fast failover \
+            (about 250 ms) off: followers then wait one to two timeouts, as in etcd.
+            """),
         Flag(
             "initial-election-tick-advance", default: "true", .member,
-            .withoutEffect("elections at a start follow the rules of all others"), .anyBoolean,
-            "Shorten the first election timeout."),
+            .withoutEffect("the first election uses the same timeouts as any other"), .anyBoolean,
+            "Shorten the first election timeout after startup."),
         Flag(
             "pre-vote", default: "true", .member, .boolean(\.preVote),
-            "Ask whether an election can be won before standing for it."),
+            "Use Raft pre-vote: a member campaigns only if it can win. Disabling it turns fast failover off."
+        ),
         Flag(
             "martlet-log-retention-bytes", default: "268435456", .member,
             .integer(\.logRetentionBytes, in: 0...Int64.max),
-            "Log kept for members that are behind; those further behind get a snapshot."),
+            "Bytes of Raft log to retain for lagging members. A member that lags further receives a snapshot."
+        ),
         Flag(
             "martlet-snapshot-bytes-per-second", default: "67108864", .member,
             .custom("number") { text, configuration throws(ValueProblem) in
                 let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
                 configuration.snapshotBytesPerSecond = rate == 0 ? nil : rate
             },
-            "How fast a snapshot is sent to a member; 0 = as fast as it takes it."),
+            "Rate limit for sending a snapshot to a member, in bytes per second. 0 means no limit."),
         Flag(
             "martlet-snapshot-format", default: "etcd", .member, .choice(\.snapshotFormat),
-            "What \"etcdctl snapshot save\" gets: a file of etcd, or of sqlite."),
+            "File format that \"etcdctl snapshot save\" receives: \"etcd\" or \"sqlite\"."),
         Flag(
             "socket-reuse-address", key: "socket-options.reuse-address", default: "false", .member,
-            .withoutEffect("listening sockets always reuse their address"), .anyBoolean,
-            "Bind to addresses that were in use a moment ago."),
+            .withoutEffect("SO_REUSEADDR is always set on listeners"), .anyBoolean,
+            "Set SO_REUSEADDR on listeners."),
         Flag(
             "socket-reuse-port", key: "socket-options.reuse-port", default: "false", .member,
-            .boolean(\.socketReusePort), "Let several processes listen on one port."),
+            .boolean(\.socketReusePort),
+            "Set SO_REUSEPORT on listeners, so that several processes can bind the same port."),
         Flag(
             "raft-read-timeout", key: nil, default: "5s", .member,
-            .withoutEffect(peersArePinged), .anyDuration, "Read timeout of peer connections."),
+            .withoutEffect(peersArePinged), .anyDuration, "Read timeout for peer connections."),
         Flag(
             "raft-write-timeout", key: nil, default: "5s", .member,
-            .withoutEffect(peersArePinged), .anyDuration, "Write timeout of peer connections."),
+            .withoutEffect(peersArePinged), .anyDuration, "Write timeout for peer connections."),
         Flag(
             "config-file", key: nil, default: "", .member, .anyText,
-            "YAML file with all settings; flags and variables are then ignored."),
-        Flag("version", key: nil, default: "false", .member, .anyBoolean, "Print the version."),
+            "Path to a YAML configuration file. If set, all other flags and environment variables are ignored."
+        ),
+        Flag(
+            "version", key: nil, default: "false", .member, .anyBoolean,
+            "Print the version and exit."),
     ]
 
     static let cluster: [Flag] = [
         Flag(
             "advertise-client-urls", default: "http://localhost:2379", .cluster,
             .advertisedURLs(\.advertiseClientURLs),
-            "Client URLs that the member list shows; needed with --listen-client-urls."),
+            "Client URLs of this member, as shown in the member list. Required with --listen-client-urls."
+        ),
         Flag(
             "initial-advertise-peer-urls", default: "http://localhost:2380", .cluster,
             .advertisedURLs(\.initialAdvertisePeerURLs),
-            "Peer URLs of this member; part of its id."),
+            "Peer URLs that this member advertises to the cluster. The member ID is derived from them."
+        ),
         Flag(
             "initial-cluster", default: "${name}=${initial-advertise-peer-urls}", .cluster,
             .custom("members") { text, configuration throws(ValueProblem) in
                 configuration.initialCluster = try InitialMember.list(text)
             },
-            "Members at the first start, as name=url,name=url; a name may repeat."),
+            "Initial members for bootstrap, as name=url,name=url. Repeat a name to give it several URLs."
+        ),
         Flag(
             "initial-cluster-state", default: "new", .cluster, .choice(\.initialClusterState),
-            "\"new\" founds a cluster, \"existing\" joins one, also after a lost disk."),
+            "\"new\" bootstraps a cluster. \"existing\" joins a running cluster, or rejoins it after disk loss."
+        ),
         Flag(
             "initial-cluster-token", default: "etcd-cluster", .cluster,
             .text(\.initialClusterToken),
-            "Name of the cluster at its first start; part of all ids."),
+            "Token that identifies the cluster at bootstrap. Cluster and member IDs are derived from it."
+        ),
         Flag(
             "discovery-srv", default: "", .cluster,
             .custom("domain") { text, configuration throws(ValueProblem) in
@@ -113,7 +129,7 @@ extension FlagTable {
                 }
                 configuration.discovery.domain = text
             },
-            "Domain whose SRV records name the members at the first start."),
+            "DNS domain whose SRV records list the initial members."),
         Flag(
             "discovery-srv-name", default: "", .cluster,
             .custom("name") { text, configuration throws(ValueProblem) in
@@ -122,21 +138,22 @@ extension FlagTable {
                 }
                 configuration.discovery.suffix = text
             },
-            "NAME stands for the records _etcd-server-NAME and _etcd-server-ssl-NAME."),
+            "Suffix of the SRV service names: NAME selects _etcd-server-NAME and _etcd-server-ssl-NAME."
+        ),
         Flag(
             "strict-reconfig-check", default: "true", .cluster, .boolean(\.strictReconfigCheck),
-            "Refuse membership changes that would lose the quorum."),
+            "Reject membership changes that would cause quorum loss."),
         Flag(
             "max-learners", default: "1", .cluster,
-            .limit(\.maxLearners, in: 0...1_000), "Most learners at a time."),
+            .limit(\.maxLearners, in: 0...1_000), "Maximum number of learners in the cluster."),
         Flag(
             "martlet-auto-promote", default: "false", .cluster, .boolean(\.autoPromote),
-            "Promote every learner as soon as it has caught up."),
+            "Automatically promote each learner to voter once it has caught up."),
         Flag(
             "snapshot-catchup-entries", default: "5000", .cluster,
-            .withoutEffect("see --martlet-log-retention-bytes: what is kept is counted in bytes"),
+            .withoutEffect("log retention is measured in bytes; use --martlet-log-retention-bytes"),
             former: ["experimental-snapshot-catchup-entries"], .anyNumber,
-            "Log entries kept for slow members."),
+            "Number of log entries to retain for lagging members."),
     ]
 }
 

@@ -15,40 +15,59 @@ extension FlagTable {
     private static let defaultProgressInterval = Duration.seconds(600)
     private static let leastProgressInterval = Duration.milliseconds(100)
 
-    private static let checkedOnRead = "every page is checked whenever it is read"
-    private static let noGates = "what etcd switches by gates is always on here, or not built yet"
-    private static let noDowngrade = "a downgrade of the cluster is not part of this version"
-    private static let noTracing = "distributed tracing is not part of this version"
+    private static let checksAreOn = """
+        corruption checks are always on: members compare database hashes at every log entry, and page \
+        checksums are verified on every read
+        """
+    private static let gatesAreFixed = """
+        the checks of InitialCorruptCheck and CompactHashCheck are always on (at every log entry and page read), \
+        as are LeaseCheckpoint and LeaseCheckpointPersist. SetMemberLocalAddr, FastLeaseKeepAlive and \
+        PriorityRequest are not implemented. StopGRPCServiceOnDefrag and TxnModeWriteWithSharedBuffer do not \
+        apply to this storage engine
+        """
+    private static let leasesAreCheckpointed =
+        "lease checkpoints are always on, and always persisted"
+    private static let noDowngrade = "cluster downgrade is not implemented"
+    private static let noTracing = "distributed tracing is not implemented"
 
     static let limits: [Flag] = [
         Flag(
             "max-request-bytes", default: "1572864", .limits,
             .limit(\.maxRequestBytes, in: 0...ReplicaLimits.requestBytesMax),
-            "Greatest request in bytes; \(ReplicaLimits.requestBytesMax) at most."),
+            "Maximum size of a client request in bytes, up to \(ReplicaLimits.requestBytesMax)."),
         Flag(
             "max-txn-ops", default: "128", .limits,
-            .limit(\.maxTxnOps, in: 0...1_000_000), "Most operations of one transaction."),
+            .limit(\.maxTxnOps, in: 0...1_000_000), "Maximum number of operations in a transaction."
+        ),
         Flag(
             "max-concurrent-streams", default: "4294967295", .limits,
             .limit(\.maxConcurrentStreams, in: 1...UInt32.max, zeroMeans: UInt32.max),
-            "Most open streams of one connection; the default means 16384, to bound its memory."),
+            "Maximum concurrent streams per client connection. The default is treated as 16384 to bound memory use."
+        ),
         Flag(
             "quota-backend-bytes", default: "0", .limits,
             .custom("bytes") { text, configuration throws(ValueProblem) in
                 let bytes = try FlagValue.requireInteger(text, in: Int64.min...Int64.max)
                 configuration.quotaBackendBytes =
                     bytes < 0 ? nil : (bytes == 0 ? defaultQuotaBytes : bytes)
-            }, "Greatest size of the database; 0 = 8 GiB (etcd: 2 GiB), negative = no limit."),
+            },
+            "Database size quota in bytes. 0 means 8 GiB (2 GiB in etcd), and a negative value disables the quota."
+        ),
         Flag(
             "auto-compaction-mode", default: "periodic", .limits,
             .custom("word") { text, _ throws(ValueProblem) in
                 guard ["", "periodic", "revision"].contains(text) else {
                     throw ValueProblem(expected: "\"periodic\" or \"revision\"")
                 }
-            }, "What the retention counts: time or revisions."),
+            },
+            "How to interpret --auto-compaction-retention: \"periodic\" (time) or \"revision\" (revisions)."
+        ),
         Flag(
             "auto-compaction-retention", default: "0", .limits, .anyText,
-            "History to keep: 0 = all, hours or a duration, or a number of revisions."),
+            """
+            History that auto-compaction retains: hours or a duration in periodic mode, a number of \
+            revisions in revision mode. 0 disables auto-compaction.
+            """),
         Flag(
             "compaction-batch-limit", default: "\(defaultCompactionBatch)", .limits,
             former: ["experimental-compaction-batch-limit"],
@@ -57,11 +76,12 @@ extension FlagTable {
                 configuration.compactionBatchLimit =
                     limit <= 0 ? defaultCompactionBatch : min(limit, 1_000_000)
             },
-            "Most revisions that one step of a compaction removes; above 10000 the same as 10000."),
+            "Maximum number of revisions that one compaction batch deletes. Values above 10000 are treated as 10000."
+        ),
         Flag(
             "compaction-sleep-interval", default: "10ms", .limits,
             former: ["experimental-compaction-sleep-interval"],
-            .duration(\.compactionSleepInterval), "Pause between two such steps."),
+            .duration(\.compactionSleepInterval), "Pause between compaction batches."),
     ]
 
     static let service: [Flag] = [
@@ -74,35 +94,39 @@ extension FlagTable {
                     interval == .zero
                     ? defaultProgressInterval : max(interval, leastProgressInterval)
                 if interval != .zero, interval < leastProgressInterval {
-                    configuration.remarks.append("100ms is used, the least that etcd takes too")
+                    configuration.remarks.append("using the minimum of 100ms, as etcd does")
                 }
-            }, "Time without events after which a watch hears of the revision; 100ms at least."),
+            }, "Interval between progress notifications on an idle watch. The minimum is 100ms."),
         Flag(
             "grpc-keepalive-min-time", default: "5s", .service, .duration(\.keepaliveMinTime),
-            "Least time between two pings of a client."),
+            "Minimum interval that a client must leave between keepalive pings."),
         Flag(
             "grpc-keepalive-interval", default: "2h", .service, .duration(\.keepaliveInterval),
-            "Time without traffic after which the server pings; 0 = never."),
+            "Idle time after which the server pings a client. 0 disables these pings."),
         Flag(
             "grpc-keepalive-timeout", default: "20s", .service, .duration(\.keepaliveTimeout),
-            "How long the server waits for the answer; 0 = for ever."),
-        Flag("cors", default: "*", .service, .words(\.corsOrigins), "Allowed origins of browsers."),
+            "How long the server waits for the response to a keepalive ping. 0 disables the timeout."
+        ),
+        Flag(
+            "cors", default: "*", .service, .words(\.corsOrigins),
+            "Origins that are allowed for cross-origin (CORS) requests."),
         Flag(
             "host-whitelist", default: "*", .service, .words(\.hostWhitelist),
-            "Allowed Host headers of plain HTTP."),
+            "Host headers that are accepted in HTTP requests without TLS."),
         Flag(
             "enable-grpc-gateway", default: "true", .service,
-            .boolean(\.enableGRPCGateway), "Serve JSON over /v3/."),
+            .boolean(\.enableGRPCGateway), "Serve the gRPC gateway (JSON over HTTP) at /v3/."),
         Flag(
             "enable-v2", default: "false", .service, .boolean(\.enableV2),
-            "Serve etcd's API v2 over /v2/."),
+            "Serve etcd's v2 API at /v2/."),
         Flag(
             "metrics", default: "basic", .service, .choice(\.metricsLevel, else: .basic),
-            "\"extensive\" adds the histogram of each RPC's time."),
+            "Level of detail of metrics: \"basic\", or \"extensive\" to add gRPC latency histograms."
+        ),
         Flag(
             "enable-pprof", default: "false", .service,
-            .withoutEffect("profiles in Go's format exist in Go programs only"), .anyBoolean,
-            "Serve Go's profiles."),
+            .withoutEffect("Martlet is not a Go program and has no pprof endpoint"), .anyBoolean,
+            "Serve Go pprof profiles."),
     ]
 
     static let logging: [Flag] = [
@@ -111,39 +135,47 @@ extension FlagTable {
             .custom("word") { text, configuration throws(ValueProblem) in
                 let word = text.isEmpty ? "info" : text.lowercased()
                 configuration.logLevel = try FlagValue.requireChoice(word)
-            }, "Least level: debug, info, warn, error, panic or fatal."),
-        Flag("log-format", default: "json", .logging, .choice(\.logFormat), "json or console."),
+            }, "Minimum log level: debug, info, warn, error, panic or fatal."),
+        Flag(
+            "log-format", default: "json", .logging, .choice(\.logFormat),
+            "Log format: json or console."),
         Flag(
             "log-outputs", default: "default", .logging, former: ["log-output"],
             .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueProblem) in
                 configuration.logOutputs = try LogOutput.list(text)
-            }, "Where logs go: stderr (default, also for systemd/journal), stdout or files."),
+            },
+            "Log destinations: stderr, stdout or file paths. \"default\" and \"systemd/journal\" mean stderr."
+        ),
         Flag(
             "warning-apply-duration", default: "100ms", .logging,
             former: ["experimental-warning-apply-duration"], .duration(\.warningApplyDuration),
-            "Carrying out what is queued for longer than this is logged; 0 = never."),
+            "Log a warning if applying queued requests takes longer than this. 0 disables the warning."
+        ),
         Flag(
             "warning-unary-request-duration", default: "300ms", .logging,
             former: ["experimental-warning-unary-request-duration"],
             .duration(\.warningUnaryRequestDuration),
-            "A call longer than this is logged, with its key; 0 = never."),
+            "Log a warning, with the key, if a unary request takes longer than this. 0 disables the warning."
+        ),
         Flag(
             "logger", default: "zap", .logging,
-            .withoutEffect("there is one kind of log; see --log-format"), .anyText,
-            "etcd's choice of logging library."),
+            .withoutEffect("there is only one logger; see --log-format"), .anyText,
+            "Logging library that etcd uses."),
         Flag(
             "debug", default: "false", .logging,
             .custom("") { text, configuration throws(ValueProblem) in
                 if try FlagValue.requireBoolean(text) { configuration.logLevel = .debug }
-            }, "etcd 3.4's name of --log-level=debug."),
+            }, "Same as --log-level=debug (from etcd 3.4)."),
         Flag(
-            "log-package-levels", default: "", .logging, .withoutEffect("use --log-level"),
+            "log-package-levels", default: "", .logging,
+            .withoutEffect("there are no per-package levels; use --log-level"),
             .anyText,
-            "etcd 3.4's levels of single packages."),
+            "Per-package log levels (from etcd 3.4)."),
         Flag(
             "enable-log-rotation", default: "false", .logging,
             .boolean(\.rotatesLogs),
-            "Rotate log files by size; without it, SIGHUP opens them anew for logrotate."),
+            "Rotate log files by size. To use logrotate instead, leave this off and send SIGHUP to reopen the files."
+        ),
         Flag(
             "log-rotation-config-json",
             default:
@@ -156,7 +188,10 @@ extension FlagTable {
                 configuration.logRotation = rotation
                 configuration.remarks += ineffective
             },
-            "maxsize in MiB, maxage in days (0 = any) and maxbackups (0 = 100) of --enable-log-rotation."
+            """
+            Settings for --enable-log-rotation: maxsize in MiB, maxage in days (0 means no limit) and \
+            maxbackups (0 means 100).
+            """
         ),
         Flag(
             "martlet-audit-log", default: "", .logging,
@@ -169,40 +204,48 @@ extension FlagTable {
                     default: .file(path: text)
                     }
             },
-            "Write down every call as a line of JSON: who, from where, which keys, at what cost; "
-                + "stderr, stdout or a file."),
+            """
+            Audit log destination: stderr, stdout or a file path. Each request is logged as a line of JSON \
+            with its user, source address, keys and cost.
+            """),
         Flag(
             "martlet-audit-log-max-bytes", default: "104857600", .logging,
             .custom("bytes") { text, configuration throws(ValueProblem) in
                 let bytes = try FlagValue.requireInteger(text, in: 0...Int.max)
                 configuration.auditRotation.bytesMax = bytes == 0 ? nil : bytes
-            }, "Size at which that file makes way for a new one; 0 = never."),
+            }, "Size in bytes at which the audit log file is rotated. 0 disables rotation."),
         Flag(
             "martlet-audit-log-backups", default: "5", .logging,
             .integer(\.auditRotation.backups, in: 0...1000),
-            "Old files of the audit log that stay, as PATH.1 (the newest), PATH.2 and so on."),
+            "Number of rotated audit log files to retain, named PATH.1 (the newest), PATH.2 and so on."
+        ),
     ]
 
     static let integrity: [Flag] = [
         Flag(
-            "feature-gates", default: "", .integrity, .withoutEffect(noGates),
+            "feature-gates", default: "", .integrity, .withoutEffect(gatesAreFixed),
             .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueProblem) in
                 try configuration.featureGates.apply(text)
-            }, "Switches as Name=true,Other=false."),
-        gate("experimental-initial-corrupt-check", .initialCorruptCheck),
-        gate("experimental-compact-hash-check-enabled", .compactHashCheck),
-        gate("experimental-enable-lease-checkpoint", .leaseCheckpoint),
-        gate("experimental-enable-lease-checkpoint-persist", .leaseCheckpointPersist),
-        gate("experimental-stop-grpc-service-on-defrag", .stopGRPCServiceOnDefrag),
+            }, "etcd feature gates, as Name=true,Other=false."),
+        gate("experimental-initial-corrupt-check", .initialCorruptCheck, checksAreOn),
+        gate("experimental-compact-hash-check-enabled", .compactHashCheck, checksAreOn),
+        gate("experimental-enable-lease-checkpoint", .leaseCheckpoint, leasesAreCheckpointed),
+        gate(
+            "experimental-enable-lease-checkpoint-persist", .leaseCheckpointPersist,
+            leasesAreCheckpointed),
+        gate(
+            "experimental-stop-grpc-service-on-defrag", .stopGRPCServiceOnDefrag,
+            "not needed, because defragmentation is online and never blocks a member"),
         gate(
             "experimental-txn-mode-write-with-shared-buffer", .txnModeWriteWithSharedBuffer,
+            "not needed, because it tunes etcd's storage engine",
             default: "true"),
-        ignored("compact-hash-check-time", "1m", checkedOnRead, .anyDuration),
-        ignored("corrupt-check-time", "0s", checkedOnRead, .anyDuration),
+        ignored("compact-hash-check-time", "1m", checksAreOn, .anyDuration),
+        ignored("corrupt-check-time", "0s", checksAreOn, .anyDuration),
         ignored(
-            "memory-mlock", "false", "the database is not mapped into memory", .anyBoolean),
+            "memory-mlock", "false", "the database is not memory-mapped", .anyBoolean),
         ignored(
-            "bootstrap-defrag-threshold-megabytes", "0", "free space is given back while running",
+            "bootstrap-defrag-threshold-megabytes", "0", "free space is always reclaimed online",
             .anyNumber),
         ignored("downgrade-check-time", "5s", noDowngrade, .anyDuration),
         ignored("enable-distributed-tracing", "false", noTracing, .anyBoolean),
@@ -214,15 +257,16 @@ extension FlagTable {
 
     /// A flag that became a feature gate in etcd 3.6; at its default it leaves the gate alone.
     private static func gate(
-        _ name: String, _ gate: FeatureGates.Gate, default defaultText: String = "false"
+        _ name: String, _ gate: FeatureGates.Gate, _ reason: String,
+        default defaultText: String = "false"
     ) -> Flag {
         Flag(
-            name, default: defaultText, .integrity, .withoutEffect(noGates),
+            name, default: defaultText, .integrity, .withoutEffect(reason),
             .custom("") { text, configuration throws(ValueProblem) in
                 let isOn = try FlagValue.requireBoolean(text)
                 guard isOn != FlagValue.boolean(defaultText) else { return }
                 configuration.featureGates.set(gate, to: isOn)
-            }, "Older form of --feature-gates=\(gate.rawValue)=….")
+            }, "Deprecated form of the feature gate \(gate.rawValue).")
     }
 
     /// A flag without effect that was experimental once.
@@ -231,7 +275,7 @@ extension FlagTable {
     ) -> Flag {
         Flag(
             name, default: defaultText, .integrity, .withoutEffect(reason),
-            former: ["experimental-\(name)"], value, "See etcd.")
+            former: ["experimental-\(name)"], value, "Accepted for compatibility with etcd.")
     }
 }
 
@@ -249,7 +293,7 @@ extension LogOutput {
             if !outputs.contains(output) { outputs.append(output) }
         }
         guard !outputs.isEmpty else {
-            throw ValueProblem(expected: "stderr, stdout or paths of files")
+            throw ValueProblem(expected: "stderr, stdout or file paths")
         }
         return outputs
     }

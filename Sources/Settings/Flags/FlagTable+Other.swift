@@ -5,10 +5,11 @@
 internal import Etcd
 
 extension FlagTable {
-    private static let notThisEngine = "it tunes a storage engine that is not used here"
-    private static let noV2 = "keys of API v2 have a tree of their own, served with --enable-v2"
-    private static let noMixedCluster = "members of Martlet and of etcd form no common cluster"
-    private static let noProxy = "this is no proxy; let clients connect to the members"
+    private static let notThisEngine = "this setting tunes bbolt, which Martlet does not use"
+    private static let noV2 = "v2 keys are kept in a separate store, which --enable-v2 serves"
+    private static let noMixedCluster = "Martlet and etcd members cannot be mixed in one cluster"
+    private static let noProxy =
+        "proxy mode is not implemented; connect clients directly to the members"
 
     static let other: [Flag] = engine + v2
 
@@ -17,9 +18,10 @@ extension FlagTable {
         ignored("backend-batch-limit", "10000", notThisEngine, .anyNumber),
         Flag(
             "backend-bbolt-freelist-type", default: "map", .other, .withoutEffect(notThisEngine),
-            former: ["experimental-backend-bbolt-freelist-type"], .anyText, "See etcd."),
+            former: ["experimental-backend-bbolt-freelist-type"], .anyText,
+            "Accepted for compatibility with etcd."),
         ignored("max-snapshots", "5", "the database file is the only snapshot", .anyNumber),
-        ignored("max-wals", "5", "the log is cut at each checkpoint", .anyNumber),
+        ignored("max-wals", "5", "the WAL is truncated at each checkpoint", .anyNumber),
     ]
 
     private static let v2: [Flag] = [
@@ -37,14 +39,18 @@ extension FlagTable {
     private static func ignored(
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
-        Flag(name, default: defaultText, .other, .withoutEffect(reason), value, "See etcd.")
+        Flag(
+            name, default: defaultText, .other, .withoutEffect(reason), value,
+            "Accepted for compatibility with etcd.")
     }
 
     /// A flag of which any value but the default ends a first start.
     private static func refused(
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
-        Flag(name, default: defaultText, .other, .refused(reason), value, "See etcd.")
+        Flag(
+            name, default: defaultText, .other, .refused(reason), value,
+            "Accepted for compatibility with etcd.")
     }
 }
 

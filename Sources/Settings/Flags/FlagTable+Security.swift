@@ -10,97 +10,106 @@ extension FlagTable {
     private static let clientSecurity: [Flag] = [
         Flag(
             "cert-file", key: "client-transport-security.cert-file", default: "", .security,
-            .text(\.certFile), "Certificate (PEM, with its chain) for client connections."),
+            .text(\.certFile),
+            "Server certificate for client connections (PEM, including its chain)."),
         Flag(
             "key-file", key: "client-transport-security.key-file", default: "", .security,
-            .text(\.keyFile), "Key of that certificate."),
+            .text(\.keyFile), "Private key for --cert-file."),
         Flag(
             "trusted-ca-file", key: "client-transport-security.trusted-ca-file", default: "",
             .security, .text(\.trustedCAFile),
-            "CA that client certificates must come from; clients then need one."),
+            "CA for verifying client certificates. If set, clients must present a certificate (mTLS)."
+        ),
         Flag(
             "client-cert-auth", key: "client-transport-security.client-cert-auth", default: "false",
-            .security, .boolean(\.clientCertAuth), "Demand client certificates."),
+            .security, .boolean(\.clientCertAuth),
+            "Require clients to present a certificate (mTLS)."),
         Flag(
             "tls-min-version", default: "TLS1.2", .security, .tlsVersion(\.tlsMinVersion),
-            "Least TLS version: TLS1.2 or TLS1.3."),
+            "Minimum TLS version: TLS1.2 or TLS1.3."),
         Flag(
             "tls-max-version", default: "", .security, .tlsVersion(\.tlsMaxVersion),
-            "Greatest TLS version; empty = the newest."),
+            "Maximum TLS version. If empty, the newest supported version is allowed."),
         Flag(
             "cipher-suites", default: "", .security,
             .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueProblem) in
                 (configuration.cipherSuites, configuration.oldCipherSuites) =
                     try CipherSuite.list(text)
             },
-            "Cipher suites of TLS 1.2 by IANA name; empty = a safe default. Old ones are left out."),
+            "TLS 1.2 cipher suites, by IANA name. If empty, a secure default is used. Obsolete suites are ignored."
+        ),
         Flag(
             "auto-tls", key: "client-transport-security.auto-tls", default: "false", .security,
             .boolean(\.autoTLS),
-            "Make a self-signed certificate for client connections if none is given."),
+            "Generate a self-signed certificate for client connections if --cert-file is not set."),
         Flag(
             "client-cert-allowed-hostname", key: "client-transport-security.allowed-hostname",
             default: "", .security, .words(\.clientAllowedHostnames),
-            "Host names, of which a client's certificate must carry one."),
+            "Allowed host names. A client certificate must be valid for one of them."),
         Flag(
             "client-crl-file", key: nil, default: "", .security, .text(\.clientCRLFile),
-            "Revocation lists (PEM or DER) for client certificates."),
+            "Certificate revocation lists (PEM or DER) for client certificates."),
         Flag(
             "client-cert-file", key: "client-transport-security.client-cert-file", default: "",
-            .security, .withoutEffect("the server makes no client connections to itself"), .anyText,
-            "Certificate of the server as a client."),
+            .security, .withoutEffect("the server never connects to itself as a client"), .anyText,
+            "Certificate that the server presents when it acts as a client."),
         Flag(
             "client-key-file", key: "client-transport-security.client-key-file", default: "",
-            .security, .withoutEffect("the server makes no client connections to itself"), .anyText,
-            "Key of that certificate."),
+            .security, .withoutEffect("the server never connects to itself as a client"), .anyText,
+            "Private key for --client-cert-file."),
         Flag(
             "self-signed-cert-validity", default: "1", .security,
             .limit(\.selfSignedCertValidityYears, in: 1...100, zeroMeans: 1),
-            "Years that certificates of --auto-tls and --peer-auto-tls last."),
+            "Validity in years of the certificates that --auto-tls and --peer-auto-tls generate."),
     ]
 
     /// What two flags cost; ``PeerTLSSettings`` warns of it at the start.
     private static let anyPeerPasses =
-        "With it any certificate of the peer CA passes for any member: use a CA for members alone, "
-        + "or --peer-cert-allowed-cn or --peer-cert-allowed-hostname."
+        """
+        With this flag, any certificate from the peer CA can impersonate any member: use a dedicated peer \
+        CA, --peer-cert-allowed-cn or --peer-cert-allowed-hostname.
+        """
 
     private static let peerSecurity: [Flag] = [
         peer(
             "peer-cert-file", "cert-file", .text(\.peerTLS.certFile),
-            "Certificate for peer connections."),
-        peer("peer-key-file", "key-file", .text(\.peerTLS.keyFile), "Key of that certificate."),
+            "Certificate for peer connections (PEM, including its chain)."),
+        peer(
+            "peer-key-file", "key-file", .text(\.peerTLS.keyFile),
+            "Private key for --peer-cert-file."),
         peer(
             "peer-trusted-ca-file", "trusted-ca-file", .text(\.peerTLS.trustedCAFile),
-            "CA that peers' certificates must come from; peers then need one."),
+            "CA for verifying peer certificates. If set, peers must present a certificate (mTLS)."),
         peer(
             "peer-client-cert-file", "client-cert-file", .text(\.peerTLS.clientCertFile),
-            "Certificate towards peers; empty = that of --peer-cert-file. \(anyPeerPasses)"),
+            "Certificate for outgoing peer connections, instead of --peer-cert-file. \(anyPeerPasses)"
+        ),
         peer(
             "peer-client-key-file", "client-key-file", .text(\.peerTLS.clientKeyFile),
-            "Key of that certificate."),
+            "Private key for --peer-client-cert-file."),
         peer(
             "peer-cert-allowed-cn", "allowed-cn", .words(\.peerTLS.allowedCommonNames),
-            "Common names, of which a peer's certificate must carry one."),
+            "Allowed common names (CN). A peer certificate must have one of them."),
         peer(
             "peer-cert-allowed-hostname", "allowed-hostname", .words(\.peerTLS.allowedHostnames),
-            "Host names, of which a peer's certificate must carry one."),
+            "Allowed host names. A peer certificate must be valid for one of them."),
         peer(
             "peer-client-cert-auth", "client-cert-auth", default: "false",
-            .boolean(\.peerTLS.clientCertAuth), "Demand certificates of peers."),
+            .boolean(\.peerTLS.clientCertAuth), "Require peers to present a certificate (mTLS)."),
         Flag(
             "peer-skip-client-san-verification",
             key: "peer-transport-security.skip-client-san-verification", default: "false",
             .security, former: ["experimental-peer-skip-client-san-verification"],
             .boolean(\.peerTLS.skipsClientSANVerification),
-            "Do not compare a peer's address with its certificate. \(anyPeerPasses)"),
+            "Skip checking a peer's address against the SANs of its certificate. \(anyPeerPasses)"),
         Flag(
             "peer-crl-file", key: nil, default: "", .security,
             .text(\.peerTLS.crlFile),
-            "Revocation lists (PEM or DER) for certificates of peers, in both directions."),
+            "Certificate revocation lists (PEM or DER) for incoming and outgoing peer connections."),
         Flag(
             "peer-auto-tls", key: "peer-transport-security.auto-tls", default: "false", .security,
             .boolean(\.peerTLS.isAutomatic),
-            "Make a self-signed certificate for peer connections; peers are then not verified."),
+            "Generate a self-signed certificate for peer connections. Peers are then not verified."),
     ]
 
     private static func peer(
@@ -118,12 +127,14 @@ extension FlagTable {
             .custom("text") { text, configuration throws(ValueProblem) in
                 configuration.authToken = try AuthTokenSetting(text)
             },
-            "What users get when they log in: \"simple\" tokens, or "
-                + "\"jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=10m\"."),
+            """
+            Type of authentication token: "simple" or \
+            "jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=10m".
+            """),
         Flag(
             "auth-token-ttl", default: "300", .auth,
             .limit(\.authTokenTTLSeconds, in: 1...Int(Int32.max), zeroMeans: 300),
-            "Seconds that a simple token lives after its last use."),
+            "Seconds after its last use at which a simple token expires."),
         Flag(
             "bcrypt-cost", default: "10", .auth,
             .custom("number") { text, configuration throws(ValueProblem) in
@@ -131,18 +142,22 @@ extension FlagTable {
                 let isPossible = (4...31).contains(cost)
                 configuration.bcryptCost = isPossible ? cost : 10
                 if !isPossible {
-                    configuration.remarks.append("10 is used: a cost is a number from 4 to 31")
+                    configuration.remarks.append(
+                        "using 10, because the cost must be between 4 and 31")
                 }
-            }, "Cost of hashing a password: one more doubles the time."),
+            }, "bcrypt cost for hashing passwords, from 4 to 31. Each increment doubles the time."),
     ]
 
     static let unsafe: [Flag] = [
         Flag(
             "unsafe-no-fsync", default: "false", .unsafe, .boolean(\.unsafeNoFsync),
-            "Never sync to disk: a crash of the machine loses acknowledged writes."),
+            "Disable fsync. A host crash or power failure loses acknowledged writes."),
         Flag(
             "force-new-cluster", default: "false", .unsafe, .boolean(\.forcesNewCluster),
-            "Keep the data and drop all other members, once: for a cluster that has lost most of them for good."
+            """
+            Recover from permanent quorum loss: keep this member's data and remove all other members, \
+            once. Set it on one member only, and remove it afterwards.
+            """
         ),
     ]
 }
@@ -169,7 +184,8 @@ extension CipherSuite {
                 old.append(name)
             } else {
                 let names = all.map(\.name).joined(separator: ", ")
-                throw ValueProblem(expected: "in place of \"\(name)\" a name out of: \(names)")
+                throw ValueProblem(
+                    expected: "a supported cipher suite instead of \"\(name)\": \(names)")
             }
         }
         return (suites, old)

@@ -14,7 +14,7 @@ package enum FlagTable {
         var flags: [String: Flag] = [:]
         for flag in all {
             for name in [flag.name] + flag.formerNames {
-                precondition(flags.updateValue(flag, forKey: name) == nil, "flag \(name) twice")
+                precondition(flags.updateValue(flag, forKey: name) == nil, "duplicate flag \(name)")
             }
         }
         return flags
