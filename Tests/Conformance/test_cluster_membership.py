@@ -382,7 +382,7 @@ def test_K10_a_wiped_founder_takes_no_part_while_the_others_are_away(three):
     for member in lost:
         member.kill()
         member.wipe()
-    start_refused(lost, "its data is gone from this directory")
+    start_refused(lost, "its data is missing from this directory")
     victim.kill()
     start_refused(lost, "REFUSED")
 

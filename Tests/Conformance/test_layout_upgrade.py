@@ -161,7 +161,7 @@ def test_a_store_in_each_layout_is_refused(server):
 
 
 @pytest.mark.parametrize(("name", "command", "saying"), [
-    ("plain", "rm identity", "identity is missing"), ("plain", "rm -r log db*", "has no segment"),
+    ("plain", "rm identity", "identity file is missing"), ("plain", "rm -r log db*", "has no segment"),
     ("plain", "truncate -s 4096 log/*1.wal", "truncated"),
     ("migrated", "rm -r identity log db* takeover", "its store in")])
 def test_an_incomplete_directory_is_refused(server, name, command, saying):

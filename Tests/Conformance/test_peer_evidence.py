@@ -23,7 +23,7 @@ from server import HOST, READY, binary, free_port
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 
-SUPERSEDED = "this member's data is not that of its cluster"
+SUPERSEDED = "this member's data does not match its cluster"
 FAST = ("--election-timeout=100", "--heartbeat-interval=10")
 
 
@@ -308,7 +308,7 @@ def test_empty_members_bootstrap_nothing_beside_a_member_with_etcds_data(stopped
     for member in empty:
         member.wipe()
         member.executable = binary()
-        refused(member, "waits for a majority to migrate it")
+        refused(member, "is waiting for a quorum to migrate it")
     holder.kill()
     for member in empty:
         refused(member, "REFUSED")
@@ -327,7 +327,7 @@ def test_empty_members_bootstrap_nothing_beside_a_running_etcd(over: str, tmp_pa
         start_as(binary(), *empty)
         for member in empty:
             wait_until(lambda member=member: "waiting for the other initial" in member.log(), f"{member.name} waits")
-            assert "etcd runs at" in member.log() and READY not in member.log()
+            assert "etcd is running at" in member.log() and READY not in member.log()
 
 
 # -- copies ---------------------------------------------------------------------------------------

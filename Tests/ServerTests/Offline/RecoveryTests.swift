@@ -102,7 +102,7 @@ import Testing
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         try FileManager.default.removeItem(atPath: directory.path + "/identity")
         let error = #expect(throws: OfflineError.self) { _ = try directory.recovery() }
-        #expect(error?.description.contains("its file identity is missing") == true)
+        #expect(error?.description.contains("its identity file is missing") == true)
     }
 
     @Test("database: that of a stopped member is taken alone, and the member kept from starting")

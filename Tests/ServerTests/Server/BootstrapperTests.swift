@@ -189,7 +189,7 @@ import TestSupport
             },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let error = #expect(throws: NodeError.self) { try bootstrapper.claim() }
-        #expect(error?.description.contains("its file identity is missing") == true)
+        #expect(error?.description.contains("its identity file is missing") == true)
         #expect(try directory.identity() == nil && questions == 0)
     }
 }

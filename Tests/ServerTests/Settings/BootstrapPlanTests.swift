@@ -165,7 +165,7 @@ import Testing
         let text = "\(BootstrapError.removed(0xab))"
         #expect(text.contains("permanently removed from the cluster"))
         // One that rejoined from another disk was not removed by anybody, and must not be added.
-        #expect(text.contains("--initial-cluster-state=existing. Only if you removed it yourself"))
+        #expect(text.contains("--initial-cluster-state=existing. If you removed it manually"))
     }
 
     // MARK: joining
@@ -254,7 +254,7 @@ import Testing
     func alone() throws {
         let configuration = try loadConfiguration("--initial-cluster-state=existing").configuration
         let text = refusal(configuration, nil).map { "\($0)" } ?? ""
-        #expect(text.contains("--initial-cluster names no other"))
+        #expect(text.contains("no other member is listed"))
     }
 
     // MARK: rejoining
@@ -271,7 +271,7 @@ import Testing
                     old: old, clusterID: 0xc1, members: answer.members.map(MemberRow.init)))
         #expect(
             BootstrapPlan.replacement(of: old, joiner) == MemberReplaceRequest(oldID: 2, name: "b"))
-        #expect("\(plan)".contains("fresh identity"))
+        #expect("\(plan)".contains("new member ID"))
         // Once replaced, the entry is one that never started: an answer that was lost does no harm
         let again = try BootstrapPlan.decide(
             joiner, running: running(started: ["a", "c"]))
@@ -301,8 +301,8 @@ import Testing
     func notReplaced() {
         let advice: [(EtcdError, String)] = [
             (.memberExists, "stop the process"), (.tooManyLearners, "--max-learners"),
-            (.unhealthy, "start the others first"),
-            (.notEnoughStartedMembers, "start the others first"),
+            (.unhealthy, "start them first"),
+            (.notEnoughStartedMembers, "start them first"),
             (.memberNotFound, "etcdctl member add"), (.timeout, "try again"),
         ]
         for (error, words) in advice {

@@ -60,7 +60,7 @@ import Testing
     func requests() throws {
         let loaded = try load(["--max-request-bytes=33554432"])
         #expect(loaded.configuration.maxRequestBytes == ReplicaLimits.requestBytesMax)
-        #expect(loaded.warnings.first?.contains("\(ReplicaLimits.requestBytesMax) is used") == true)
+        #expect(loaded.warnings.first?.contains("using \(ReplicaLimits.requestBytesMax)") == true)
     }
 
     @Test("ciphers: old suites are left out by name, and only a list without others is refused")
@@ -77,7 +77,7 @@ import Testing
         }
         #expect(try load(["--cipher-suites=\(old)"]).warnings.count == 1)
         let unknown = configurationError("--cipher-suites=\(good),NONE")
-        #expect(unknown.map { "\($0)" }?.contains("in place of \"NONE\"") == true)
+        #expect(unknown.map { "\($0)" }?.contains("instead of \"NONE\"") == true)
     }
 
     @Test("own make: asking for certificates without an authority asks for none, and says so")

@@ -116,7 +116,7 @@ import Transport
         #expect(loaded.configuration.name == "flagged")
         #expect(loaded.configuration.maxTxnOps == 9)
         #expect(loaded.configuration.maxLearners == 1)
-        #expect(loaded.warnings == ["ETCD_NAME has no effect: --name is given too"])
+        #expect(loaded.warnings == ["ETCD_NAME has no effect: --name overrides it"])
     }
 
     @Test("variables: an unknown one only warns, and its value stays out of the warning")
@@ -147,9 +147,9 @@ import Transport
         #expect(loaded.configuration.compactionBatchLimit == 7)
         #expect(
             loaded.warnings == [
-                "--experimental-watch-progress-notify-interval is an old name: "
+                "--experimental-watch-progress-notify-interval is deprecated: "
                     + "use --watch-progress-notify-interval",
-                "--experimental-compaction-batch-limit is an old name: use --compaction-batch-limit",
+                "--experimental-compaction-batch-limit is deprecated: use --compaction-batch-limit",
             ])
     }
 
@@ -204,9 +204,9 @@ import Transport
         #expect(
             loaded.warnings
                 == [
-                    "/etc/m.yml is read, so these are ignored: --name, ETCD_MAX_TXN_OPS",
-                    "no effect: snapshot-catchup-entries in /etc/m.yml: see "
-                        + "--martlet-log-retention-bytes: what is kept is counted in bytes",
+                    "/etc/m.yml takes precedence, so these are ignored: --name, ETCD_MAX_TXN_OPS",
+                    "no effect: snapshot-catchup-entries in /etc/m.yml: log retention "
+                        + "is measured in bytes; use --martlet-log-retention-bytes",
                 ])
     }
 
@@ -341,7 +341,7 @@ import Transport
         for inItself in ["<<: &x {<<: *x}", "a: &a [*a]", "&k {name: *k}"] {
             let text = configurationError(yaml: inItself).map { "\($0)" }
             #expect(text?.contains("line 1, column ") == true)
-            #expect(text?.contains("nothing is named &") == true)
+            #expect(text?.contains("undefined anchor &") == true)
         }
         let chain = (1...30_000).map { "a\($0): &a\($0) [*a\($0 - 1)]\n" }
         #expect(configurationError(yaml: "a0: &a0 x\n" + chain.joined()) != nil)

@@ -132,7 +132,7 @@ import Testing
                 [
                     "--peer-cert-allowed-cn=c", "--peer-cert-allowed-hostname=h",
                     "--peer-trusted-ca-file=t",
-                ], "exclude each other"
+                ], "mutually exclusive"
             ),
         ])
     func incomplete(words: [String], named: String) throws {
@@ -158,7 +158,7 @@ import Testing
             listen, Self.tls[0], Self.tls[1], "--peer-trusted-ca-file=ca")
         #expect(
             strict.warnings == [
-                "http://127.0.0.1:1 is not TLS: no certificate of other members is asked for there"
+                "http://127.0.0.1:1 is not TLS: peer certificates are not required there"
             ])
     }
 
@@ -176,8 +176,8 @@ import Testing
         let skip = "--peer-skip-client-san-verification"
         let second = ["--peer-client-cert-file=/o.crt", "--peer-client-key-file=/o.key"]
         let text =
-            ": any certificate of --peer-trusted-ca-file passes for any member: use a CA for members "
-            + "alone, or --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
+            ": any certificate from --peer-trusted-ca-file can impersonate any member: use a dedicated "
+            + "peer CA, --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
         #expect(try warnings() == [])
         #expect(try warnings(skip) == [skip + text])
         #expect(try warnings(second[0], second[1]) == ["--peer-client-cert-file" + text])
@@ -195,8 +195,8 @@ import Testing
         let everywhere = "--listen-peer-urls=http://0.0.0.0:1"
         #expect(
             try loadConfiguration(three, own, everywhere).warnings == [
-                "http://0.0.0.0:1 is not TLS: whoever reaches it can pass for a member, and needs no "
-                    + "certificate and no user"
+                "http://0.0.0.0:1 is not TLS: anyone who can reach it can impersonate a member, without a "
+                    + "certificate or password"
             ])
         #expect(try loadConfiguration(own, everywhere).warnings == [])
         for host in ["127.0.0.2", "localhost", "[::1]"] {
@@ -213,7 +213,7 @@ import Testing
         #expect(loaded.configuration.peerTLS.isAutomatic)
         #expect(loaded.warnings.isEmpty)
         let both = try loadConfiguration(listen, "--peer-auto-tls", Self.tls[0], Self.tls[1])
-        #expect(both.warnings == ["--peer-auto-tls has no effect: --peer-cert-file is given"])
+        #expect(both.warnings == ["--peer-auto-tls has no effect: --peer-cert-file is set"])
         // Members that make their own certificates can't have them of an authority.
         let authority = "--peer-trusted-ca-file=ca"
         #expect(configurationError(listen, "--peer-auto-tls", authority) == nil)
@@ -294,7 +294,7 @@ import Testing
                 == Rotation(bytesMax: 100 << 20, backups: 7, daysMax: 7))
         #expect(
             usual.warnings == [
-                "--log-rotation-config-json: compress has no effect: old files are kept as they are"
+                "--log-rotation-config-json: compress has no effect: rotated files are not compressed"
             ])
         let other = try loaded(#"{"MaxSize": 5, "LocalTime": true, "filename": "x"}"#)
         #expect(other.configuration.logRotation == Rotation(bytesMax: 5 << 20, backups: 100))

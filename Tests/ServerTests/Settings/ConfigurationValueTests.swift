@@ -101,7 +101,7 @@ import Transport
         #expect(
             configurationError("--listen-metrics-urls=unix://\(path)")
                 == .conflict(
-                    text: "unix://\(path): a Unix socket's path has at most 107 bytes"))
+                    text: "unix://\(path): a Unix socket path must not exceed 107 bytes"))
         #expect(configurationError("--listen-metrics-urls=unix://\(path.dropLast())") == nil)
     }
 
@@ -127,7 +127,7 @@ import Transport
         #expect(loaded.warnings.isEmpty)
         let both = try loadConfiguration(
             secure[0], secure[1], "--auto-tls", "--cert-file=c", "--key-file=k")
-        #expect(both.warnings == ["--auto-tls has no effect: --cert-file is given"])
+        #expect(both.warnings == ["--auto-tls has no effect: --cert-file is set"])
     }
 
     @Test("check: an election timeout is at least 5 heartbeats and at most 50 s")

@@ -76,7 +76,7 @@ import Testing
             let name = flag.prefix { $0 != "=" }
             #expect(
                 refusalOfK8sDqlite([flag], files: Self.node)
-                    == "\(name) does not go with --storage-dir, which says that")
+                    == "\(name) cannot be used with --storage-dir, which determines this setting")
         }
         #expect(
             refusalOfK8sDqlite(["--listn=x"], files: Self.node).contains("unknown flag --listn"))

@@ -31,9 +31,10 @@ import Testing
     @Test("files: what is wrong is named with its file")
     func refused() {
         let refused = refusalOfK8sDqlite
-        #expect(refused([], [:]).hasPrefix("/s has no info.yaml of a node and no init.yaml"))
+        #expect(refused([], [:]).hasPrefix("/s has neither info.yaml (existing node) nor"))
         #expect(
-            refused([], ["init.yaml": "Cluster: [a:1]"]).contains("/s/init.yaml: it has no Address")
+            refused([], ["init.yaml": "Cluster: [a:1]"]).contains(
+                "/s/init.yaml: Address is missing")
         )
         #expect(refused([], ["info.yaml": "Address: a"]).contains("/s/info.yaml: Address: \"a\""))
         #expect(
