@@ -59,7 +59,7 @@ package final class ServerTrial {
         setup.heartbeatMilliseconds = UInt64(settings.heartbeatSpan.microseconds / 1000)
         setup.preVote = settings.prevote
         setup.hasEvenDisks = true
-        setup.replacesSilentEarly = settings.suspicion != nil
+        setup.fastFailover = settings.suspicion != nil
         setup.network.delayMicroseconds = 0
         setup.disk.syncMicroseconds = UInt64(settings.save.mean.microseconds)
         // Little is written, and nothing of it needs to be in the file.

@@ -359,7 +359,7 @@ extension ReplicaSettings {
         leaseCheckpointTTLMin = setup.leaseCheckpointTTLMin
         leaseCheckpointMilliseconds = setup.leaseCheckpointMilliseconds
         appendBytesMax = setup.appendBytesMax
-        replacesSilentEarly = setup.replacesSilentEarly
+        fastFailover = setup.fastFailover
     }
 }
 

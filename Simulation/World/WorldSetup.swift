@@ -58,7 +58,7 @@ struct WorldSetup {
     /// Each sync takes the usual time, no more and no less.
     var hasEvenDisks = false
     /// As `ReplicaSettings` has it.
-    var replacesSilentEarly = true
+    var fastFailover = true
     /// What the fault `slowdisk` makes of a sync.
     var slowSync = Scenario().slow
     var rules: [FaultRule] = []

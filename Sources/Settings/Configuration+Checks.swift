@@ -14,9 +14,9 @@ extension Configuration {
         guard !name.isEmpty else { throw .conflict(text: "--name must not be empty") }
         isDataDirectoryGiven = !dataDirectory.isEmpty
         if dataDirectory.isEmpty { dataDirectory = "\(name).martlet" }
-        try discovery.check(beside: initialCluster, seeds)
+        try discovery.check(beside: initialCluster, martletMembers)
         // Whether there is a cluster is found out each time.
-        if !seeds.isEmpty { initialClusterState = .new }
+        if !martletMembers.isEmpty { initialClusterState = .new }
         if discovery.registry.isOn { initialClusterToken = discovery.registry.clusterToken }
         if !discovery.suffix.isEmpty, discovery.domain.isEmpty {
             given.warnings.append("--discovery-srv-name has no effect without --discovery-srv")
@@ -29,13 +29,13 @@ extension Configuration {
         try checkSizes()
         try checkURLs(&given)
         try checkTLS(&given)
-        let hasOthers = initialCluster.count > 1 || discovery.isOn || !seeds.isEmpty
+        let hasOthers = initialCluster.count > 1 || discovery.isOn || !martletMembers.isEmpty
         try peerTLS.check(
             listening: listenPeerURLs, advertised: opensPorts ? initialAdvertisePeerURLs : [],
             hasOthers: hasOthers)
         given.warnings += peerTLS.warnings(listening: listenPeerURLs, hasOthers: hasOthers)
         peerTLS.dropIneffective()
-        replacesSilentEarly = (given.setting("election-timeout")?.text ?? "").isEmpty
+        fastFailover = (given.setting("election-timeout")?.text ?? "").isEmpty
         try checkTimes()
         try checkBackups(given)
         warnOfLimits(in: &given)

@@ -36,11 +36,11 @@ package struct Configuration: Sendable, Equatable {
     package var discovery = DiscoverySettings()
     package var initialClusterState = InitialClusterState.new
     /// Where a member that organises itself looks for the others; empty for one that does not.
-    package var seeds = MemberSeeds()
+    package var martletMembers = MemberSeeds()
     /// The file with the secret that members share; empty for none.
     package var joinTokenFile = ""
     /// Whether founders of other clusters can register here.
-    package var servesDiscovery = false
+    package var enableDiscoveryService = false
     /// Whether membership changes that could lose the quorum are refused.
     package var strictReconfigCheck = true
     package var maxLearners = 1
@@ -51,7 +51,7 @@ package struct Configuration: Sendable, Equatable {
     package var heartbeatIntervalMilliseconds = 0
     package var electionTimeoutMilliseconds = 0
     /// Whether a silent leader is replaced before that time is over: not where it was given.
-    package var replacesSilentEarly = true
+    package var fastFailover = true
     /// Whether a member asks, before it campaigns, if it could win.
     package var preVote = true
     /// Bytes of the log that are kept for members that are behind, beyond what recovery needs.
@@ -121,10 +121,10 @@ package struct Configuration: Sendable, Equatable {
     package var logFormat = LogFormat.json
     package var logOutputs: [LogOutput] = []
     /// Whether log files make way for new ones, and when.
-    package var rotatesLogs = false
+    package var enableLogRotation = false
     package var logRotation = Rotation.never
     /// Where every call is written down; nil for nowhere.
-    package var auditOutput: LogOutput?
+    package var auditLogOutput: LogOutput?
     package var auditRotation = Rotation.never
     package var warningApplyDuration = Duration.zero
     package var warningUnaryRequestDuration = Duration.zero
@@ -140,7 +140,7 @@ package struct Configuration: Sendable, Equatable {
     // Dangerous ones.
     /// Skips every sync of the log: a crash of the machine then loses acknowledged writes.
     package var unsafeNoFsync = false
-    package var forcesNewCluster = false
+    package var forceNewCluster = false
     package var featureGates = FeatureGates()
     /// Settings that a first start must not go on with.
     package var objections: [Objection] = []
@@ -151,7 +151,7 @@ package struct Configuration: Sendable, Equatable {
     /// Whether there is a file that somebody may rotate, and want opened anew.
     package var writesFiles: Bool {
         let isFile = logOutputs.contains { if case .file = $0 { true } else { false } }
-        if case .file = auditOutput { return true }
+        if case .file = auditLogOutput { return true }
         return isFile
     }
 

@@ -15,7 +15,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     /// Lists of certificates of that CA that count no more; empty for none.
     package var crlFile = ""
     /// Whether this member makes its own certificate where none is given: `--peer-auto-tls`.
-    package var isAutomatic = false
+    package var autoTLS = false
     /// Whether the certificates of members that this one connects to are checked.
     ///
     /// As in etcd not so where this member's is its own make: nobody could check those of the others.
@@ -57,7 +57,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     package var outgoingKeyFile: String { clientCertFile.isEmpty ? keyFile : clientKeyFile }
 
     /// Whether this member's certificate is its own make, which nobody can check.
-    private var isOwnMake: Bool { isAutomatic && !isComplete }
+    private var isOwnMake: Bool { autoTLS && !isComplete }
 
     /// Checks what was given together, for these places to listen at and these that others are told.
     ///
@@ -73,7 +73,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
             ("--listen-peer-urls", listening),
             ("--initial-advertise-peer-urls", hasOthers ? advertised : []),
         ] {
-            for url in urls where url.scheme.isSecure && !isComplete && !isAutomatic {
+            for url in urls where url.scheme.isSecure && !isComplete && !autoTLS {
                 throw .conflict(
                     text: "\(flag): \(url) needs --peer-cert-file and --peer-key-file, or "
                         + "--peer-auto-tls")
@@ -144,7 +144,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     /// - Parameter hasOthers: whether the cluster has other members, for which somebody could pass.
     func warnings(listening: [EndpointURL], hasOthers: Bool) -> [String] {
         var warnings: [String] = []
-        if isAutomatic, isComplete {
+        if autoTLS, isComplete {
             warnings.append("--peer-auto-tls has no effect: --peer-cert-file is set")
         }
         if clientCertAuth, trustedCAFile.isEmpty, listening.contains(where: \.scheme.isSecure) {
@@ -186,7 +186,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     private func warning(ofPlain url: EndpointURL, hasOthers: Bool) -> String? {
         if hasOthers, !url.isLoopback {
             "anyone who can reach it can impersonate a member, without a certificate or password"
-        } else if isAutomatic, !isComplete {
+        } else if autoTLS, !isComplete {
             "--peer-auto-tls has no effect there"
         } else if requiresCertificate {
             "peer certificates are not required there"

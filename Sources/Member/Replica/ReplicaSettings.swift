@@ -12,7 +12,7 @@ package struct ReplicaSettings: Sendable {
     package var heartbeatMilliseconds: UInt64
     /// Whether members replace a leader that all of them miss for two and a half heartbeats, and a leader that misses
     /// its quorum for so long resigns; else both wait for the election timeout.
-    package var replacesSilentEarly = true
+    package var fastFailover = true
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
     package var compactionSleepMilliseconds: UInt64
@@ -90,6 +90,6 @@ package struct ReplicaSettings: Sendable {
 
     /// How late a turn may begin for the time until then to count as one in which the others could be heard.
     var lateMilliseconds: UInt64 {
-        replacesSilentEarly ? 2 * tickMilliseconds : electionTimeoutMilliseconds / 2
+        fastFailover ? 2 * tickMilliseconds : electionTimeoutMilliseconds / 2
     }
 }

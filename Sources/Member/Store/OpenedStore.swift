@@ -199,7 +199,7 @@ package struct OpenedStore {
         let suspicion = max(
             ReplicaSettings.ticksPerHeartbeat * 5 / 2,
             ReplicaSettings.suspicionMillisecondsMin / Int(settings.tickMilliseconds))
-        if preVote, settings.replacesSilentEarly, suspicion <= configuration.electionTimeoutTicks {
+        if preVote, settings.fastFailover, suspicion <= configuration.electionTimeoutTicks {
             configuration.suspicionTicks = suspicion
         }
         configuration.limits.appendBytesMax = settings.appendBytesMax

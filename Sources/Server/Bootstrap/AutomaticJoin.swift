@@ -38,7 +38,7 @@ final class AutomaticJoin: Sendable {
         _ configuration: Configuration, _ directory: DataDirectory, _ client: BootstrapClient,
         _ gate: JoinGate, logger: Logger
     ) throws(NodeError) {
-        guard !configuration.seeds.isEmpty else { return nil }
+        guard !configuration.martletMembers.isEmpty else { return nil }
         var generator = SystemRandomNumberGenerator()
         let number = UInt64.random(in: 1...UInt64.max, using: &generator)
         let search = try ServerNode.storing(in: directory) { () throws(StorageError) in
@@ -125,7 +125,7 @@ final class AutomaticJoin: Sendable {
     ///
     /// - Parameter isSpare: becomes true if there are to be no more members.
     private func look(_ reasons: inout [String], _ isSpare: inout Bool) -> StoredIdentity? {
-        let places = configuration.seeds.places(
+        let places = configuration.martletMembers.places(
             like: configuration.initialAdvertisePeerURLs.first, names: SystemNames(),
             faults: &reasons)
         let found = places.map { (place: "\($0)", seat: questions.seat(at: $0)) }

@@ -75,7 +75,7 @@ extension Configuration {
             return try checkFound()
         }
         guard settings.fallback == .join else { throw .registry(.full) }
-        seeds = MemberSeeds(at: founders.flatMap(\.peerURLs))
+        martletMembers = MemberSeeds(at: founders.flatMap(\.peerURLs))
     }
 
     private func isOwn(_ urls: [EndpointURL]) -> Bool { Set(urls) == Set(initialAdvertisePeerURLs) }

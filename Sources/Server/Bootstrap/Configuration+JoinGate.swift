@@ -12,7 +12,7 @@ extension Configuration {
 
     /// Whether members join this cluster by themselves.
     var letsMembersJoin: Bool {
-        !seeds.isEmpty || discovery.registry.isOn && discovery.registry.fallback == .join
+        !martletMembers.isEmpty || discovery.registry.isOn && discovery.registry.fallback == .join
     }
 
     /// Who is let in by this member, and what this one shows others.

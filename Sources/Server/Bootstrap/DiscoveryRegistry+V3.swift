@@ -23,9 +23,9 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         tls.trustedCAFile = settings.trustedCAFile
         tls.certificateFile = settings.certFile
         tls.keyFile = settings.keyFile
-        tls.skipsVerification = settings.skipsVerification
+        tls.skipsVerification = settings.insecureSkipTLSVerify
         let hasFiles = !settings.trustedCAFile.isEmpty || !settings.certFile.isEmpty
-        let scheme = hasFiles || !settings.isPlain ? "https" : "http"
+        let scheme = hasFiles || !settings.insecureTransport ? "https" : "http"
         var targets: [ClientTarget] = []
         for text in settings.endpoints {
             let full = text.contains("://") ? text : "\(scheme)://\(text)"

@@ -26,7 +26,9 @@ final class StatefulSetWatch: Sendable {
         _ configuration: Configuration, of identity: Identity, status: SharedStatus,
         inbox: ReplicaInbox, logger: Logger
     ) {
-        guard !configuration.seeds.isEmpty, let set = StatefulSet.ofThisPod else { return nil }
+        guard !configuration.martletMembers.isEmpty, let set = StatefulSet.ofThisPod else {
+            return nil
+        }
         (self.set, ownID, self.status) = (set, identity.memberID, status)
         (self.inbox, self.logger) = (inbox, logger)
     }

@@ -72,8 +72,8 @@ struct MemberCaller {
     func change(_ kind: PeerFrame, _ request: some WireMessage) -> RequestOutcome {
         var reasons: [String] = []
         let own =
-            configuration.seeds.isEmpty
-            ? MemberSeeds(at: configuration.initialAdvertisePeerURLs) : configuration.seeds
+            configuration.martletMembers.isEmpty
+            ? MemberSeeds(at: configuration.initialAdvertisePeerURLs) : configuration.martletMembers
         for place in own.places(like: likeness, names: SystemNames(), faults: &reasons) {
             guard let seat = questions.seat(at: place), seat.state == .running else {
                 reasons.append("no cluster is running at \(place)")

@@ -22,7 +22,7 @@ extension Configuration {
             (certFile, keyFile) = (made.certificateFile, made.keyFile)
             isOwnCertificate = true
         }
-        if peerTLS.isAutomatic, peerTLS.certFile.isEmpty {
+        if peerTLS.autoTLS, peerTLS.certFile.isEmpty {
             let urls = listenPeerURLs + initialAdvertisePeerURLs
             let made = try make("peer", for: urls, in: directory, logger)
             (peerTLS.certFile, peerTLS.keyFile) = (made.certificateFile, made.keyFile)

@@ -29,7 +29,7 @@ final class MembershipLog: Sendable {
     ) {
         self.names = names
         self.logger = logger
-        rejoins = !configuration.seeds.isEmpty
+        rejoins = !configuration.martletMembers.isEmpty
         // Peers connect before the database lists them.
         names.record(stored.founders + stored.peers)
     }

@@ -68,7 +68,8 @@ extension ServerNode {
     ) -> InitialMemberCheck? {
         guard member.settings.isUnconfirmedFounder else { return nil }
         return InitialMemberCheck(
-            stored, client: client, needsAll: !configuration.seeds.isEmpty, directory: directory,
+            stored, client: client, needsAll: !configuration.martletMembers.isEmpty,
+            directory: directory,
             logger: logger)
     }
 

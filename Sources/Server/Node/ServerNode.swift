@@ -391,7 +391,7 @@ final class ServerNode {
         settings.executor.maxLearners = configuration.maxLearners
         settings.executor.tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)
-        settings.replacesSilentEarly = configuration.replacesSilentEarly
+        settings.fastFailover = configuration.fastFailover
         settings.heartbeatMilliseconds = UInt64(configuration.heartbeatIntervalMilliseconds)
         settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
         settings.autoCompaction = configuration.autoCompaction
@@ -428,7 +428,7 @@ final class ServerNode {
             corsOrigins: configuration.corsOrigins, hostWhitelist: configuration.hostWhitelist,
             servesGateway: configuration.enableGRPCGateway,
             v2: metrics.v2,
-            discovery: configuration.servesDiscovery ? V2Statistics() : nil)
+            discovery: configuration.enableDiscoveryService ? V2Statistics() : nil)
     }
 
     private func bindMetrics(sink: LogSink) {

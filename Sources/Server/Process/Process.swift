@@ -128,7 +128,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
             forced?.stop(isLast: !reason.isAnotherStart)
             // An end before the node was ready is a failure to systemd, which would start a removed member for ever.
             if reason.isRemoval { ServiceManager.tell(.ready) }
-            let joinsAnew = reason.isRemoval && !settings.seeds.isEmpty
+            let joinsAnew = reason.isRemoval && !settings.martletMembers.isEmpty
             ServiceManager.tell(reason.isAnotherStart || joinsAnew ? .startingAnew : .stopping)
             node.stop(startsAnew: reason.isAnotherStart)
             signals.forgetEnd()
@@ -164,7 +164,7 @@ private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (L
     do throws(ConfigurationError) {
         sink = try LogSink(
             configuration.logOutputs, format: configuration.logFormat,
-            rotation: configuration.rotatesLogs ? configuration.logRotation : .never)
+            rotation: configuration.enableLogRotation ? configuration.logRotation : .never)
     } catch {
         say("martlet: \(error)")
         exit(2)
@@ -215,7 +215,7 @@ private func awaitEnd(
 private func openAudit(
     _ configuration: Configuration, _ logger: Logger, _ sink: LogSink
 ) -> AuditLog? {
-    guard let output = configuration.auditOutput else { return nil }
+    guard let output = configuration.auditLogOutput else { return nil }
     do throws(FileFailure) {
         return try AuditLog(output, rotation: configuration.auditRotation) { reason in
             logger.error("\(reason)")

@@ -42,7 +42,7 @@ final class ForcedStart: Sendable {
         looksMin = Self.looksMin(
             electionTimeoutMilliseconds: configuration.electionTimeoutMilliseconds)
         let isWanted = try Self.reporting { () throws(OfflineError) in
-            guard configuration.forcesNewCluster else {
+            guard configuration.forceNewCluster else {
                 try ForcedCluster.forget(in: directory)
                 return false
             }

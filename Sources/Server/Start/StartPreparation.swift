@@ -88,7 +88,7 @@ struct StartPreparation {
 
     private var memberSource: MemberSource {
         if given.k8sDqlite.isOn { return .k8sDqlite }
-        return given.seeds.isEmpty && !given.discovery.isOn ? .flags : .discovery
+        return given.martletMembers.isEmpty && !given.discovery.isOn ? .flags : .discovery
     }
 
     private func decide(

@@ -129,7 +129,7 @@ package struct ClusterDiscovery {
         let members = [own] + found.others
         let tls = configuration.peerTLS
         // Certificates that members make themselves are not checked at all.
-        let makesOwn = tls.isAutomatic && tls.certFile.isEmpty
+        let makesOwn = tls.autoTLS && tls.certFile.isEmpty
         let secure = members.flatMap(\.peerURLs).first(where: \.scheme.isSecure)
         if let secure, tls.trustedCAFile.isEmpty, !makesOwn { throw .needsAuthority(secure) }
         return DiscoveredCluster(members: members, advertisedURLs: found.own.map(\.url))

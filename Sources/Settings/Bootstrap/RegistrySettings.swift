@@ -26,9 +26,9 @@ package struct RegistrySettings: Equatable, Sendable {
     package var trustedCAFile = ""
     package var certFile = ""
     package var keyFile = ""
-    package var skipsVerification = false
+    package var insecureSkipTLSVerify = false
     /// Whether an endpoint without a scheme speaks plain text.
-    package var isPlain = true
+    package var insecureTransport = true
     package var requestTimeout = Duration.zero
     package var user = ""
     package var password = ""

@@ -15,7 +15,7 @@ extension FlagTable {
         Flag(
             "martlet-members", default: "", .cluster,
             .custom("hosts") { text, configuration throws(ValueProblem) in
-                configuration.seeds = try MemberSeeds(text)
+                configuration.martletMembers = try MemberSeeds(text)
             },
             """
             Enable automatic membership. The value is a DNS name that resolves to all members, an SRV \
@@ -27,7 +27,8 @@ extension FlagTable {
             "File with the shared secret that authenticates members when peer URLs have no certificates."
         ),
         Flag(
-            "martlet-discovery-service", default: "false", .cluster, .boolean(\.servesDiscovery),
+            "martlet-discovery-service", default: "false", .cluster,
+            .boolean(\.enableDiscoveryService),
             "Run a discovery service on the client port. GET /new?size=3 returns a URL for --discovery."
         ),
     ]
@@ -73,11 +74,12 @@ extension FlagTable {
             "Client certificate for the discovery service."),
         own("key", "", .text(\.discovery.registry.keyFile), "Private key for --discovery-cert."),
         own(
-            "insecure-skip-tls-verify", "false", .boolean(\.discovery.registry.skipsVerification),
+            "insecure-skip-tls-verify", "false",
+            .boolean(\.discovery.registry.insecureSkipTLSVerify),
             "Skip verification of the discovery service's certificate. Allows man-in-the-middle attacks."
         ),
         own(
-            "insecure-transport", "true", .boolean(\.discovery.registry.isPlain),
+            "insecure-transport", "true", .boolean(\.discovery.registry.insecureTransport),
             "Connect without TLS to discovery endpoints that have no scheme."),
         own(
             "request-timeout", "5s", .duration(\.discovery.registry.requestTimeout),

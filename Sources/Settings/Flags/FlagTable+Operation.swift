@@ -173,7 +173,7 @@ extension FlagTable {
             "Per-package log levels (from etcd 3.4)."),
         Flag(
             "enable-log-rotation", default: "false", .logging,
-            .boolean(\.rotatesLogs),
+            .boolean(\.enableLogRotation),
             "Rotate log files by size. To use logrotate instead, leave this off and send SIGHUP to reopen the files."
         ),
         Flag(
@@ -183,7 +183,7 @@ extension FlagTable {
             .logging,
             .custom("json") { text, configuration throws(ValueProblem) in
                 // Read by etcd, too, only where it counts: the line above this one says whether it does.
-                guard configuration.rotatesLogs else { return }
+                guard configuration.enableLogRotation else { return }
                 let (rotation, ineffective) = try Rotation.reading(json: text)
                 configuration.logRotation = rotation
                 configuration.remarks += ineffective
@@ -196,7 +196,7 @@ extension FlagTable {
         Flag(
             "martlet-audit-log", default: "", .logging,
             .custom("place") { text, configuration throws(ValueProblem) in
-                configuration.auditOutput =
+                configuration.auditLogOutput =
                     switch text {
                     case "": nil
                     case "stderr": .standardError

@@ -108,7 +108,7 @@ extension FlagTable {
             "Certificate revocation lists (PEM or DER) for incoming and outgoing peer connections."),
         Flag(
             "peer-auto-tls", key: "peer-transport-security.auto-tls", default: "false", .security,
-            .boolean(\.peerTLS.isAutomatic),
+            .boolean(\.peerTLS.autoTLS),
             "Generate a self-signed certificate for peer connections. Peers are then not verified."),
     ]
 
@@ -153,7 +153,7 @@ extension FlagTable {
             "unsafe-no-fsync", default: "false", .unsafe, .boolean(\.unsafeNoFsync),
             "Disable fsync. A host crash or power failure loses acknowledged writes."),
         Flag(
-            "force-new-cluster", default: "false", .unsafe, .boolean(\.forcesNewCluster),
+            "force-new-cluster", default: "false", .unsafe, .boolean(\.forceNewCluster),
             """
             Recover from permanent quorum loss: keep this member's data and remove all other members, \
             once. Set it on one member only, and remove it afterwards.

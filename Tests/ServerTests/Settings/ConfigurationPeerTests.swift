@@ -210,7 +210,7 @@ import Testing
         let listen = "--listen-peer-urls=https://127.0.0.1:1"
         #expect(configurationError(listen) != nil)
         let loaded = try loadConfiguration(listen, "--peer-auto-tls")
-        #expect(loaded.configuration.peerTLS.isAutomatic)
+        #expect(loaded.configuration.peerTLS.autoTLS)
         #expect(loaded.warnings.isEmpty)
         let both = try loadConfiguration(listen, "--peer-auto-tls", Self.tls[0], Self.tls[1])
         #expect(both.warnings == ["--peer-auto-tls has no effect: --peer-cert-file is set"])
@@ -269,13 +269,13 @@ import Testing
     @Test("files: the audit log and the rotation of logs")
     func files() throws {
         let plain = try loadConfiguration().configuration
-        #expect(plain.auditOutput == nil && !plain.writesFiles && !plain.rotatesLogs)
+        #expect(plain.auditLogOutput == nil && !plain.writesFiles && !plain.enableLogRotation)
         let configuration = try loadConfiguration(
             "--martlet-audit-log=/a", "--martlet-audit-log-max-bytes=0",
             "--martlet-audit-log-backups=2", "--enable-log-rotation",
             #"--log-rotation-config-json={"maxsize": 3, "maxbackups": 7, "maxage": 0}"#
         ).configuration
-        #expect(configuration.auditOutput == .file(path: "/a") && configuration.writesFiles)
+        #expect(configuration.auditLogOutput == .file(path: "/a") && configuration.writesFiles)
         #expect(configuration.auditRotation == Rotation(bytesMax: nil, backups: 2))
         #expect(configuration.logRotation == Rotation(bytesMax: 3 << 20, backups: 7))
     }

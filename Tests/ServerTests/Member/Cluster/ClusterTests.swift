@@ -238,7 +238,7 @@ import TestSupport
         "window: a third batch begins some time after the second, agreed or not; there is a bound")
     func farQuorum() throws {
         // Given a leader that hears nothing from now on, and whose next heartbeat is not due soon
-        let cluster = try ClusterWorld(3) { $0.replacesSilentEarly = false }
+        let cluster = try ClusterWorld(3) { $0.fastFailover = false }
         let place = try #require(cluster.awaitLeader())
         cluster.run(milliseconds: 300)
         let leader = cluster[place]
