@@ -1,4 +1,4 @@
-# bootstrap.sh: the bootstrap job of a release that Helm manages. Its arguments are those of `martlet found`.
+# bootstrap.sh: the bootstrap job of a release that Helm manages. Its arguments are passed to `martlet`.
 # It records its success in a ConfigMap key that Helm does not manage, so no later job bootstraps again.
 set -eu
 account=/var/run/secrets/kubernetes.io/serviceaccount
@@ -47,7 +47,7 @@ while :; do
     members=$(api GET "$statefulset")
     scale_up
     if has "$members" '"readyReplicas":[1-9]'; then
-        echo 'The cluster already serves.'
+        echo 'The cluster is already serving clients.'
         break
     fi
     replace_outdated_pods "$members"

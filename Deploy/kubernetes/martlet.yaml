@@ -16,7 +16,7 @@ spec:
 
 ---
 # Source: martlet/templates/role.yaml
-# Members may read how many of them are wanted, and nothing else.
+# Members may only read their StatefulSet, to get the desired replica count.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -55,7 +55,7 @@ subjects:
 
 ---
 # Source: martlet/templates/services.yaml
-# How members find each other. They have to before any of them is ready.
+# Headless Service for peer discovery. Members must resolve each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -76,7 +76,7 @@ spec:
 
 ---
 # Source: martlet/templates/services.yaml
-# For clients: members that are ready.
+# Service for clients. It routes only to ready members.
 apiVersion: v1
 kind: Service
 metadata:
@@ -103,7 +103,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: martlet
-  # None is ready before a majority runs.
+  # No pod is ready until there is a quorum, so pods must start in parallel.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -117,7 +117,7 @@ spec:
     spec:
       serviceAccountName: martlet
       enableServiceLinks: false
-      # A member that leaves waits until the others have all that it has.
+      # A member that leaves the cluster waits until the others have replicated all its data.
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
@@ -207,7 +207,7 @@ spec:
 
 ---
 # Source: martlet/templates/found.yaml
-# Founds the cluster, once: members by themselves only join.
+# Bootstraps the cluster, once. Members never bootstrap on their own; they only join.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -242,6 +242,7 @@ spec:
             - {name: ETCD_PEER_CERT_FILE, value: /tls/tls.crt}
             - {name: ETCD_PEER_KEY_FILE, value: /tls/tls.key}
             - {name: ETCD_PEER_TRUSTED_CA_FILE, value: /tls/ca.crt}
+          # `found` is the old name of `bootstrap`, and the only one that images before 0.6.0 accept.
           args:
             - found
             - --members=martlet-0.martlet.$(NAMESPACE).svc:2380,martlet-1.martlet.$(NAMESPACE).svc:2380,martlet-2.martlet.$(NAMESPACE).svc:2380

@@ -8,6 +8,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Values.tls.secret | default (printf "%s-tls" .Release.Name) }}
 {{- end }}
 
+{{- /*
+"true" unless `bootstrap` or its old name `found` is false. An upgrade with --reuse-values takes the defaults of the
+previous chart, which may not have `bootstrap`, so a missing `bootstrap` counts as true.
+*/ -}}
+{{- define "bootstrapEnabled" -}}
+{{- if and .Values.found (ne (toString .Values.bootstrap) "false") }}true{{ end }}
+{{- end }}
+
 {{- define "security" -}}
 runAsNonRoot: true
 runAsUser: 65532
@@ -57,7 +65,7 @@ that happens only once may follow from a manifest alone.
 {{- /* A release of chart 0.1.0 whose job has not succeeded, or an installation that failed before its first Service. */}}
 {{- $pending = or $job (not (or $set (lookup "v1" "Service" $namespace $name))) }}
 {{- end }}
-{{- $pending = and .Values.found (not (empty $pending)) }}
+{{- $pending = and (not (empty (include "bootstrapEnabled" .))) (not (empty $pending)) }}
 
 {{- /* Once a manifest has had `replicas`, leaving it out would reset it to 1. So would a new StatefulSet without a job. */}}
 {{- $replicas := toString (int .Values.members) }}

@@ -9,7 +9,7 @@ metadata:
   labels: {{- include "labels" . | nindent 4 }}
 data:
   requested: {{ $state.pending | ternary "true" "" | quote }}
-{{- if .Values.found }}
+{{- if include "bootstrapEnabled" . }}
 ---
 apiVersion: v1
 kind: ServiceAccount

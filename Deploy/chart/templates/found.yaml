@@ -7,7 +7,7 @@
 {{- end }}
 {{- $isUsable := and (eq $jobInputs $inputs) (not $hasFailed) }}
 {{- /* A job of chart 0.1.0 has no such annotation, does not look at the ConfigMap, and is never kept. */}}
-{{- if and .Values.found $jobInputs (not .Release.IsInstall) (or $isUsable (not $state.pending)) }}
+{{- if and (include "bootstrapEnabled" .) $jobInputs (not .Release.IsInstall) (or $isUsable (not $state.pending)) }}
 # The job stays in every revision as it is, so that a rollback finds it and does not create it again.
 apiVersion: batch/v1
 kind: Job
@@ -28,7 +28,7 @@ spec:
 {{- range $number := until (int .Values.members) }}
 {{- $members = append $members (printf "%s-%d.%s.$(NAMESPACE).svc:2380" $.Release.Name $number $.Release.Name) }}
 {{- end }}
-# Founds the cluster, once: members by themselves only join.
+# Bootstraps the cluster, once. Members never bootstrap on their own; they only join.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -67,6 +67,7 @@ spec:
             - {name: MEMBERS, value: {{ int .Values.members | quote }}}
           command: [sh, -c, {{ .Files.Get "bootstrap.sh" | quote }}, bootstrap]
           {{- end }}
+          # `found` is the old name of `bootstrap`, and the only one that images before 0.6.0 accept.
           args:
             - found
             - --members={{ join "," $members }}

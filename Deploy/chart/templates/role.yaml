@@ -1,4 +1,4 @@
-# Members may read how many of them are wanted, and nothing else.
+# Members may only read their StatefulSet, to get the desired replica count.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,4 @@
-# How members find each other. They have to before any of them is ready.
+# Headless Service for peer discovery. Members must resolve each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,7 +13,7 @@ spec:
     - {name: peer, port: 2380, protocol: TCP}
     - {name: metrics, port: 2381, protocol: TCP}
 ---
-# For clients: members that are ready.
+# Service for clients. It routes only to ready members.
 apiVersion: v1
 kind: Service
 metadata:

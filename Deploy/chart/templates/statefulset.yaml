@@ -13,7 +13,7 @@ spec:
   replicas: {{ . }}
   {{- end }}
   serviceName: {{ .Release.Name }}
-  # None is ready before a majority runs.
+  # No pod is ready until there is a quorum, so pods must start in parallel.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "labels" . | nindent 6 }}
@@ -23,7 +23,7 @@ spec:
     spec:
       serviceAccountName: {{ .Release.Name }}
       enableServiceLinks: false
-      # A member that leaves waits until the others have all that it has.
+      # A member that leaves the cluster waits until the others have replicated all its data.
       terminationGracePeriodSeconds: 120
       securityContext: {{- include "security" . | nindent 8 }}
       {{- if .Values.apart }}
@@ -36,7 +36,7 @@ spec:
       {{- end }}
       containers:
         - name: martlet
-          image: {{ required "image: name what `make image` made, as --set image=REGISTRY/martlet:VERSION" .Values.image }}
+          image: {{ required "image is required: push the result of `make image` to a registry and pass --set image=REGISTRY/martlet:VERSION" .Values.image }}
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
