@@ -1,6 +1,6 @@
-# Makefile: the commands of this repository. `make run` and `make test` need nothing prepared but
-# Swift 6.3: what is missing of Debian's packages is installed first.
-# Belongs here: what is run in which order. Never here: what a test expects.
+# Makefile: builds, tests and packages Martlet. `make run` and `make test` need only Swift 6.3; they install
+# missing Debian packages first.
+# Belongs here: which commands run, and in which order. Never here: what a test expects.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -10,34 +10,34 @@ PACKAGES := libsqlite3-dev libssl-dev liblz4-dev libnghttp2-dev zlib1g-dev libya
 MODULES := sqlite3 openssl liblz4 libnghttp2 zlib yaml-0.1
 SOURCES := $(wildcard Package.swift Sources Tests Simulation Lab Benchmarks Fuzz)
 MARTLET := .build/release/martlet
-# Swift's libraries are linked in, so that the binary runs where Swift is not installed. Optimised across modules a
-# read costs an eighth less CPU (Documentation/Benchmarks.md); functions of up to 300 instructions instead of 20 can be
-# inlined so, for the server's modules call each other all the time. Overlapping accesses to one variable are looked for
-# in the tests' debug builds, not at each access of a class's field here.
+# The Swift runtime is linked statically, so the binary runs on hosts without Swift. Cross-module optimization saves
+# an eighth of a read's CPU time. The server's modules call each other constantly, so the size limit for inlining
+# across modules is raised from 20 to 300 instructions. Runtime exclusivity checks are off here, and on in the tests'
+# debug builds.
 RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization \
     -Xswiftc -Xllvm -Xswiftc -cmo-function-size-limit=300 \
     -Xswiftc -enforce-exclusivity=unchecked
 # A target may import only what it declares.
 IMPORTS := --explicit-target-dependency-import-check error
-# `make unit` compiles each module in one go: in batches of files each batch reads the whole module again, and expands
-# the macros of all its tests. So it has a folder of its own, and `swift test` keeps compiling only what changed. Line
-# tables are all that a backtrace needs, and LLVM need not check what the compiler hands it.
+# `make unit` compiles whole modules, because in batch mode every batch parses the module again and expands all its
+# test macros. It has its own build directory, so `swift test` stays incremental. Backtraces need only line tables,
+# and LLVM's IR verification is skipped to save time.
 UNIT_FLAGS := --scratch-path .build-unit $(IMPORTS) $(addprefix -Xswiftc ,-DSIMULATION \
     -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo \
     -gline-tables-only -index-ignore-system-modules -Xfrontend -disable-llvm-verify)
 
-# Tools and Python environments of the conformance tests; they stay between runs.
+# Tools and Python environments of the conformance tests; they are kept between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
 PYTHON = $(MARTLET_TOOLS)/venv/bin/python
 PYTEST = ./as_root.sh $(PYTHON) -m pytest
 # The conformance tests that belong to `make test`.
 GATE := not slow and not soak
 UNIT := .build-unit/debug/martletPackageTests.xctest --testing-library swift-testing
-# The conformance tests mostly wait, for elections and restarts: four times as many as processors keep two busy.
+# The conformance tests mostly wait for elections and restarts, so it takes eight workers to keep two cores busy.
 JOBS ?= 8
 ROUNDS ?= 200
 SECONDS_PER_TARGET ?= 60
-# A world gives back its memory, and the next one wants as much: fresh pages are dear.
+# Keep freed memory in the process: the next world needs as much again, and page faults are expensive.
 SIM := GLIBC_TUNABLES=glibc.malloc.mmap_threshold=1073741824:glibc.malloc.trim_threshold=4294967296 \
     .build-sim/release/martlet-sim
 TIME ?= 60
@@ -45,9 +45,8 @@ SEED ?=
 SCENARIO ?=
 COUNT ?= 1000
 EXPERIMENT ?= Lab/Experiments/figure16.txt
-# Worlds have one thread: references are counted without atomic instructions, and calls into Swift's runtime are
-# direct. Overlapping accesses to one variable are looked for in the debug builds of the tests, not here
-# (EXCLUSIVITY=checked looks for them here, too).
+# Worlds are single-threaded, so reference counting is nonatomic, and calls into the Swift runtime are direct.
+# Runtime exclusivity checks are off, unlike in the tests' debug builds; EXCLUSIVITY=checked turns them on.
 EXCLUSIVITY ?= unchecked
 SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -Xfrontend -Xswiftc -assume-single-threaded \
@@ -59,35 +58,45 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
 help:
-	@echo 'make run     build and start one node on 127.0.0.1:2379 (FLAGS="--name=n" adds flags)'
-	@echo 'make cluster start three nodes with TLS on 127.0.0.1, and say how to use them'
-	@echo 'make demo-kubernetes KUBE_BIN=DIR  API servers on three members, one of which is killed'
-	@echo 'make test    make lint, unit tests, conformance tests with real clients'
-	@echo 'make build   the release binary $(MARTLET)'
-	@echo 'make unit    the unit tests alone; make conformance: the others alone'
-	@echo 'make crash   kill -9 under load, ROUNDS=200 times, checking that nothing is lost'
-	@echo 'make soak    every fault of a cluster in long loops (MARTLET_SOAK_SECONDS=600)'
-	@echo 'make statefulset  a StatefulSet is scaled at random while machines fail, ROUNDS=100 (SEED=7)'
-	@echo '             (KUBE_BIN=DIR: by the controllers of Kubernetes instead of played ones)'
-	@echo 'make upgrade OLD=BINARY  a rolling upgrade from that release under load, and the downgrade'
-	@echo 'make patroni Patroni fails a real PostgreSQL over (installs both from Debian)'
-	@echo 'make v2      100,000 random requests to API v2 of Martlet and of etcd 3.5: the same answers (SEED=7)'
-	@echo 'make fuzz    fuzz parsers and permissions, SECONDS_PER_TARGET=60'
-	@echo 'make sim     whole clusters under virtual time, TIME=60 seconds of fresh seeds'
-	@echo '             (SEED=7 SCENARIO=Simulation/Scenarios/kv.txt replays one, FLAGS=--short adds flags)'
-	@echo 'make sim-ledger  which planted bugs the simulator finds, and after how many seeds'
-	@echo 'make sim-twice  whether COUNT=1000 short worlds run the same a second time'
-	@echo 'make sim-figures  how fast the simulator is'
-	@echo 'make harness  the simulator with clients and a rule of your own: begin with Simulation/Example'
-	@echo 'make lab     an experiment on failover, EXPERIMENT=Lab/Experiments/figure16.txt (FLAGS="--trials 50")'
-	@echo 'make bench   Martlet and etcd side by side (BENCH="-r 1 -s 0.2 -k 0": a quick look)'
-	@echo 'make bench-cluster, make failover   the same with three nodes and TLS'
-	@echo 'make steady  an hour of steady load on three nodes: no election (STEADY="-t 60": a minute)'
-	@echo 'make deb     packages for Debian and Ubuntu; make tarball, make image: for other systems, for containers'
-	@echo 'make try-packages  installs them on new machines, upgrades, removes, moves from etcd and back'
-	@echo 'make lint    check the format of Swift files; run ruff and mypy on Python files'
-	@echo 'make format  rewrite the sources in the one format'
-	@echo 'make clean   remove what building and testing left here'
+	@echo 'Run:'
+	@echo '  make run             build and start a single-node cluster on 127.0.0.1:2379 (FLAGS="--name=n" adds flags)'
+	@echo '  make cluster         start three members with mTLS on 127.0.0.1 and print example commands'
+	@echo '  make demo-kubernetes failover demo: API servers on three members, one of which is killed (KUBE_BIN=DIR)'
+	@echo 'Build and package:'
+	@echo '  make build           build the release binary, $(MARTLET)'
+	@echo '  make deb             build packages for Debian and Ubuntu'
+	@echo '  make tarball         build a self-contained archive for other Linux systems'
+	@echo '  make image           build a container image'
+	@echo '  make clean           remove build and test artifacts'
+	@echo 'Test:'
+	@echo '  make test            run lint, the unit tests, and the conformance tests with real clients'
+	@echo '  make unit            run only lint and the unit tests'
+	@echo '  make conformance     run only the conformance tests'
+	@echo '  make lint            check the format of Swift files; run ruff and mypy on Python files'
+	@echo '  make format          format the Swift sources'
+	@echo '  make crash           kill -9 under load and check that no acknowledged write is lost (ROUNDS=200)'
+	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
+	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
+	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
+	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
+	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both from Debian)'
+	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
+	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
+	@echo '  make try-packages    test install, upgrade, removal, migration from etcd and rollback on clean systems'
+	@echo 'Deterministic simulation and failover experiments:'
+	@echo '  make sim             simulate whole clusters with new seeds for TIME=60 seconds (FLAGS=--short adds flags);'
+	@echo '                       SEED=7 SCENARIO=Simulation/Scenarios/kv.txt replays one world'
+	@echo '  make sim-ledger      report which planted bugs the simulator finds, and after how many seeds'
+	@echo '  make sim-twice       check determinism by running COUNT=1000 short worlds twice'
+	@echo '  make sim-figures     measure the speed of the simulator'
+	@echo '  make harness         run the simulator with your own clients and invariant; start from Simulation/Example'
+	@echo '  make lab             run a failover experiment (EXPERIMENT=Lab/Experiments/figure16.txt, FLAGS="--trials 50")'
+	@echo 'Benchmarks:'
+	@echo '  make bench           compare throughput and latency with etcd (BENCH="-r 1 -s 0.2 -k 0" for a quick run)'
+	@echo '  make bench-cluster   the same with three members and TLS'
+	@echo '  make failover        compare failover time with etcd, with three members and TLS'
+	@echo '  make steady          check that an hour of steady load on three members causes no election'
+	@echo '                       (STEADY="-t 60" for one minute)'
 
 # $(call install,PACKAGES)
 install = echo 'installing $(1)'; \
@@ -118,11 +127,11 @@ run: build
 	@exec $(MARTLET) --data-dir=default.martlet --listen-client-urls=http://127.0.0.1:2379 \
 	    --advertise-client-urls=http://127.0.0.1:2379 $(FLAGS)
 
-# Data and certificates stay in ./cluster.martlet for the next time.
+# Data and certificates are kept in ./cluster.martlet for the next run.
 cluster: build
 	@exec Tools/cluster.py --binary=$(MARTLET) $(FLAGS)
 
-# Martlet is built unless MARTLET names a binary, and only once all other programs are there.
+# Martlet is built unless MARTLET names a binary, and only after checking that all other programs exist.
 demo-kubernetes:
 	@Deploy/demo/kubernetes.py --check --kube-bin='$(KUBE_BIN)'
 	@$(if $(filter file,$(origin MARTLET)),$(MAKE) --no-print-directory build)
@@ -135,14 +144,14 @@ lint: setup-python
 	swift format lint --strict --recursive --parallel $(SOURCES)
 	Tools/lint/python.sh
 
-# With preconditions, assertions and @testable; the binary that real clients meet is release.
+# With preconditions, assertions and @testable; the conformance tests use the release binary.
 unit: unit-build
 	@$(MAKE) --no-print-directory unit-run
 
 unit-build: setup lint
 	MARTLET_UNIT=1 swift build --build-tests $(UNIT_FLAGS)
 
-# Not by `swift test`, which would need the build's flags once more.
+# Runs the test binary directly, because `swift test` would need the build flags again.
 unit-run:
 	$(UNIT)
 	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
@@ -162,10 +171,10 @@ conformance-ready: build
 	Tests/Conformance/tools.sh --etcd
 	Tools/lint/python.sh --install
 
-# A build of whole modules often has work for one processor only: the release build takes what that of the unit tests
-# leaves, and ends beside their run. The output of that run comes last: all of it if a test failed, and then which.
-# Installing tools mostly waits, so it begins at once, if it need not ask for a password. It is never broken off: half a
-# package could be left. `conformance-ready` repeats both steps whose output is not shown, and so says what went wrong.
+# A whole-module build often uses only one core, so the release build runs at low priority while the unit tests build
+# and run. The unit tests' output is printed last: on failure in full, followed by the failed tests. Tool installation
+# mostly waits, so it starts at once unless sudo needs a password. It is never interrupted, which could leave a package
+# half installed. `conformance-ready` repeats both background steps, and so shows their errors.
 test: setup setup-python
 	@{ if [ "$$(id -u)" = 0 ] || sudo -n true; then Tests/Conformance/tools.sh --etcd; fi; } >/dev/null 2>&1 &
 	swift package resolve
@@ -185,7 +194,7 @@ crash: build
 	Tests/Conformance/tools.sh
 	$(PYTHON) Tests/Conformance/crash.py --rounds $(ROUNDS)
 
-# Its second run is that of etcdctl's own checks of speed and size, which take minutes.
+# The second pytest run has etcdctl's own performance and data size checks, which take minutes.
 soak: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && $(PYTEST) -q -s -m soak
@@ -201,7 +210,7 @@ upgrade: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow test_rolling_upgrade.py
 
-# Not by as_root.sh: as root PostgreSQL runs as the user `postgres`, whom a user namespace lacks.
+# Without as_root.sh: under root, PostgreSQL runs as the user `postgres`, which a user namespace does not have.
 patroni: build
 	Tests/Conformance/tools.sh --patroni
 	cd Tests/Conformance && $(PYTHON) -m pytest -q -m slow test_patroni.py
@@ -210,11 +219,11 @@ v2: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && MARTLET_V2_REQUESTS=100000 MARTLET_V2_SEED=$(or $(SEED),22) $(PYTEST) -q test_v2_random.py
 
-# Builds the server once more, with coverage: too long for `make test`, whose FuzzTests do the same with fixed inputs.
+# Rebuilds the server with coverage, which is too slow for `make test`; there, FuzzTests run fixed inputs instead.
 fuzz: setup
 	Fuzz/run.sh $(SECONDS_PER_TARGET)
 
-# Release code with its inner parts in reach, and with the switches for planted bugs.
+# A release build with testable imports and the switches for planted bugs.
 sim-build: setup
 	swift build $(SIM_FLAGS) --product martlet-sim --scratch-path .build-sim
 
@@ -222,7 +231,7 @@ sim: sim-build
 	$(SIM) --time $(TIME) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
 	    $(FLAGS)
 
-# The example's worlds are those of a release build: in one for tests they run 24 times slower.
+# Uses a release build, because the example's worlds run 24 times slower in a debug build.
 harness: setup
 	swift build $(SIM_FLAGS) --product lock-example --scratch-path .build-sim
 	$(subst martlet-sim,lock-example,$(SIM)) --time $(TIME) $(if $(SEED),--seed $(SEED)) $(FLAGS)
@@ -237,7 +246,7 @@ sim-twice: sim-build
 sim-ledger: sim-build
 	$(SIM) --ledger Documentation/Ledger.md --time $(TIME)
 
-# Built in seconds: it needs the consensus core alone.
+# Builds in seconds, because it needs only the consensus core.
 lab:
 	swift build -c release --product martlet-lab --scratch-path .build-lab
 	.build-lab/release/martlet-lab $(EXPERIMENT) $(FLAGS)
@@ -254,15 +263,15 @@ failover: setup
 steady: setup
 	Benchmarks/steady.sh $(STEADY)
 
-# What is made is in .build/packages.
+# The results are in .build/packages.
 deb tarball image: build
 	Packaging/$@.sh
 
-# In root file systems of Debian, which take minutes and root.
+# Creates Debian root file systems, which takes minutes and needs root.
 try-packages: deb tarball image
 	Packaging/try.sh $(SUITES)
 
-# Databases stay.
+# Data directories are kept.
 clean:
 	rm -rf .build .build-* .venv
 	find . \( -name __pycache__ -o -name .pytest_cache \) -prune -exec rm -rf {} +

@@ -190,7 +190,7 @@ def main():
     names = [w[0] for w in WORKLOADS]
     for x in only + skip:
         if x not in names:
-            sys.exit("no workload %s; there are: %s" % (x, " ".join(names)))
+            sys.exit("unknown workload %s; choose from: %s" % (x, " ".join(names)))
     tls = []
     for f in ("cacert", "cert", "key"):
         if getattr(a, f):

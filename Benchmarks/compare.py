@@ -136,7 +136,7 @@ def main():
     if len(sys.argv) == 3 and os.path.exists(sys.argv[2]):
         failures += print_big(sys.argv[2])
     if failures:
-        print("%d runs failed or had errors: the figures above are not to be trusted" % failures)
+        print("%d runs failed or had errors: the results above are unreliable" % failures)
     sys.exit(1 if failures else 0)
 
 

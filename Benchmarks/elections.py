@@ -108,11 +108,11 @@ async def main():
              for one in found]
     others = [ms for a, b, ms in stalls
               if not any(a - AFTERMATH_SECONDS < one < b + AFTERMATH_SECONDS for one in found)]
-    print("disks that hung for %d ms: %d; puts: %d answered, %d failed" % (
+    print("disk stalls of %d ms: %d; puts: %d acknowledged, %d failed" % (
         options.hang_ms, hangs, sum(len(one.answered) for one in clients), sum(one.failed for one in clients)))
-    print("elections: %d; what they cost clients: %s" % (
-        len(found), ", ".join("%.0f ms" % cost for cost in costs) or "nothing"))
-    print("other stalls above %d ms: %d, the longest of %.0f ms" % (COST_MS, len(others), max(others, default=0.0)))
+    print("elections: %d; client stalls that they caused: %s" % (
+        len(found), ", ".join("%.0f ms" % cost for cost in costs) or "none"))
+    print("other stalls above %d ms: %d, longest %.0f ms" % (COST_MS, len(others), max(others, default=0.0)))
     raise SystemExit(any(cost > COST_MS for cost in costs))
 
 

@@ -78,7 +78,7 @@ async def settle(cluster):
                 len({(one["leader"], one["applied"]) for one in told}) == 1):
             return [one["member"] for one in told].index(told[0]["leader"])
         await asyncio.sleep(0.2)
-    raise SystemExit("failover: the nodes did not agree in %g s: %s" % (SETTLE_SECONDS, told))
+    raise SystemExit("failover: the members did not converge within %g s: %s" % (SETTLE_SECONDS, told))
 
 
 class Load:
@@ -152,7 +152,7 @@ async def gone(pid):
         if rpc.gone(pid):
             return
         await asyncio.sleep(0.05)
-    raise SystemExit("failover: process %d still runs 20 s after its signal" % pid)
+    raise SystemExit("failover: process %d is still running 20 s after the signal" % pid)
 
 
 async def one_run(cluster, options, name, number, network):
@@ -235,7 +235,7 @@ def table(records):
     """One line a server and signal: median, least and greatest gap, and the sums."""
     print("\n%-10s %-6s %4s | %26s | %26s | %8s %13s %5s %8s" % (
         "server", "signal", "runs", "gap ms: median (min..max)", "survivor ms", "acked",
-        "failed(there)", "lost", "diverged"))
+        "failed(surv.)", "lost", "diverged"))
     groups = {}
     for record in records:
         groups.setdefault((record["signal"], record["label"]), []).append(record)

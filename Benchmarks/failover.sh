@@ -26,7 +26,7 @@ done
 
 if [ ! -x "$PREFIX/bin/etcd" ] || [ ! -x "$PREFIX/bin/etcdctl" ] ||
   ! "$PREFIX/venv/bin/python" -c 'import grpc' 2>/dev/null; then
-  echo "failover: installing the peer into $PREFIX" >&2
+  echo "failover: installing etcd into $PREFIX" >&2
   "$HERE/setup.sh" >&2
 fi
 if [ -z "$MARTLET" ]; then

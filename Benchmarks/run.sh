@@ -33,7 +33,7 @@ say() { printf 'bench: %s\n' "$*" >&2; }
 
 if [ ! -x "$PREFIX/bin/benchmark" ] || [ ! -x "$PREFIX/bin/loadgen" ] || [ ! -x "$PREFIX/bin/etcd" ] ||
   ! "$PREFIX/venv/bin/python" -c 'import grpc' 2>/dev/null; then
-  say "installing the peer into $PREFIX"
+  say "installing etcd into $PREFIX"
   "$HERE/setup.sh" >&2
 fi
 ETCD=${ETCD:-$PREFIX/bin/etcd}

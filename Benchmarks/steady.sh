@@ -56,5 +56,5 @@ python3 -c 'import json, sys; told = json.loads(sys.argv[1]); sys.exit(bool(told
   "$result" || { echo 'steady: writes failed, or events are missing' >&2; exit 1; }
 after=$(term)
 "$HERE/cluster.sh" same -d "$DIR"
-echo "terms begun meanwhile: $((after - before))"
+echo "new Raft terms during the run: $((after - before))"
 if [ -n "$HANG" ]; then wait "$hanging"; else [ "$before" = "$after" ]; fi

@@ -22,15 +22,15 @@ FLAG = re.compile(
 
 FILES = """\
 .SH ENVIRONMENT
-Each flag of the server can be set by a variable: \\-\\-data\\-dir by ETCD_DATA_DIR. The flag wins.
+Every server flag has an environment variable, such as ETCD_DATA_DIR for \\-\\-data\\-dir. The flag takes precedence.
 .SH FILES
 .TP
 .I /etc/default/martlet
-Variables of
+Environment variables for
 .BR martlet.service .
 .TP
 .I /var/lib/martlet/default
-Its data.
+The default data directory of the service.
 .SH SEE ALSO
 .BR etcdctl (1)
 """
@@ -129,7 +129,7 @@ def read(martlet: str) -> Program:
             known[name] for name in re.findall(r"--(\S+)", rest.partition("as of the server:")[2])]
         program.commands.append(command)
     if not program.about or not program.commands or not all(group.flags for group in groups):
-        sys.exit("manual.py: the help texts have another form than this program reads")
+        sys.exit("manual.py: cannot parse the output of martlet --help")
     return program
 
 
@@ -162,7 +162,7 @@ def man_page(program: Program) -> str:
 
     return "".join([
         f'.TH MARTLET 1 "" "Martlet {program.version}" "User Commands"\n',
-        ".SH NAME\nmartlet \\- distributed key\\-value store with the API of etcd\n",
+        ".SH NAME\nmartlet \\- etcd\\-compatible distributed key\\-value store\n",
         ".SH SYNOPSIS\n.B martlet\n.RI [ flags ]\n",
         *(f".br\n\\fBmartlet {command.words}\\fR{plain(command.title[len(command.words):])} [\\fIflags\\fR]\n"
           for command in program.commands),

@@ -9,7 +9,7 @@ PACKAGES=$(cd "$(dirname "$0")/../.build/packages" && pwd)
 MIRROR=${MARTLET_MIRROR:-http://deb.debian.org/debian}
 UBUNTU=${MARTLET_UBUNTU_MIRROR:-http://archive.ubuntu.com/ubuntu}
 [ $# -gt 0 ] || set -- bookworm trixie
-[ "$(id -u)" = 0 ] || { echo 'try.sh makes root file systems: run it as root' >&2; exit 1; }
+[ "$(id -u)" = 0 ] || { echo 'try.sh must run as root, because it creates root file systems' >&2; exit 1; }
 apt-get -qq install -y --no-install-recommends debootstrap systemd-container skopeo umoci >/dev/null
 WORK=$(mktemp -d /var/tmp/martlet-try.XXXXXX)
 trap '[ $? = 0 ] || cat "$WORK/log" >&2; halt; rm -rf "$WORK"' EXIT
@@ -60,7 +60,7 @@ sees() { # WANTED COMMAND...
   shift
   said=$(on_it "$@" 2>&1 | xargs) || true
   [ "$said" = "$wanted" ] && return 0
-  printf '%s: %s\n  wanted: %s\n  said: %s\n' "$suite" "$*" "$wanted" "$said" >&2
+  printf '%s: %s\n  expected: %s\n  got: %s\n' "$suite" "$*" "$wanted" "$said" >&2
   on_it journalctl --no-pager -n 30 >&2
   exit 1
 }
@@ -76,7 +76,7 @@ try_martlet() {
   apt install ./martlet_*.deb
   sees OK etcdctl put greeting hello
   sees 'greeting hello' etcdctl get greeting
-  passed 'installed, put and got'
+  passed 'installed, wrote and read a key'
   apt install ./next.deb
   sees 'greeting hello' etcdctl get greeting
   apt remove martlet
@@ -84,7 +84,7 @@ try_martlet() {
   sees 'greeting hello' etcdctl get greeting
   apt purge martlet
   sees gone sh -c '[ -e /var/lib/martlet ] || echo gone'
-  passed 'upgraded, removed, installed again, purged'
+  passed 'upgraded, removed, reinstalled, purged'
   try_others
   halt
 }
@@ -95,7 +95,7 @@ try_others() { # the archive and the image; etcdctl is there, and the port is fr
   on_it systemd-run --quiet --unit=archive -p Type=notify /opt/martlet/martlet --data-dir=/tmp/archive
   sees OK etcdctl put greeting hello
   on_it systemctl stop archive
-  passed 'started the archive'
+  passed 'started the server from the tarball'
 
   local archive config settings start health inside
   archive=oci-archive:$(echo "$PACKAGES"/martlet-*-image-*.tar)
@@ -113,7 +113,7 @@ try_others() { # the archive and the image; etcdctl is there, and the port is fr
   on_it systemd-run --quiet --unit=image "${inside[@]}" "${start[@]}"
   until on_it "${inside[@]}" "${health[@]}" 2>/dev/null; do sleep 0.1; done
   sees OK etcdctl put greeting hello
-  passed 'started the image, which says that it is healthy'
+  passed 'started the image, and its health check passed'
 }
 
 try_etcd() {
@@ -125,7 +125,7 @@ try_etcd() {
   apt install ./martlet_*.deb ./martlet-etcd_*.deb
   sees 'from etcd' etcdctl get from
   sees OK etcdctl put from martlet
-  passed 'moved from etcd'
+  passed 'migrated from etcd'
   apt purge etcd-server
   sees ETCD_LOG_LEVEL=warn tail -n 1 /etc/default/etcd
   sees enabled systemctl is-enabled etcd
@@ -140,7 +140,7 @@ try_etcd() {
   sees OK etcdctl put from 'etcd again'
   apt install ./martlet-etcd_*.deb
   sees 'from etcd again' etcdctl get from
-  passed 'back to etcd, and to Martlet once more'
+  passed 'rolled back to etcd, and migrated again'
   halt
 }
 
@@ -161,7 +161,7 @@ try_places() { # etcd's data where its owner put it
     sees OK etcdctl put by martlet
     apt install -o Dpkg::Options::=--force-confold etcd-server
     sees 'by martlet' etcdctl get by
-    passed "moved from etcd with $setting, and back"
+    passed "migrated from etcd with $setting, and rolled back"
   done
   halt
 }

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""cluster.py: three nodes with TLS on this machine, for trying things out; `make cluster`.
+"""cluster.py: a local three-member cluster with mTLS, for experiments; `make cluster`.
 
     cluster.py [--binary .build/release/martlet] [--folder cluster.martlet] [--port 23790] [--plain]
 
-Makes certificates once, starts the nodes, prints commands to paste, runs until Ctrl-C and then
-stops every node. Run again, it goes on with the same data. A node that ends meanwhile is not
-started again: that is for you to try, with the scripts n1.sh to n3.sh that it leaves in the folder.
+Generates certificates once, starts the members, prints example commands, and stops all members on
+Ctrl-C. The next run reuses the data. A member that exits is not restarted automatically: use the
+scripts n1.sh to n3.sh in the folder.
 Belongs here: what a first look needs. Never here: anything for production (Documentation/).
 Standard library only.
 """
@@ -81,7 +81,7 @@ class Node:
         """Leaves the command in a file, for whoever wants to start the node again."""
         words = " \\\n    ".join(map(shlex.quote, self.command(nodes)))
         self.script.write_text(
-            f"#!/bin/sh\n# {self.script.name}: starts n{self.number} again once it has ended.\n"
+            f"#!/bin/sh\n# {self.script.name}: restarts n{self.number} after it has exited.\n"
             f"exec {words} \\\n"
             f"    </dev/null >>{shlex.quote(str(self.log_path))} 2>&1\n")
         self.script.chmod(0o755)
@@ -110,7 +110,7 @@ def wait_ready(nodes: list[Node]) -> None:
                 lines = node.log_path.read_text(errors="replace").splitlines()
                 # Others may follow while it stops; the one that says why is of this level.
                 why = [line for line in lines if '"level":"fatal"' in line][-1:] or lines[-8:]
-                raise SystemExit(f"cluster: n{node.number} ended with status "
+                raise SystemExit(f"cluster: n{node.number} exited with status "
                                  f"{node.process.returncode}; from {node.log_path}:\n"
                                  + "\n".join(why))
         if time.monotonic() > deadline:
@@ -121,7 +121,7 @@ def wait_ready(nodes: list[Node]) -> None:
 
 def explain(given: argparse.Namespace, nodes: list[Node]) -> None:
     tls = shlex.quote(str(given.folder / "tls"))
-    print("\nThree nodes run" + (":" if given.plain else " with TLS:"))
+    print("\nThree members are running" + (":" if given.plain else " with TLS:"))
     for node in nodes:
         print(f"    n{node.number}  {node.url}  process {node.process.pid}  log {node.log_path}")
     print("\nIn another terminal (etcdctl is in the Debian package etcd-client):")
@@ -132,11 +132,11 @@ def explain(given: argparse.Namespace, nodes: list[Node]) -> None:
               f"ETCDCTL_CERT={tls}/client.pem ETCDCTL_KEY={tls}/client.key")
     print("    etcdctl put greeting hello && etcdctl get greeting")
     print("    etcdctl endpoint status --cluster -w table")
-    print("\nTo see a node fail and come back (each has such a script):")
+    print("\nTo kill a member and restart it (each member has such a script):")
     # Until it is gone it holds its data directory.
     print(f"    kill -9 {nodes[0].process.pid}; sleep 1")
     print(f"    {shlex.quote(str(nodes[0].script))} &")
-    print("\nCtrl-C stops all three; run again, it goes on with the data in "
+    print("\nCtrl-C stops all three. The next run reuses the data in "
           f"{given.folder}.", flush=True)
 
 
@@ -148,7 +148,7 @@ def stop(nodes: list[Node]) -> None:
         try:
             node.process.wait(STOP_SECONDS)
         except subprocess.TimeoutExpired:
-            print(f"cluster: n{node.number} still ran {STOP_SECONDS:g} s after SIGTERM; killed")
+            print(f"cluster: n{node.number} did not exit {STOP_SECONDS:g} s after SIGTERM; killing it")
             node.process.kill()
             node.process.wait()
 
@@ -160,8 +160,8 @@ def watch(nodes: list[Node], ended: threading.Event) -> None:
         for node in nodes:
             if node.process.poll() is not None and node.number not in told:
                 told.add(node.number)
-                print(f"cluster: n{node.number} ended (status {node.process.returncode}); "
-                      f"{node.script} starts it again, and Ctrl-C here does not stop that one",
+                print(f"cluster: n{node.number} exited (status {node.process.returncode}); "
+                      f"restart it with {node.script} (Ctrl-C here will not stop that process)",
                       flush=True)
 
 
@@ -170,18 +170,18 @@ def main() -> None:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", type=Path, default=ROOT / ".build/release/martlet")
     parser.add_argument("--folder", type=Path, default=Path("cluster.martlet"))
-    parser.add_argument("--port", type=int, default=23790, help="the first of six")
-    parser.add_argument("--plain", action="store_true", help="without TLS")
+    parser.add_argument("--port", type=int, default=23790, help="the first of six consecutive ports")
+    parser.add_argument("--plain", action="store_true", help="disable TLS")
     given = parser.parse_args()
     if not given.binary.exists():
-        sys.exit(f"cluster: no {given.binary}: run make build first, or name it with --binary")
+        sys.exit(f"cluster: cannot find {given.binary}: run make build first, or pass --binary")
     given.binary, given.folder = given.binary.resolve(), given.folder.resolve()
     given.folder.mkdir(parents=True, exist_ok=True)
     if not given.plain:
         make_certificates(given.folder / "tls")
     nodes = [Node(given, number) for number in range(1, SIZE + 1)]
     if busy := [node.url for node in nodes if node.answers()]:
-        sys.exit(f"cluster: something listens on {', '.join(busy)} already; choose --port")
+        sys.exit(f"cluster: already in use: {', '.join(busy)}; choose other ports with --port")
     ended = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: ended.set())

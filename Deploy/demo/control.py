@@ -22,9 +22,9 @@ START_SECONDS = 120.0
 COMMAND_SECONDS = 300.0
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
 WHERE_FROM = """\
-    KUBE_BIN has to name a directory with kube-apiserver, kube-controller-manager, kube-scheduler and kubectl.
-    They are in kubernetes-server-linux-amd64.tar.gz of any release of Kubernetes, under kubernetes/server/bin, and
-    Debian's source package `kubernetes` builds them: Documentation/Kubernetes.md, "A demonstration"."""
+    KUBE_BIN must name a directory with kube-apiserver, kube-controller-manager, kube-scheduler and kubectl.
+    They are in kubernetes-server-linux-amd64.tar.gz of any Kubernetes release, under kubernetes/server/bin. To
+    build them from Debian's source package `kubernetes`, see Documentation/Kubernetes.md, "Failover demo"."""
 
 
 def find_tools(kube_bin: Path | None) -> dict[str, str]:
@@ -33,14 +33,14 @@ def find_tools(kube_bin: Path | None) -> dict[str, str]:
     tools = {name: str(kube_bin / name) for name in KUBERNETES} if kube_bin else {}
     absent = [name for name, path in tools.items() if not os.access(path, os.X_OK) or os.path.isdir(path)]
     if absent or not tools:
-        missing.append((f"{kube_bin} has no {', '.join(absent)}" if tools else "KUBE_BIN is not given")
+        missing.append((f"{kube_bin} has no {', '.join(absent)}" if tools else "KUBE_BIN is not set")
                        + f"\n{WHERE_FROM}")
     # /usr/sbin is not on the PATH of an ordinary user of Debian.
     path = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/sbin"])
     for name, package in (("haproxy", "haproxy"), ("openssl", "openssl")):
         found = shutil.which(name, path=path)
         if not found:
-            missing.append(f"there is no `{name}`: apt install {package}")
+            missing.append(f"cannot find `{name}`; run: apt install {package}")
         tools[name] = found or ""
     if missing:
         raise NotSeen("\n".join(missing))

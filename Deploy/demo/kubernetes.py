@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""kubernetes.py: API servers on Martlet, a machine that dies, and leaders that go; `make demo-kubernetes KUBE_BIN=DIR`.
+"""kubernetes.py: a failover demo of a Kubernetes control plane on Martlet; `make demo-kubernetes KUBE_BIN=DIR`.
 
     kubernetes.py --kube-bin DIR [--martlet .build/release/martlet] [--check]
 
-Plays the steps one after the other, prints what was seen of each, and ends with status 1 at the first that did not
-happen. All of it is on 127.0.0.1, on free ports, and gone afterwards. Belongs here: the steps. Never here: command
+Runs the steps in order, prints the result of each, and exits with status 1 at the first failure. All processes
+use free ports on 127.0.0.1 and are cleaned up afterwards. Belongs here: the steps. Never here: command
 lines (plane.py), what runs and can be asked (control.py), processes (processes.py). Standard library only.
 """
 
@@ -75,23 +75,23 @@ class Demo(Control):
 
     def found_cluster(self) -> None:
         self.run_members()
-        leader = self.processes.wait("a member leads", START_SECONDS, self.leader)
+        leader = self.processes.wait("a leader is elected", START_SECONDS, self.leader)
         some = ",".join(f"{HOST}:{port}" for port in self.plane.members.values())
         listed = self.kubectl("martlet", "list", "--cluster", some)
-        self.say(f"three members run, by `kubectl martlet bootstrap` and two `join`; member {leader} leads\n"
+        self.say(f"started three members with `kubectl martlet bootstrap` and `join`; member {leader} is the leader\n"
                  f"{listed.rstrip()}")
 
     def start_api_servers(self) -> None:
         self.run_api_servers()
-        self.say("three API servers run, each on its own member; kubectl reaches them through HAProxy")
+        self.say("started three API servers, one per member; kubectl connects through HAProxy")
 
     def start_components(self) -> None:
         lines = {"kube-controller-manager": self.plane.controller_manager(), "kube-scheduler": self.plane.scheduler()}
         for name, line in lines.items():
             self.components[name] = [self.processes.start(f"{name}-{number}", line) for number in (1, 2)]
-        leaders = [self.processes.wait(f"a {name} leads", START_SECONDS, lambda name=name: self.leading(name))
+        leaders = [self.processes.wait(f"a {name} is elected", START_SECONDS, lambda name=name: self.leading(name))
                    for name in COMPONENTS]
-        self.say(f"two controller managers and two schedulers run; {' and '.join(p.name for p in leaders)} lead")
+        self.say(f"started two controller managers and two schedulers; leaders: {', '.join(p.name for p in leaders)}")
 
     def leading(self, component: str) -> Process | None:
         """The process that got the lease last, by its own word."""
@@ -101,8 +101,8 @@ class Demo(Control):
     def create_deployment(self) -> None:
         self.kubectl("create", "--filename=-", given=NODE)
         self.kubectl("create", "--filename=-", given=DEPLOYMENT)
-        pods = self.processes.wait("the deployment's pods have a node", START_SECONDS, self.placed_pods)
-        self.say(f"deployment web made: the controller manager made {len(pods)} pods, the scheduler gave each a node "
+        pods = self.processes.wait("the deployment's pods are scheduled", START_SECONDS, self.placed_pods)
+        self.say(f"created deployment web: {len(pods)} pods were created and scheduled "
                  "(there is no kubelet to run them)")
 
     def placed_pods(self) -> list[dict]:
@@ -112,17 +112,17 @@ class Demo(Control):
         return placed if len(placed) == DEPLOYMENT["spec"]["replicas"] else []
 
     def kill_leader(self) -> None:
-        leader = self.processes.wait("a member leads", START_SECONDS, self.leader)
+        leader = self.processes.wait("a leader is elected", START_SECONDS, self.leader)
         before = {name: self.lease(name) for name in COMPONENTS}
         self.killed = time.time()
         self.members[leader].kill()
         self.api_servers[leader].kill()
-        self.say(f"member {leader} led: killed it, and its API server")
+        self.say(f"killed the leader, member {leader}, and its API server")
         self.write_on()
-        now = self.processes.wait("another member leads", START_SECONDS, self.leader)
+        now = self.processes.wait("a new leader is elected", START_SECONDS, self.leader)
         for name in COMPONENTS:
             self.check_kept(name, before[name])
-        self.say(f"member {now} leads; both components kept their leadership, and renewed it through HAProxy")
+        self.say(f"member {now} is the new leader; both components kept their leases and renewed them through HAProxy")
 
     def write_on(self) -> None:
         """Writes by kubectl for as long as a component may go without its lease."""
@@ -133,8 +133,8 @@ class Demo(Control):
             times.append(time.monotonic() - began)
         found = [o for o in self.objects("configmaps") if o["metadata"]["name"].startswith("write-")]
         if len(found) != len(times):
-            raise NotSeen(f"{len(times)} writes were answered, and {len(found)} of them are there")
-        self.say(f"kubectl goes on through HAProxy: {len(times)} writes in {RENEW_SECONDS:g} s, all are there; "
+            raise NotSeen(f"{len(times)} writes were acknowledged, but {len(found)} are stored")
+        self.say(f"kubectl kept writing through HAProxy: {len(times)} writes in {RENEW_SECONDS:g} s, none lost; "
                  f"the first took {times[0]:.1f} s, the slowest {max(times):.1f} s")
 
     def check_kept(self, component: str, before: dict) -> None:
@@ -145,8 +145,8 @@ class Demo(Control):
             return lease if moment > self.killed + RENEW_SECONDS else None
         lease = self.processes.wait(f"{component} renews its lease", OTHERS_LEAD_SECONDS, renewed)
         if any(lease[field] != before[field] for field in ("holderIdentity", "leaseTransitions")):
-            raise NotSeen(f"{component} lost its leadership: {before['holderIdentity']} had it, "
-                          f"{lease['holderIdentity']} has it")
+            raise NotSeen(f"{component} lost its lease: the holder changed from {before['holderIdentity']} "
+                          f"to {lease['holderIdentity']}")
 
     def stop_components(self) -> None:
         before = {name: self.lease(name)["holderIdentity"] for name in COMPONENTS}
@@ -157,19 +157,19 @@ class Demo(Control):
         self.say(f"stopped {' and '.join(process.name for process in stopped)}")
         took = []
         for name in COMPONENTS:
-            new = self.processes.wait(f"another {name} leads", OTHERS_LEAD_SECONDS - (time.monotonic() - began),
+            new = self.processes.wait(f"a new {name} is elected", OTHERS_LEAD_SECONDS - (time.monotonic() - began),
                                       lambda name=name: self.leading(name))
             took.append(f"{new.name} after {time.monotonic() - began:.1f} s")
             if self.lease(name)["holderIdentity"] == before[name]:
-                raise NotSeen(f"{new.name} says that it leads, but the lease is {before[name]}'s")
-        self.say(f"others lead: {', '.join(took)}")
+                raise NotSeen(f"{new.name} claims leadership, but {before[name]} still holds the lease")
+        self.say(f"new leaders: {', '.join(took)}")
 
     def delete_deployment(self) -> None:
         began = time.monotonic()
         self.kubectl("delete", "deployment", "web", "--wait=false")
         self.processes.wait("the deployment, its replica set and its pods are gone", START_SECONDS,
                             lambda: not self.objects("deployments,replicasets,pods", "--selector=app=web"))
-        self.say(f"deployment web deleted: it, its replica set and its pods were gone after "
+        self.say(f"deleted deployment web: it, its replica set and its pods were gone after "
                  f"{time.monotonic() - began:.1f} s")
 
     def play(self) -> None:
@@ -185,9 +185,9 @@ def versions(tools: dict[str, str]) -> str:
         try:
             done = subprocess.run([tools[name], flag], capture_output=True, text=True, timeout=60)
         except OSError as error:
-            fail(f"{tools[name]} does not run: {error.strerror}")
+            fail(f"cannot run {tools[name]}: {error.strerror}")
         if done.returncode or not done.stdout:
-            fail(f"{tools[name]} {flag} ends with status {done.returncode}: {done.stderr.strip()}")
+            fail(f"{tools[name]} {flag} exited with status {done.returncode}: {done.stderr.strip()}")
         said.append(done.stdout.splitlines()[0])
     return ", ".join(said)
 
@@ -200,7 +200,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kube-bin", type=lambda text: Path(text).expanduser().resolve() if text.strip() else None)
     parser.add_argument("--martlet", type=Path, default=ROOT / ".build/release/martlet")
-    parser.add_argument("--check", action="store_true", help="only look whether the programs are there")
+    parser.add_argument("--check", action="store_true", help="only check that the required programs exist")
     given = parser.parse_args()
     try:
         tools = find_tools(given.kube_bin)
@@ -209,7 +209,7 @@ def main() -> None:
     if given.check:
         return
     if not os.access(given.martlet, os.X_OK):
-        fail(f"there is no {given.martlet}: run `make build`, or name another by MARTLET=")
+        fail(f"cannot find {given.martlet}: run `make build`, or set MARTLET= to another binary")
     tools["martlet"] = str(given.martlet.resolve())
 
     def interrupted(number: int, _: object) -> NoReturn:
@@ -225,7 +225,7 @@ def main() -> None:
         try:
             demo.say(versions(tools))
             demo.play()
-            demo.say("done: every step happened")
+            demo.say("done: all steps passed")
         except NotSeen as reason:
             kept = tempfile.mkdtemp(prefix="martlet-demo-logs-")
             shutil.copytree(Path(folder, "logs"), kept, dirs_exist_ok=True)

@@ -85,9 +85,9 @@ class Processes:
             for process in self._all:
                 if process.status is not None and not process.meant_to_end:
                     last = process.log.read_text(errors="replace").splitlines()[-8:]
-                    raise NotSeen(f"{process.name} ended with status {process.status}:\n" + "\n".join(last))
+                    raise NotSeen(f"{process.name} exited with status {process.status}:\n" + "\n".join(last))
             if time.monotonic() > end:
-                raise NotSeen(f"not seen within {seconds:g} s: {what}")
+                raise NotSeen(f"timed out after {seconds:g} s waiting until {what}")
             time.sleep(LOOK_SECONDS)
         return seen
 

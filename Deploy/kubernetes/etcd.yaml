@@ -1,9 +1,9 @@
-# etcd.yaml: Martlet as kubeadm's etcd, a static pod for /etc/kubernetes/manifests of each control plane machine.
-# Belongs here: one member on its machine. Never here: members that move between machines (martlet.yaml).
+# etcd.yaml: Martlet as kubeadm's etcd, a static pod for /etc/kubernetes/manifests on each control plane node.
+# Belongs here: one member bound to its node. Never here: members that move between nodes (martlet.yaml).
 #
-# Write the machine's name for MACHINE, its address for 10.0.0.1, and what `make image` made for the image. The rest is
-# as kubeadm writes it, with its certificates and its data: what an etcd left in /var/lib/etcd is taken over. A machine
-# that `kubeadm join` adds is added to --initial-cluster by kubeadm; keep that line of the file that it wrote.
+# Replace MACHINE with the node's name, 10.0.0.1 with its address, and the image with the one from `make image`. The
+# rest matches kubeadm's manifest and uses its certificates. etcd's data in /var/lib/etcd is migrated in place. On a
+# node added by `kubeadm join`, keep the --initial-cluster line that kubeadm wrote.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,16 +1,16 @@
-# loadbalancer.yaml: the members of martlet.yaml, or of the chart, for clients outside of the cluster.
-# Belongs here: the way in. Never here: the members (martlet.yaml).
+# loadbalancer.yaml: exposes the members of martlet.yaml, or of the chart, to clients outside the cluster.
+# Belongs here: external access. Never here: the members (martlet.yaml).
 #
-# The members' certificates have to name the address under which clients come; a name in DNS for it is best.
+# The members' certificates must include the address that clients connect to, preferably a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
   name: martlet-outside
 spec:
   type: LoadBalancer
-  # Without this, every machine takes connections, and passes them on to another one.
+  # Without this, every node accepts connections and forwards them to another node.
   externalTrafficPolicy: Local
-  # Whoever else reaches it has to have a certificate, too.
+  # Clients in these ranges still need a client certificate.
   loadBalancerSourceRanges: [10.0.0.0/8]
   selector:
     app.kubernetes.io/name: martlet

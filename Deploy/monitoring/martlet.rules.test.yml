@@ -1,4 +1,4 @@
-# What the alerts say of three members: promtool test rules martlet.rules.test.yml
+# Unit tests of the alerts, for three members: promtool test rules martlet.rules.test.yml
 rule_files: [martlet.rules.yml]
 evaluation_interval: 1m
 tests:
