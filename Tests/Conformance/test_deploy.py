@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -35,7 +36,24 @@ def test_the_plain_manifest_is_what_the_chart_makes():
     settings = IMAGE, "tls.secret=martlet-tls"
     command = " ".join(["helm template martlet Deploy/chart", *(f"--set {each}" for each in settings)])
     assert (KUBERNETES / "martlet.yaml").read_text() == rendered(*settings), (
-        f"write it anew: {command} >Deploy/kubernetes/martlet.yaml")
+        f"regenerate it: {command} >Deploy/kubernetes/martlet.yaml")
+
+
+@pytest.mark.parametrize(("settings", "jobs"), [
+    ((), 1), (("bootstrap=false",), 0), (("found=false",), 0),
+    (("bootstrap=true", "found=false"), 0), (("bootstrap=false", "found=true"), 0)])
+@pytest.mark.parametrize("old_defaults", [False, True])
+def test_bootstrap_or_its_old_name_disables_the_job(
+        settings: tuple[str, ...], jobs: int, old_defaults: bool, tmp_path: Path):
+    """`helm upgrade --reuse-values` renders with the previous chart's defaults, which may not have `bootstrap`."""
+    chart = shutil.copytree(DEPLOY / "chart", tmp_path / "chart")
+    if old_defaults:
+        values, removed = re.subn(r"(?m)^bootstrap: true\n", "", (chart / "values.yaml").read_text())
+        assert removed == 1
+        (chart / "values.yaml").write_text(values)
+    done = helm("template", "martlet", chart, "--set", ",".join([IMAGE, "tls.secret=martlet-tls", *settings]))
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.count("\nkind: Job\n") == jobs
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -55,7 +73,7 @@ def test_helm_finds_nothing_to_say_against_the_chart():
 
 
 @pytest.mark.parametrize(("setting", "said"), [
-    ("members=3", "image: name what `make image` made"),
+    ("members=3", "image is required"),
     ("replicas=3", "additional properties 'replicas' not allowed"),
     ("members=three", "got string, want integer"),
     ("members=0", "minimum: got 0, want 1"),

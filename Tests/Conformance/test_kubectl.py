@@ -141,16 +141,16 @@ def test_members_with_tls(make, tmp_path: Path):
                            ETCDCTL_KEY=str(tls.server_key))
     two.start()
     assert one.list(*flags)[1:] == [["1", one.endpoint], ["2", two.endpoint]]
-    assert "no member answers" in one.refusal("list", "--cluster", one.endpoint)
+    assert "no member responds" in one.refusal("list", "--cluster", one.endpoint)
 
 
 @pytest.mark.parametrize("wrong, message", [
-    (["--address", "10.0.0.1"], "'10.0.0.1' is not HOST:PORT"),
-    (["--address", "0.0.0.0:2379"], "at which others reach it"),
+    (["--address", "10.0.0.1"], "'10.0.0.1' is not a HOST:PORT"),
+    (["--address", "0.0.0.0:2379"], "that others can reach"),
     (["--id", "n2"], "invalid int value: 'n2'"),
-    (["--cluster", f"{HOST}:1"], f"no member answers: {HOST}:1: [Errno 111] Connection refused"),
+    (["--cluster", f"{HOST}:1"], f"no member responds: {HOST}:1: [Errno 111] Connection refused"),
     (["--cert", "/nowhere.pem"], "/nowhere.pem: No such file or directory"),
-    (["--cert", "/dev/null"], "--cacert, --cert and --key belong together"),
+    (["--cert", "/dev/null"], "--cacert, --cert and --key must be used together"),
 ])
 def test_mistakes_are_named(make, wrong: list[str], message: str):
     member = make(2, make(1))
@@ -159,16 +159,16 @@ def test_mistakes_are_named(make, wrong: list[str], message: str):
 
 def test_an_id_and_an_address_that_are_taken(make, first: Member):
     other = make(1, first)
-    assert f"member 1 at {first.endpoint} has this id already" in other.refusal(*other.command()[1:])
+    assert f"member 1 at {first.endpoint} already has this id" in other.refusal(*other.command()[1:])
     other.name, other.port = "2", first.port
-    assert f"member 1 at {first.endpoint} has this address already" in other.refusal(*other.command()[1:])
+    assert f"member 1 at {first.endpoint} already has this address" in other.refusal(*other.command()[1:])
     assert len(first.list()) == 2  # none of them was added
 
 
 def test_without_the_binary(make):
     member = make(1)
     (member.folder / "bin/martlet").unlink()
-    assert "there is no `martlet` on the PATH" in member.refusal(*member.command()[1:])
+    assert "cannot find `martlet` on the PATH" in member.refusal(*member.command()[1:])
 
 
 # -- the demonstration --------------------------------------------------------------------------
@@ -180,7 +180,7 @@ def demonstrate(*flags: str, **environment: str) -> subprocess.CompletedProcess[
 
 def test_the_demonstration_names_what_is_missing(tmp_path: Path):
     done = demonstrate("--kube-bin=", PATH=str(tmp_path))
-    assert done.returncode == 1 and "KUBE_BIN is not given" in done.stderr
+    assert done.returncode == 1 and "KUBE_BIN is not set" in done.stderr
     (tmp_path / "kubectl").touch(0o755)
     done = demonstrate(f"--kube-bin={tmp_path}")
     assert done.returncode == 1
@@ -192,5 +192,5 @@ def test_the_demonstration_names_what_is_missing(tmp_path: Path):
 def test_the_demonstration():
     done = demonstrate(f"--kube-bin={os.environ['KUBE_BIN']}")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert re.search(r"others lead: .* after \d+\.\d s", done.stdout)
-    assert done.stdout.endswith("every step happened\n")
+    assert re.search(r"new leaders: .* after \d+\.\d s", done.stdout)
+    assert done.stdout.endswith("all steps passed\n")

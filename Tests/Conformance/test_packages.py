@@ -77,10 +77,10 @@ def test_three_machines_with_the_example_of_the_settings_are_a_cluster(tmp_path:
         for number, host in enumerate(hosts):
             authority.issue(f"n{number + 1}", [host])
             processes.append(on(number))
-        command = re.search(r"martlet (found .*)$", (DEBIAN / "martlet.default").read_text(), re.M)[1]
+        command = re.search(r"martlet (bootstrap .*)$", (DEBIAN / "martlet.default").read_text(), re.M)[1]
         founding = on(0, *named(command).split(), stdout=subprocess.PIPE)
         said, _ = founding.communicate(timeout=120)
-        assert re.fullmatch(r"founded [0-9a-f]+ with n1, n2, n3\n", said)
+        assert re.fullmatch(r"bootstrapped cluster [0-9a-f]+ with n1, n2, n3\n", said)
         shown = grpc.ssl_channel_credentials(*((tmp_path / name).read_bytes() for name in (
             "ca.pem", "n1.key", "n1.pem")))
         with Client(f"{hosts[2]}:2379", credentials=shown, options=OPTIONS) as client:
