@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """coverage.py: which tests prove which promise of etcd's interface; writes Coverage.md and Rules.md.
 
-    Documentation/coverage.py            writes both pages anew
-    Documentation/coverage.py --check    says what is wrong with them, and ends with status 1 if anything is
+    Documentation/coverage.py            regenerates both pages
+    Documentation/coverage.py --check    reports problems with them, and exits with status 1 if there are any
 
 Belongs here: finding evidence in the sources of tests. Never here: promises (coverage.tsv: RPCs and errors;
 rules.tsv: rules), tests. A rule's evidence is a test that names it; that of an error a test that holds its
@@ -38,8 +38,8 @@ class Test:
 
     @property
     def words(self) -> str:
-        """The name as a sentence, which a cell of a table can break into lines."""
-        return self.name.removeprefix("test_").replace("_", " ") if self.file.endswith(".py") else self.name
+        """The name as the pages show it: a Python function in a code span, so that readers can search for it."""
+        return f"`{self.name}`" if self.file.endswith(".py") else self.name
 
 
 @dataclass
@@ -154,8 +154,8 @@ def find(rows: list[Row]) -> None:
 
 
 HEADINGS = {
-    "rpc": ("RPCs", "A test that calls it."),
-    "error": ("Errors", "A test in which a client or a caller gets this text."),
+    "rpc": ("RPCs", "These tests call the RPC."),
+    "error": ("Errors", "In these tests, a client or a caller receives the error."),
 }
 LETTERS = {
     "G": "General", "R": "Range", "P": "Put", "D": "DeleteRange", "T": "Txn", "C": "Compact", "W": "Watch",
@@ -168,13 +168,14 @@ def coverage_page(rows: list[Row]) -> str:
     tested = sum(bool(row.tests) for row in rows)
     lines = [
         "# Coverage", "",
-        "Which tests prove which RPC and which error of etcd's interface; [Rules](Rules.md) has the same for "
-        "its behaviour. Written by `Documentation/coverage.py` from the sources of the tests; "
-        "`Documentation/coverage.tsv` lists the promises, and why some have no test. A test fails when this "
-        "page is not what the script writes, or when a promise has neither a test nor a reason.", "",
-        f"{tested} of {len(rows)} promises have tests.", ""]
+        "This page lists the tests that cover each RPC and each error of etcd's API. [Rules](Rules.md) does the "
+        "same for etcd's behavior.", "",
+        "`Documentation/coverage.py` generates it from the test sources and from `Documentation/coverage.tsv`, "
+        "which lists the RPCs and errors and says why some have no test. A test fails if this page is out of "
+        "date, or if an entry has neither a test nor a reason.", "",
+        f"{tested} of {len(rows)} RPCs and errors have tests.", ""]
     for kind, (heading, told) in HEADINGS.items():
-        lines += [f"## {heading}", "", told, "", "| promise | tests |", "|---|---|"]
+        lines += [f"## {heading}", "", told, "", "| Name | Tests |", "|---|---|"]
         for row in rows:
             if row.kind == kind:
                 lines.append(f"| {cell(f'`{row.name}`')} | {evidence(row)} |")
@@ -187,17 +188,17 @@ def rules_page(rows: list[Row]) -> str:
     tested = sum(bool(rule.tests) for rule in rules)
     lines = [
         "# Rules", "",
-        "What etcd does, rule by rule. Comments cite a rule as \"Rules.md W20\" or \"(W20)\", and all rules of a "
-        "letter as \"Rules.md W\"; tests have its number in their name or in a comment. What Martlet does "
-        "otherwise is in [Compatibility](Compatibility.md).", "",
-        "Source: *seen* on a running etcd 3.5.16, or *read* in etcd's source: each file with the names to look for "
-        "in it, as they are in 3.5.16 unless another release is given. What holds for some releases only has their "
-        "numbers; 3.6+ means 3.6 and later.", "",
-        "Written by `Documentation/coverage.py` from `Documentation/rules.tsv` and the sources of the tests. "
-        f"{tested} of {len(rules)} rules have tests. All are here, file by file with a slash between two; the name "
-        "of one in Python has `test_` before it and `_` for each space.", ""]
+        "This page specifies etcd's behavior as numbered rules, each with the tests that cover it. "
+        "[Compatibility](Compatibility.md) lists where Martlet differs. Comments cite a rule as \"Rules.md W20\" or "
+        "\"(W20)\", and a whole section as \"Rules.md W\". Tests have the rule's number in their name or in a "
+        "comment.", "",
+        "A rule's source is *seen* if it was observed on a running etcd 3.5.16, and *read* if it comes from etcd's "
+        "source code. The files and symbols are those of 3.5.16 unless another release is given. Behavior that is "
+        "specific to some releases has their version numbers; 3.6+ means 3.6 and later.", "",
+        "`Documentation/coverage.py` generates this page from `Documentation/rules.tsv` and the test sources. "
+        f"{tested} of {len(rules)} rules have tests. Tests are grouped by file and separated by slashes.", ""]
     for letter, heading in LETTERS.items():
-        lines += [f"## {letter}: {heading}", "", "| | rule | source | tests |", "|---|---|---|---|"]
+        lines += [f"## {letter}: {heading}", "", "| | Rule | Source | Tests |", "|---|---|---|---|"]
         lines += [f"| {rule.name} | {cell(rule.text)} | {rule.source} | {all_evidence(rule)} |"
                   for rule in rules if rule.name.startswith(letter)]
         lines.append("")
@@ -216,7 +217,7 @@ def evidence(row: Row) -> str:
     """The first tests of an RPC or an error."""
     if not row.tests:
         return no_evidence(row)
-    shown = "; ".join(cell(test.label) for test in row.tests[:SHOWN_MAX])
+    shown = "; ".join(cell(f"{test.file}: {test.words}") for test in row.tests[:SHOWN_MAX])
     more = len(row.tests) - SHOWN_MAX
     return shown + (f"; and {more} more" if more > 0 else "")
 
@@ -242,7 +243,7 @@ def main() -> int:
             page.write_text(written)
         elif not page.exists() or page.read_text() != written:
             faults.append(f"{name} is stale: run Documentation/coverage.py")
-    print("\n".join(faults) or "every promise has a test or a reason")
+    print("\n".join(faults) or "every RPC, error and rule has a test or a reason")
     return 1 if faults else 0
 
 
