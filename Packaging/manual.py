@@ -126,7 +126,7 @@ def read(martlet: str) -> Program:
         about, _, rest = said(martlet, *command.words.split(), "--help").partition("\nflags:\n")
         command.text = about.partition("\n\n")[2]
         command.flags = flags_in(rest) + [
-            known[name] for name in re.findall(r"--(\S+)", rest.partition("as of the server:")[2])]
+            known[name] for name in re.findall(r"--(\S+)", rest.partition("the same as for the server:")[2])]
         program.commands.append(command)
     if not program.about or not program.commands or not all(group.flags for group in groups):
         sys.exit("manual.py: cannot parse the output of martlet --help")

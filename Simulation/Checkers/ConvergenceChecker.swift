@@ -1,6 +1,6 @@
 // ConvergenceChecker.swift: whether members hold the same at the end.
 // Belongs here: comparing contents. Never here: reading them, and the bytes of pages (the world).
-// Source: Architecture.md, "What must hold", 5: all members at the same index hold the same bytes.
+// Source: Architecture.md, "Invariants", 5: all members at the same index hold the same bytes.
 
 /// Compares the contents of all members of a healed and quiet cluster.
 package enum ConvergenceChecker {

@@ -124,7 +124,7 @@ final class SnapshotTransfer {
     private func noteMended() {
         target.world.note(
             .snapshotFetched, target.node.place, 0, 3,
-            "mended \(fetch.mendedCount), left \(fetch.badPages)")
+            "repaired \(fetch.mendedCount), left \(fetch.badPages)")
     }
 
     private func stopSending() {

@@ -125,7 +125,7 @@ struct Ledger {
         let median = found.isEmpty ? 0 : found[found.count / 2]
         let rows = lines.map { line in
             "| `\(line.bug.name)` | \(line.bug.summary) | \(line.seeds.map(String.init) ?? "not found") "
-                + "| \(line.rule) | \(line.place) |"
+                + "| `\(line.rule)` | \(line.place) |"
         }
         return """
             # Ledger of planted bugs

@@ -1,6 +1,6 @@
 // Invariants+Bounds.swift: what a member keeps in memory stays within its bounds.
 // Belongs here: counts that the member has anyway, after each turn. Never here: the bounds (ReplicaLimits, LogOptions).
-// Source: Architecture.md, "What must hold", 10.
+// Source: Architecture.md, "Invariants", 10.
 //
 // Worlds are too small to fill most queues. So what is empty must also count no bytes: a sum that only grows would
 // refuse everything one day. The overlay of the page store has no bound that holds at each moment: it slows writers.

@@ -1,7 +1,7 @@
 // Invariants+Hashes.swift: at the end all members answer HashKV alike, and as their keys have it, and compactions have
 // left nothing behind.
 // Belongs here: asking the members, reading their keys. Never here: the format (Checkers/ContentHash.swift).
-// Source: Architecture.md, "What must hold", 5; Rules.md C3, M6.
+// Source: Architecture.md, "Invariants", 5; Rules.md C3, M6.
 
 @testable import Etcd
 @testable import Member

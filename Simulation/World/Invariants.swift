@@ -2,7 +2,7 @@
 // Belongs here: safety of what is committed, and of the pages. Elsewhere: +Log (what logs get), +Elections (who may
 // lead, changes of members), +Bounds (what is kept in memory), +Hashes (HashKV at the end).
 // Never here: what clients see (Checkers/).
-// Source: Raft paper figure 3; Architecture.md, "What must hold", 1, 2 and 5.
+// Source: Raft paper figure 3; Architecture.md, "Invariants", 1, 2 and 5.
 
 import Raft
 import Storage

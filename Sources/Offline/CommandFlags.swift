@@ -68,7 +68,7 @@ package struct CommandForm: Sendable {
         if !shared.isEmpty {
             lines.append("")
             lines.append(
-                "as of the server: " + shared.map { "--\($0)" }.joined(separator: " "))
+                "the same as for the server: " + shared.map { "--\($0)" }.joined(separator: " "))
         }
         return lines.joined(separator: "\n")
     }

@@ -1,6 +1,6 @@
 // RecoverCommand.swift: a cluster of one out of a member whose cluster has lost its quorum for good.
 // Belongs here: what is said and asked before, and the steps. Never here: installing pages (Storage/Snapshot).
-// Source: Operations.md, "A majority is lost for good".
+// Source: Operations.md, "Quorum loss".
 // The new state is staged and installed as a snapshot from another member would be, so a
 // crash in between leaves the old state or the new one; the file `identity` is written last.
 

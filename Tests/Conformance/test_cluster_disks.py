@@ -2,7 +2,7 @@
 
 Belongs here: what a cluster does about a bad disk, judged by history.py or by equal hashes.
 Never here: a full disk or damage of a node that is alone (test_faults.py), a lost disk
-(test_cluster_faults.py). Source of truth: Replication.md, "Damage and repair".
+(test_cluster_faults.py). Source of truth: Replication.md, "Corruption and repair".
 """
 
 from __future__ import annotations

@@ -241,7 +241,7 @@ struct FaultTests {
         #expect(counts[Mark.snapshotDiscarded.rawValue] == 0)
     }
 
-    @Test("damage: bad pages around one that was met are mended with it")
+    @Test("corruption: corrupt pages near a detected one are repaired with it")
     func surroundings() throws {
         var setup = WorldSetup(seed: 1)
         // No page is looked at that nobody reads.

@@ -94,7 +94,7 @@ enum Citations {
             })
     }
 
-    /// Each section that a comment cites exists: as `Backup.md, "On a schedule", 2, and "By hand"`.
+    /// Each section that a comment cites exists: as `Backup.md, "Scheduled backups"`, or several in a list.
     ///
     /// - Parameter headings: those of all pages, by name.
     static func sections(_ file: SourceFile, headings: [String: Set<String>]) -> [String] {

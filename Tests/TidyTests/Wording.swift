@@ -19,19 +19,22 @@ enum Wording {
     /// Folders whose string literals reach users.
     private static let productFolders = ["Sources", "Simulation", "Lab"]
 
+    /// Files whose strings are a format on disk.
+    private static let formats: Set<String> = ["MigrationState.swift"]
+
     /// Files other than pages that users read as a whole.
     private static let textFiles: Set<String> = ["NOTES.txt", "values.yaml"]
 
     /// No page and no message of the product has a private word.
     ///
-    /// A word that is part of a path, a flag or an identifier, or alone in quotes, is a name and has to stay.
+    /// A word that is part of a path, a flag or a listing, or alone in quotes, is a name and has to stay.
     static func privateWords(_ file: SourceFile) -> [String] {
         guard let text = userText(of: file) else { return [] }
         var complaints: [String] = []
         do {
             let words = replacements.map { "(\($0.pattern))" }.joined(separator: "|")
             let expression = try NSRegularExpression(
-                pattern: #"(?<![\w/=.-])(?!(?<=[`"])\w+[`"])(?:\#(words))(?![\w/*-]|\.\w)"#,
+                pattern: #"(?<![\w/=.-])(?!(?<=[`"])\w+[`"])(?:\#(words))(?![\w/*-]|\.\w|  )"#,
                 options: .caseInsensitive)
             let whole = NSString(string: text)
             for match in expression.matches(in: text, range: NSRange(0..<whole.length)) {
@@ -54,7 +57,9 @@ enum Wording {
     /// What users read of a file, with its line breaks; nil if they read nothing of it.
     private static func userText(of file: SourceFile) -> String? {
         if file.path.hasSuffix(".md") || textFiles.contains(file.name) { return file.text }
-        guard file.path.hasSuffix(".swift"), file.isBelow(productFolders) else { return nil }
+        guard file.path.hasSuffix(".swift"), file.isBelow(productFolders),
+            !formats.contains(file.name)
+        else { return nil }
         return CodeText.strings(file.text)
     }
 }

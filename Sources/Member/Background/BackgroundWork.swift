@@ -1,6 +1,6 @@
 // BackgroundWork.swift: what a leader does on its own: expiring leases, compacting, giving space back.
 // Belongs here: when, and how much at once. Never here: how (Executor, Compactor).
-// Source: Rules.md C4, C6, L6, L11; Architecture.md, "Decisions" (bulk work in small steps).
+// Source: Rules.md C4, C6, L6, L11; Architecture.md, "Design decisions" (bulk work in small steps).
 
 internal import Etcd
 internal import Storage

@@ -1,6 +1,6 @@
 // SpaceGuard.swift: whether the disk can still take what the store will have to write.
 // Belongs here: the sum. Never here: what is refused then (Executor), the alarm (BackgroundWork).
-// Source: Operations.md, "The disk is full": a full disk refuses writes cleanly, before anything is half written.
+// Source: Operations.md, "Disk full": a full disk refuses writes cleanly, before anything is half written.
 
 package import Storage
 

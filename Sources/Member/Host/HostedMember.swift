@@ -1,7 +1,7 @@
 // HostedMember.swift: one member, put together: store, replica and checkpoints, and what a turn consists of.
 // Belongs here: what comes after what. Never here: threads, clocks and sockets (MemberHost.swift), decisions (Replica,
 // CheckpointWork).
-// Source: Architecture.md, "Threads and owners".
+// Source: Architecture.md, "Threads".
 
 package import Storage
 

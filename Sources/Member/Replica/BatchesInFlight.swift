@@ -1,7 +1,7 @@
 // BatchesInFlight.swift: batches without a commit, and the answers that leave with theirs.
 // Belongs here: which answers may leave, and whether another batch may begin. Never here: what a batch does
 // (Replica+Batch.swift), publishing it (Replica+Apply.swift).
-// Source: Architecture.md, "What must hold", 3. Invariant: answers come out only with their batch, the oldest first.
+// Source: Architecture.md, "Invariants", 3. Invariant: answers come out only with their batch, the oldest first.
 //
 //   add --> in flight --(its commit)----------------------------> takeCommitted --> answers
 //              \--(leadership lost)--> orphan --(the log has it)--> takeOrphans --> answers, or they fail

@@ -1,7 +1,7 @@
 // ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space; no other code does.
 // Belongs here: that decision. Never here: measuring this disk (SpaceGuard.swift), refusing requests (Executor), the
 // alarm (BackgroundWork). Event loops and members learn the result from `SharedStatus`, batches when they begin.
-// Source: Operations.md, "The disk is full".
+// Source: Operations.md, "Disk full".
 
 internal import Raft
 internal import Storage

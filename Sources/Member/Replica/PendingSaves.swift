@@ -1,7 +1,7 @@
 // PendingSaves.swift: what the log was asked to save and has not, and the messages that wait for that.
 // Belongs here: their order, and whether this disk is behind those of others. Never here: asking the log
 // (Replica+Effects.swift).
-// Source: Architecture.md, "What must hold", 2: a vote, a term or an acknowledgement leaves only after it is on disk.
+// Source: Architecture.md, "Invariants", 2: a vote, a term or an acknowledgement leaves only after it is on disk.
 
 internal import Raft
 internal import Storage

@@ -1,6 +1,6 @@
 // Publication.swift: up to which revision the store is published, and which event loops want the events.
 // Belongs here: keeping that. Never here: publishing (Replica+Apply.swift), watches (WatchHub.swift).
-// Source: Architecture.md, "What must hold", 4: events are complete, and each is sent once.
+// Source: Architecture.md, "Invariants", 4: events are complete, and each is sent once.
 
 /// What the event loops know of the store.
 struct Publication {

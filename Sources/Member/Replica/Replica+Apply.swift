@@ -1,6 +1,6 @@
 // Replica+Apply.swift: committed entries become the published state, events and answers.
 // Belongs here: the order of publishing. Never here: patching pages (Storage), what watches do (WatchHub.swift).
-// Source: Architecture.md, "A write", 8; Replication.md, "A follower's log"; Rules.md W8, W10.
+// Source: Architecture.md, "The write path", 8; Replication.md, "Log replication and backpressure"; Rules.md W8, W10.
 //
 //   entries of others: apply to pages -> publish -> events read from table `log` -> answers
 //   own batches:       (pages are on the tip) publish -> events kept by the batch -> answers

@@ -1,6 +1,6 @@
 // Replica+Batch.swift: waiting requests become one SQLite transaction and one log entry.
 // Belongs here: the window, the transaction, proposing. Never here: what a request does (Executor).
-// Source: Architecture.md, "A write", 4 to 6; Docs.docc/Pages.md, "SQLite's traps", 1.
+// Source: Architecture.md, "The write path", 4 to 6; Docs.docc/Pages.md, "SQLite's traps", 1.
 
 internal import Calls
 internal import Etcd

@@ -1,7 +1,7 @@
 // Replica+Corruption.swift: handles and repairs corrupt pages.
 // Belongs here: how a member reacts to corruption of its own database. Never here: detecting it (Storage,
 // CheckpointWork.swift), fetching pages (SnapshotExchange.swift).
-// Source: Replication.md, "Damage and repair".
+// Source: Replication.md, "Corruption and repair".
 //
 //   detected --(leader)--> transfers leadership
 //   detected --> fetches these pages --> continues, or restarts if it was stalled

@@ -1,6 +1,6 @@
 // Replica+Effects.swift: carrying out what Raft asks for.
 // Belongs here: sending, saving, leadership. Never here: deciding any of it; applying (Replica+Apply.swift).
-// Source: Docs.docc/Raft.md, "The contract"; Architecture.md, "A write", 6 to 8.
+// Source: Docs.docc/Raft.md, "The contract"; Architecture.md, "The write path", 6 to 8.
 
 internal import Etcd
 internal import Raft

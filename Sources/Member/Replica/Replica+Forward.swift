@@ -1,6 +1,6 @@
 // Replica+Forward.swift: requests that the leader carries out for the other members.
 // Belongs here: both sides of forwarding. Never here: connections and bytes (PeerNetwork.swift, Cluster/).
-// Source: Replication.md, "A write on a follower"; Rules.md G7, G8, G20.
+// Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
 //
 //   follower: backlog --(leader known)--> sent --answer--> ahead --(applied)--> call
 //                ^                         |  \--connection lost--> call fails: nobody knows

@@ -1,6 +1,6 @@
 // Replica+Invariants.swift: what holds whenever an answer leaves, and after every turn; checked in release builds too.
 // Belongs here: checks. Never here: anything that changes the replica.
-// Source: Architecture.md, "What must hold", 1 and 3.
+// Source: Architecture.md, "Invariants", 1 and 3.
 
 internal import Raft
 internal import Storage

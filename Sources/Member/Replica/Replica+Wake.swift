@@ -1,6 +1,6 @@
 // Replica+Wake.swift: when the replica has to work next, and what may wait until then.
 // Belongs here: times and what is gathered. Never here: the work (Replica.swift).
-// Source: Architecture.md, "A write", 3 and 4: requests that come together leave together.
+// Source: Architecture.md, "The write path", 3 and 4: requests that come together leave together.
 
 internal import Raft
 

@@ -3,7 +3,7 @@
 // asks for), +Apply (committed entries), +Forward (requests for the leader), +Reads, +Membership, +Lease, +Handover,
 // +Room, +Damage, +Regression, +Wake, +Invariants; each value that it keeps has a file of its own.
 // Never here: threads, clocks, sockets (Server/Loops), which hand in ticks, requests and messages.
-// Source: Architecture.md, "A write" and what follows it.
+// Source: Architecture.md, "The write path" and what follows it.
 //
 //   request --> backlog --(window)--> batch: SQLite transaction on the tip --> entry --> Raft --> log
 //   saved, commit --> pages published --> events to watches --> answers to callers

@@ -1,6 +1,6 @@
 // PeerExchange.swift: what replicas of different members hand each other besides Raft's messages.
 // Belongs here: forwarded requests and their answers, as values. Never here: bytes (Cluster/).
-// Source: Replication.md, "A write on a follower".
+// Source: Replication.md, "Request forwarding".
 
 /// A request that a member passes on to the leader.
 package struct ForwardedRequest: Sendable {

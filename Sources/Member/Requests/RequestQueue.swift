@@ -1,6 +1,6 @@
 // RequestQueue.swift: requests that wait, and who may still join them.
 // Belongs here: order, bytes, the rule of admission. Never here: carrying anything out.
-// Source: Rules.md G14; Architecture.md, "A write", 3. What keeps a cluster alive while clients storm it
+// Source: Rules.md G14; Architecture.md, "The write path", 3. What keeps a cluster alive while clients storm it
 // (leases kept alive, alarms cleared, members changed) has places that nobody else can take. So have clients
 // with little waiting: one that fills the queue must not shut out the others.
 

@@ -1,6 +1,6 @@
 // BatchWork.swift: how long the open batch has taken, counted in changes of keys.
 // Belongs here: the sum, and when the other members have to hear of their leader. Never here: telling them (Executor).
-// Source: Architecture.md, "A write", 4: a batch ends by its work, whether that is changes, reading or answers.
+// Source: Architecture.md, "The write path", 4: a batch ends by its work, whether that is changes, reading or answers.
 
 /// The work in the open batch.
 struct BatchWork {

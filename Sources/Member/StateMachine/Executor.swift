@@ -1,6 +1,6 @@
 // Executor.swift: carries out requests on the writer's tip, inside the open transaction of a batch.
 // Belongs here: state shared by all requests, dispatch. Never here: Raft, durability, threads (Replica.swift).
-// Source: Architecture.md, "A write", 4; Rules.md G2-G4.
+// Source: Architecture.md, "The write path", 4; Rules.md G2-G4.
 
 internal import Etcd
 internal import Raft

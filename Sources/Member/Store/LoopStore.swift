@@ -1,6 +1,6 @@
 // LoopStore.swift: the readers of one event loop.
 // Belongs here: read transactions, the pool. Never here: what is read.
-// Source: Architecture.md, "A read": a reader sees the state that was committed when its transaction began.
+// Source: Architecture.md, "The read path": a reader sees the state that was committed when its transaction began.
 
 package import Storage
 

@@ -1,6 +1,6 @@
 // BackupWriter.swift: one full backup: the pages of one committed state in a file, read back and checked.
 // Belongs here: the copy, its pace, what becomes of the file. Never here: when (BackupScheduler).
-// Source: Backup.md, "On a schedule"; the file is what Maintenance.Snapshot would send (Rules.md M8).
+// Source: Backup.md, "Scheduled backups"; the file is what Maintenance.Snapshot would send (Rules.md M8).
 
 internal import Bolt
 internal import Etcd

@@ -1,6 +1,6 @@
 // Bootstrapper.swift: whose an empty data directory becomes, after asking the members that run.
 // Belongs here: asking, and writing the answer down. Never here: the decision (StartDecision.swift).
-// Source: Rules.md K9, K10; Replication.md, "Members": an id whose data was lost must not be used again.
+// Source: Rules.md K9, K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
 internal import CProcess
 internal import CTimer

@@ -1,6 +1,6 @@
 // ServerNode.swift: one running member: every part made, connected, started and stopped in order.
 // Belongs here: assembly. Never here: behaviour of any part.
-// Source: Architecture.md, "Threads and owners".
+// Source: Architecture.md, "Threads".
 
 internal import CProcess
 internal import CTimer

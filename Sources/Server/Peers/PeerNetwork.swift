@@ -1,7 +1,7 @@
 // PeerNetwork.swift: this member's connections to the others, and what comes in on them.
 // Belongs here: one link per member and channel, frames to and from the replica's inbox. Never here:
 // what a message means (Replica), bytes on wires (Transport/Peer).
-// Source: Replication.md, "Peers": log traffic, forwarded requests and snapshots never delay each other.
+// Source: Replication.md, "Peer protocol": log traffic, forwarded requests and snapshots never delay each other.
 
 internal import Calls
 internal import Etcd

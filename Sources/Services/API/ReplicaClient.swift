@@ -1,6 +1,6 @@
 // ReplicaClient.swift: tracks the calls of one event loop that wait for the replica, and completes them.
 // Belongs here: tickets, read indexes, timeouts. Never here: the requests (the services), authorization (Auth/).
-// Source: Architecture.md, "A write", "The read index"; Rules.md G7, G8, G12, G20.
+// Source: Architecture.md, "The write path", "The read index"; Rules.md G7, G8, G12, G20.
 
 internal import Calls
 internal import Etcd

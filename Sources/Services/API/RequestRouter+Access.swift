@@ -1,6 +1,7 @@
 // RequestRouter+Access.swift: checks incoming calls against their methods' access rules; queues those whose token
 // is not known yet. Belongs here: when a call is checked, and which calls wait. Never here: the table
-// (AccessTable.swift), authentication (Auth/LoopAuth.swift). Source: Rules.md A4-A9, W20; Architecture.md, "A caller".
+// (AccessTable.swift), authentication (Auth/LoopAuth.swift). Source: Rules.md A4-A9, W20; Architecture.md,
+// "Authentication and authorization".
 //
 //   call --(token of a login not here yet)--> waits for a read index, in order --> again
 //     \--> onArrival: checked here    onReading: by the read itself    onExecution: by the leader

@@ -1,6 +1,6 @@
 // RequestRouter.swift: routes calls and the replica's responses to the services of one event loop.
 // Belongs here: dispatch. Never here: what a method does (the services), waiting for the replica (ReplicaClient.swift).
-// Source: Architecture.md, "Threads and owners".
+// Source: Architecture.md, "Threads".
 
 internal import Calls
 package import Etcd

@@ -1,6 +1,6 @@
 // Schema.swift: the tables, and the format version they stand for.
 // Belongs here: DDL and column encodings. Never here: queries.
-// Source: Architecture.md, "Decisions": `log` and `cur`, and why numbers have a fixed width.
+// Source: Architecture.md, "Design decisions": `log` and `cur`, and why numbers have a fixed width.
 
 /// The tables of a store.
 ///

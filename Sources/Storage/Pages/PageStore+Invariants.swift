@@ -1,6 +1,6 @@
 // PageStore+Invariants.swift: what holds after each publication; the order of states in release builds too.
 // Belongs here: checks. Never here: anything that changes the store.
-// Source: Architecture.md, "What must hold", 1. What concerns one value alone is checked there (PageBatches.swift,
+// Source: Architecture.md, "Invariants", 1. What concerns one value alone is checked there (PageBatches.swift,
 // FileClaim.swift, PendingPages.swift).
 
 internal import Synchronization

@@ -1,7 +1,7 @@
 // PageStore+Scrub.swift: finding pages of the file that went bad, and mending them with a copy.
 // Belongs here: looking at the file, serving and taking copies. Never here: pace, peers, whom to
 // ask.
-// Source: Replication.md, "Damage and repair": a bad page is fetched from a peer, never served, never replicated.
+// Source: Replication.md, "Corruption and repair": a bad page is fetched from a peer, never served, never replicated.
 // Docs.docc/Pages.md, "Scrub and repair".
 
 internal import Synchronization

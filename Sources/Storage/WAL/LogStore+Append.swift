@@ -1,6 +1,6 @@
 // LogStore+Append.swift: the caller's side: work is encoded into memory and gets a ticket.
 // Belongs here: order, admission, encoding. Never here: disk calls; nothing in this file waits.
-// Source: Architecture.md, "A write", 6 to 8: our own vote counts when our own sync is done.
+// Source: Architecture.md, "The write path", 6 to 8: our own vote counts when our own sync is done.
 
 extension LogStore {
     /// Queues entries, then a hard state, to be saved together; returns at once.

@@ -1,6 +1,6 @@
 // BootstrapperTests.swift: what a member without data does when members do not answer, or answer oddly.
 // Belongs here: asking, and asking again. Never here: decisions (BootstrapPlanTests).
-// Source: Rules.md K10; Replication.md, "Members": an id whose data was lost must not be used again.
+// Source: Rules.md K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
 import Logging
 import Storage

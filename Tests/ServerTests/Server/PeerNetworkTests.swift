@@ -235,7 +235,7 @@ import Transport
 
     // Without this, it is judged by what it said of its log when it connected, under the leader that is lost. All have
     // gone on writing since, so two of three have no leader for as long as that connection stands.
-    @Test("K7: who connected from an unknown URL under a leader has to connect anew without one")
+    @Test("K7: a peer from an unknown URL must reconnect once there is no leader")
     func lostLeader() throws {
         let rig = try ReplicaRig.started()
         let groups = (0..<2).map { _ in MultiThreadedEventLoopGroup(numberOfThreads: 1) }

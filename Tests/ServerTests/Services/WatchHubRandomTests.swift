@@ -1,6 +1,6 @@
 // WatchHubRandomTests.swift: writes, turns, congestion in any order; each watch gets its events once.
 // Belongs here: random interleavings against the history. Never here: single cases (WatchHubTests).
-// Source: Rules.md W4, W8-W11, W16, W19; Architecture.md, "What must hold", 4.
+// Source: Rules.md W4, W8-W11, W16, W19; Architecture.md, "Invariants", 4.
 
 import Storage
 import Testing

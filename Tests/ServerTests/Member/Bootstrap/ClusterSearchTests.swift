@@ -1,5 +1,6 @@
 // ClusterSearchTests.swift: a member without data: what it writes down, and whom it asks for a place.
-// Belongs here: ClusterSearch.swift on a disk in memory. Never here: which order is taken (BootstrapParticipantTests.swift).
+// Belongs here: ClusterSearch.swift on a disk in memory. Never here: which order is taken
+// (BootstrapParticipantTests.swift).
 
 import Calls
 import Storage

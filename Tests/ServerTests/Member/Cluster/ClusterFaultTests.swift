@@ -1,7 +1,7 @@
 // ClusterFaultTests.swift: what a restart, a stale leader, a cut log or hostile bytes must not bring about.
 // Belongs here: regressions between members, each with its story. Never here: the usual course
 // (ClusterTests.swift).
-// Source: Architecture.md, "What must hold"; Rules.md G12, K9, L12; Docs.docc/Raft.md, "Bounds".
+// Source: Architecture.md, "Invariants"; Rules.md G12, K9, L12; Docs.docc/Raft.md, "Bounds".
 
 import Raft
 import Storage

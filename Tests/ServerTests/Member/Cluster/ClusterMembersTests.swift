@@ -1,7 +1,7 @@
 // ClusterMembersTests.swift: members that come, go, lag and are damaged, in one process.
 // Belongs here: what the replicas of a cluster do about it. Never here: rules of one request
 // (ReplicaMembersTests.swift).
-// Source: Rules.md K2-K6, K9; Raft paper §6; Replication.md, "Members".
+// Source: Rules.md K2-K6, K9; Raft paper §6; Replication.md, "Membership".
 
 import Raft
 import Storage
@@ -43,7 +43,7 @@ import TestSupport
         rig.replica.node.membership.voters.count
     }
 
-    @Test("K9: every member writes down its own name and URLs")
+    @Test("K9: every member persists its own name and URLs")
     func publishing() throws {
         let cluster = try ClusterWorld(3)
         _ = try #require(cluster.awaitLeader())

@@ -1,6 +1,6 @@
 // ClusterTests.swift: three members in one process: replication, forwarding, failover, reads.
 // Belongs here: what holds between members. Never here: one member's requests (ReplicaTests.swift).
-// Source: Replication.md, "A write on a follower"; Rules.md G4, G7, G8, M9.
+// Source: Replication.md, "Request forwarding"; Rules.md G4, G7, G8, M9.
 
 import Raft
 import Storage

@@ -22,7 +22,7 @@ import Testing
             role: .voter)
     }
 
-    @Test("K10: a founder without data says just that; who joins, or has data, nothing")
+    @Test("K10: only an initial member without data reports that it has none")
     func beforeFounding() throws {
         let founder = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isFounding: true, status: SharedStatus())
@@ -35,7 +35,7 @@ import Testing
 
     // Of scenario elections with --short, seed 9300440: two of four founders have voted and are restarted. Without
     // this, the other two wait for a quorum that founds, for ever.
-    @Test("K10: founders that were restarted after a vote count once all answer, and only then")
+    @Test("K10: initial members restarted after a vote count only once all respond")
     func undecided() throws {
         let founder = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isFounding: false, isUndecided: true,
@@ -80,7 +80,7 @@ import Testing
 
     /// Without this, one that was cut off before a founder published anything confirms that founder once its disk is
     /// lost: the two have a quorum, and what that one has committed with the third is gone.
-    @Test("K10: once there is a cluster its leader alone confirms a founder without data")
+    @Test("K10: once a cluster exists, only its leader confirms an empty initial member")
     func tableOfThePast() throws {
         let status = SharedStatus()
         let directory = PeerDirectory(
@@ -111,7 +111,7 @@ import Testing
     // Client URLs are published only after the first election: if they are the proof, one that loses its disk before
     // votes once more.
     @Test(
-        "K10: a founder that took part is refused without its data, also before it published URLs")
+        "K10: a once active initial member is refused without data, even with no URLs published")
     func participants() throws {
         let bodies: [(body: Message.Body, takesPart: Bool)] = [
             (.voteAnswer(granted: true), true), (.voteAnswer(granted: false), false),

@@ -1,6 +1,6 @@
 // BatchesInFlightTests.swift: answers come out with the commit of their batch, and not before.
 // Belongs here: the rule alone. Never here: batches of a replica (ReplicaBatchTests.swift).
-// Source: Architecture.md, "What must hold", 3.
+// Source: Architecture.md, "Invariants", 3.
 
 import Raft
 import Storage

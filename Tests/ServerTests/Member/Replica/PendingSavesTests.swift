@@ -1,6 +1,6 @@
 // PendingSavesTests.swift: messages leave after the save that they wait for, and a slow disk is told from a busy one.
 // Belongs here: the rules alone. Never here: disks (ClusterDiskTests.swift).
-// Source: Architecture.md, "What must hold", 2.
+// Source: Architecture.md, "Invariants", 2.
 
 import Raft
 import Storage

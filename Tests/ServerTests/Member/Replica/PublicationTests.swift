@@ -1,6 +1,6 @@
 // PublicationTests.swift: which revisions are new, and which loops hear of them.
 // Belongs here: the rules alone. Never here: publishing (ReplicaTests.swift), watches (WatchHubTests.swift).
-// Source: Architecture.md, "What must hold", 4.
+// Source: Architecture.md, "Invariants", 4.
 
 import Testing
 

@@ -1,6 +1,6 @@
 // ReplicaCrashTests.swift: a member loses power somewhere in its life; nothing acknowledged is lost.
 // Belongs here: crash points, the model, reopening. Never here: one part's crashes (StorageTests).
-// Source: Architecture.md, "What must hold", 1 to 4; Replication.md, "What a crash leaves".
+// Source: Architecture.md, "Invariants", 1 to 4; Replication.md, "Crash recovery".
 
 import Storage
 import Testing

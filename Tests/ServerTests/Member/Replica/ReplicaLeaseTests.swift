@@ -1,6 +1,6 @@
 // ReplicaLeaseTests.swift: leases of a whole member, as time passes over it.
 // Belongs here: their ends, renewals and what is written down of them. Never here: LeaseClock alone.
-// Source: Rules.md L1-L7, L10, L11; Architecture.md, "What must hold", 7.
+// Source: Rules.md L1-L7, L10, L11; Architecture.md, "Invariants", 7.
 
 import Storage
 import Testing
@@ -311,7 +311,7 @@ import Transport
         #expect(try again.content().leases.isEmpty)
     }
 
-    @Test("lease: a long one has its remaining time written down, which a restart goes on from")
+    @Test("lease: a long lease's remaining time is persisted, and a restart resumes from it")
     func checkpointed() throws {
         // Given a lease of an hour (L11), of which half is over
         let rig = try ReplicaRig.started()

@@ -1,6 +1,6 @@
 // ReplicaMembersTests.swift: membership requests on their way through batches, commits and restarts.
 // Belongs here: one member stepped by hand. Never here: what a request checks (ExecutorClusterTests).
-// Source: Rules.md K5; Replication.md, "Members"; Schema.upgrade.
+// Source: Rules.md K5; Replication.md, "Membership"; Schema.upgrade.
 
 import Storage
 import Testing

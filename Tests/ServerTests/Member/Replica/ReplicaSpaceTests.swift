@@ -1,6 +1,6 @@
 // ReplicaSpaceTests.swift: a follower that cannot accept what its leader sends.
 // Belongs here: one follower, whose leader the test speaks for. Never here: several members (ClusterFaultTests.swift).
-// Source: Docs.docc/Raft.md, "Bounds"; Replication.md, "A follower's log".
+// Source: Docs.docc/Raft.md, "Bounds"; Replication.md, "Log replication and backpressure".
 
 import Raft
 import Storage

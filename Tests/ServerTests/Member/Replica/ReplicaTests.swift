@@ -1,6 +1,6 @@
 // ReplicaTests.swift: what leaves the replica when, and what it does when the store fails.
 // Belongs here: one member stepped by hand. Never here: crashes (ReplicaCrashTests), leases and
-// compaction (ReplicaBackgroundTests). Source: Architecture.md, "What must hold", 3, 4 and 10.
+// compaction (ReplicaBackgroundTests). Source: Architecture.md, "Invariants", 3, 4 and 10.
 
 import Storage
 import Testing
@@ -89,7 +89,7 @@ import Transport
         #expect(rig.replica.inFlight.answerCounts == [2, 1])
     }
 
-    @Test("queue: requests beyond the bound are refused at once, those before them are carried out")
+    @Test("queue: requests beyond the bound are refused at once, and earlier ones are executed")
     func queueIsBounded() throws {
         let rig = try ReplicaRig.started()
         rig.output.clear()

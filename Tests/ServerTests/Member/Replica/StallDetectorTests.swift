@@ -1,7 +1,7 @@
 // StallDetectorTests.swift: clients of a follower that has stalled because its disk is full.
 // Belongs here: when it counts so, what it refuses then, where its watches go. Never here: what a full disk means to
 // the cluster (ClusterFaultTests.swift, ClusterDiskTests.swift).
-// Source: Rules.md G9; Replication.md, "A follower's log".
+// Source: Rules.md G9; Replication.md, "Log replication and backpressure".
 
 import Testing
 import TestSupport

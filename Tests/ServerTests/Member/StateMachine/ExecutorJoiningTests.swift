@@ -1,5 +1,6 @@
 // ExecutorJoiningTests.swift: members that add themselves, and how many there are to be.
-// Belongs here: what the two requests check, write and answer. Never here: who may send them (BootstrapParticipantTests).
+// Belongs here: what the two requests check, write and answer. Never here: who may send them
+// (BootstrapParticipantTests).
 
 import Storage
 import Testing
