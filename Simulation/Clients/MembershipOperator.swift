@@ -10,7 +10,9 @@ import Storage
 @testable import Etcd
 @testable import Member
 
-/// The operator of a world with automatic membership. Machines are numbered from 0, like pods.
+/// The operator of a world with automatic membership.
+///
+/// Machines are numbered from 0, like pods.
 final class MembershipOperator {
     /// The most members there are to be.
     static let machinesMax = 6

@@ -13,7 +13,9 @@ internal import Etcd
 package import Member
 package import Storage
 
-/// The files of an in-place migration. Confined to one thread, except for `piece`.
+/// The files of an in-place migration.
+///
+/// Confined to one thread, except for `piece`.
 package struct MigrationFiles: Sendable {
     private let directory: DataDirectory
     package var path: String { directory.path }

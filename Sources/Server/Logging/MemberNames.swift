@@ -17,7 +17,9 @@ final class MemberNames: Sendable {
     /// The fields of log lines that may hold a member ID.
     private static let fields = ["member", "leader", "from", "to"]
 
-    /// Records the names of these members. A member that has never started has no name yet.
+    /// Records the names of these members.
+    ///
+    /// A member that has never started has no name yet.
     func record(_ rows: [MemberRow]) {
         names.withLock { table in
             if table.count > MemberNames.countMax { table.removeAll() }

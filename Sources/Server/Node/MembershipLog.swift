@@ -69,7 +69,9 @@ final class MembershipLog: Sendable {
         return "cluster members: \(labels.joined(separator: ", "))"
     }
 
-    /// The differences between two member lists, removals first. The order of the rows does not count as one.
+    /// The differences between two member lists, removals first.
+    ///
+    /// The order of the rows does not count as one.
     static func changes(from old: [MemberRow], to new: [MemberRow]) -> [Change] {
         var result: [Change] = []
         let remaining = Set(new.map { $0.id })

@@ -55,7 +55,9 @@ final class HashingSlots: Sendable {
     }
 }
 
-/// The slot of one hashing job. Calls hold it until the job is done, so its release shows that no call is waiting.
+/// The slot of one hashing job.
+///
+/// Calls hold it until the job is done, so its release shows that no call is waiting.
 package final class HashingSlot: Sendable {
     private let host: String
     private let password: [UInt8]?
