@@ -1,5 +1,7 @@
 // HeartbeatRouteTests.swift: which heartbeats are also sent on the request connection.
 // With real connections: test_a_leader_on_a_slow_way_stays_leader in test_cluster_faults.py.
+import Raft
+import Testing
 
 @testable import Member
 @testable import Server
