@@ -424,8 +424,8 @@ def test_jwt_settings_that_cannot_work(tmp_path: Path) -> None:
     for setting, text in [
             ("jwt", "expected sign-method="), ("jwt,sign-method=XX1,pub-key=a", "RS256"),
             ("jwt,sign-method=RS256", "pub-key= or priv-key="), ("oauth", "expected"),
-            (f"jwt,sign-method=RS256,pub-key={public}", "no public key for RS256"),
-            (f"jwt,sign-method=ES384,priv-key={private}", "no private key for ES384"),
+            (f"jwt,sign-method=RS256,pub-key={public}", "no PEM-encoded public key for RS256"),
+            (f"jwt,sign-method=ES384,priv-key={private}", "no PEM-encoded private key for ES384"),
             (f"jwt,sign-method=ES256,pub-key={foreign},priv-key={private}",
              "it is not the public key of"),
             ("jwt,sign-method=HS256,priv-key=/nonexistent", "/nonexistent"),

@@ -274,7 +274,7 @@ def test_flags_of_other_sources_are_refused_with_the_cause(tmp_path: Path) -> No
     source, new = make("directory", tmp_path / "source"), f"--data-dir={tmp_path / 'new'}"
     state = make("kine-0.16", tmp_path / "state")
     refused("import", source, new, "--source-wal-dir=/tmp", status=2,
-            saying="--source-wal-dir is for the log of an etcd member")
+            saying="--source-wal-dir applies only to an etcd member")
     refused("import", state, new, "--source-wal-dir=/tmp", status=2,
             saying="--source-wal-dir requires a data directory")
     said = martlet("import", source, "--dry-run", "--skip-hash-check").stderr
@@ -313,5 +313,5 @@ def test_what_is_missing_is_named(tmp_path: Path) -> None:
     (tmp_path / "source" / "state.db-wal").unlink()
     said = martlet("import", state, "--dry-run").stdout
     assert "revision: 5, compacted: 3" in said
-    assert "state.db-wal is not there" in said
+    assert "state.db-wal is missing" in said
     refused("import", tmp_path / "mistyped", "--dry-run", saying="cannot open .*No such file")

@@ -474,7 +474,7 @@ def test_a_running_etcd_is_refused(tmp_path: Path) -> None:
             refused(*command, target, saying="stop etcd first")
         etcd.stop()
         for command in commands:
-            refused(*command, target, saying=f'"martlet import {etcd.data_dir}/member" takes both')
+            refused(*command, target, saying=f'"martlet import {etcd.data_dir}/member" reads both')
         refused("import", database, f"--source-wal-dir={tmp_path}", target, saying="data directory", status=2)
         assert not (tmp_path / "d").exists()
         martlet("import", etcd.data_dir / "member", target)
