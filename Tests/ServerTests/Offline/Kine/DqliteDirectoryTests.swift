@@ -174,7 +174,7 @@ import Testing
         let node = try node()
         try node.close(1...6)
         try node.prepare(2...3)
-        #expect(try damage(node).0.remarks.first?.contains("2 are there") == true)
+        #expect(try damage(node).0.remarks.first?.contains("2 are present") == true)
         try node.open(1, 7...8)
         #expect(try damage(node).0 == KineCorruption())
         // Each snapshot ends a segment, so a stop leaves one more.

@@ -142,7 +142,7 @@ import Testing
         let source = try #require(try folder.open())
         let losses = source.summary.damage.losses
         #expect(losses.contains { $0.contains("between revision") })
-        #expect(losses.contains { $0.contains("change of \"/key-150\" at revision 150 is lost") })
+        #expect(losses.contains { $0.contains("change to \"/key-150\" at revision 150 is lost") })
         let texts = try source.content.texts
         #expect(texts.first == "/key-1=value 1 1/1 v1")
         #expect(texts.last == "/key-300=value 300 300/300 v1")
