@@ -252,6 +252,9 @@ import Transport
         let (listener, row) = try Self.listen(member)
         try Self.onLoop(of: other) { other.update([row]) }
         #expect(connects())
+        // A forward connection that arrived after the leader's loss would supply the URL without a reconnect.
+        let forwards = Self.hears(inboxes[1]) { if case .forwardReady = $0 { true } else { false } }
+        #expect(forwards)
         #expect(!member.directory.isStranger(2))
         // When both have new entries, and the leader is gone
         for inbox in inboxes {
