@@ -1,6 +1,6 @@
 // OpenedStore.swift: the store of a data directory, opened and brought to what is known to be committed.
 // Belongs here: the order of recovery. Never here: formats (Storage), what is committed beyond that (Raft).
-// Source: Replication.md, "Crash recovery": nothing is served before redo has mended a torn checkpoint.
+// Source: Replication.md, "Crash recovery": nothing is served before redo has repaired a torn checkpoint.
 
 internal import Etcd
 internal import Raft

@@ -1,5 +1,5 @@
 // EtcdMember.swift: a member of etcd whose process has ended: who it is, and all that it had written down.
-// Belongs here: opening its directory for good. Never here: who goes on with the cluster (MigrationVote.swift).
+// Belongs here: opening and locking its directory. Never here: whose data the cluster adopts (MigrationVote.swift).
 
 internal import Bolt
 internal import Etcd
