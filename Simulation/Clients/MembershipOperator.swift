@@ -29,7 +29,7 @@ final class MembershipOperator {
     private(set) var declared: Int
     /// Tells what the StatefulSet says from what it said before.
     private var version: Int64 = 1
-    private let founders: [Int]
+    private let initialMembers: [Int]
     /// A founder may have voted: whoever loses its disk from now on may take something with it.
     var hasBegun = false
     /// `martlet found` has said that there is a cluster.
@@ -45,7 +45,7 @@ final class MembershipOperator {
     init(world: World) {
         self.world = world
         declared = world.setup.members
-        founders = Array(0..<declared)
+        initialMembers = Array(0..<declared)
         dice = RandomStream(seed: world.setup.seed, .faults, number: 3)
     }
 
@@ -53,7 +53,7 @@ final class MembershipOperator {
 
     /// Calls `martlet found` on any machine, again and again: each call may be broken off at any moment.
     func found() {
-        let machine = dice.pick(founders) ?? 0
+        let machine = dice.pick(initialMembers) ?? 0
         let rounds = world.plan.isOver ? .max : dice.within(1...8)
         found(from: machine, rounds: rounds)
     }
@@ -63,8 +63,8 @@ final class MembershipOperator {
         guard rounds > 0 else {
             return world.schedule(after: dice.within(0...UInt64.seconds(1))) { [self] in found() }
         }
-        var answers = founders.map { (place: "n\($0)", answer: ParticipantResponse?.none) }
-        for (index, place) in founders.enumerated() {
+        var answers = initialMembers.map { (place: "n\($0)", answer: ParticipantResponse?.none) }
+        for (index, place) in initialMembers.enumerated() {
             world.askSeat(of: place, from: machine) { answers[index].answer = $0 }
         }
         world.schedule(after: Self.roundMicroseconds) { [self] in
@@ -81,7 +81,7 @@ final class MembershipOperator {
     /// An order may come late, when its member is another one.
     private func send(_ letter: BootstrapStep.Letter, from machine: Int) {
         let delay = dice.chance(percent: 20) ? dice.within(0...UInt64.seconds(2)) : 0
-        let place = founders[letter.place]
+        let place = initialMembers[letter.place]
         world.schedule(after: delay) { [world] in
             world.network.carry(from: machine, to: place) {
                 guard world.nodes[place].isRunning(at: world.now) else { return }
@@ -301,7 +301,7 @@ extension World {
     func organise() {
         for place in 0..<MembershipOperator.machinesMax {
             let nobody = Identity(clusterID: 0, memberID: UInt64(place + 1))
-            let node = addNode(identity: nobody, founders: [], peers: [])
+            let node = addNode(identity: nobody, initialMembers: [], peers: [])
             node.isRetired = place >= setup.members
             node.memberName = MembershipOperator.podName(place)
         }

@@ -154,7 +154,7 @@ final class Operators {
         guard SimulatedNode.place(ofURL: url) == world.nodes.count else { return }
         world.faults.count(.memberAdded)
         let node = world.addNode(
-            identity: Identity(clusterID: cluster, memberID: answer.added.id), founders: [],
+            identity: Identity(clusterID: cluster, memberID: answer.added.id), initialMembers: [],
             peers: answer.members.map(MemberRow.init))
         world.note(.member, node.place, answer.added.id, 0, "added")
         if world.nodes.contains(where: \.isRetired) { world.marks.reach(.memberReplaced) }

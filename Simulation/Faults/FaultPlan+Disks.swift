@@ -110,7 +110,7 @@ extension FaultPlan {
         let isKnown = leader.directory.members.contains {
             $0.id == node.identity.memberID && !$0.clientURLs.isEmpty
         }
-        if isKnown, !node.founders.isEmpty, world.faultDice.chance(percent: 50) {
+        if isKnown, !node.initialMembers.isEmpty, world.faultDice.chance(percent: 50) {
             return world.start(node)
         }
         node.awaitsIdentity = true

@@ -145,8 +145,8 @@ extension World {
             return false
         }
         let isNew = node.identity != stored.identity
-        (node.identity, node.founders, node.peers) = (
-            stored.identity, stored.founders, stored.peers
+        (node.identity, node.initialMembers, node.peers) = (
+            stored.identity, stored.initialMembers, stored.peers
         )
         // Those that heard of it before its machine was there dial it now.
         for other in nodes where isNew {

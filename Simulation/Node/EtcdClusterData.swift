@@ -115,10 +115,10 @@ private struct EtcdDataGenerator {
     /// The last entry of each member.
     private var lasts: [UInt64: UInt64] = [:]
 
-    /// - Parameter founders: the members of the cluster, all of them voters.
-    init(_ founders: [MemberRow], _ dice: RandomStream) {
+    /// - Parameter initialMembers: the members of the cluster, all of them voters.
+    init(_ initialMembers: [MemberRow], _ dice: RandomStream) {
         self.dice = dice
-        rows = founders
+        rows = initialMembers
         committed = self.dice.within(20...60)
         for row in rows { lasts[row.id] = self.dice.within(1...committed + 3) }
         // Half of the clusters are as they should be.
@@ -195,9 +195,9 @@ private struct EtcdDataGenerator {
 extension World {
     /// Has machines with what etcd's members left: a majority of the voters has all that was committed, others may be
     /// behind, learners, removed, or have a directory that is not this cluster's.
-    func inherit(_ founders: [MemberRow]) {
+    func inherit(_ initialMembers: [MemberRow]) {
         let draw = EtcdDataGenerator(
-            founders, RandomStream(seed: setup.seed, .node, number: 1 << 41))
+            initialMembers, RandomStream(seed: setup.seed, .node, number: 1 << 41))
         let heritage = draw.heritage(of: self)
         for node in nodes {
             let legacy = draw.legacy(of: node.identity.memberID, at: node.place)

@@ -12,7 +12,7 @@ extension MemberProcess {
     /// Asks until this member may vote, or somebody has seen it before: then its disk was lost.
     func confirmFounding() {
         var answers: [BootstrapVerdict] = []
-        for row in node.founders where row.id != node.identity.memberID {
+        for row in node.initialMembers where row.id != node.identity.memberID {
             let word = answer(of: row)
             if let reason = BootstrapError(word, to: node.identity.memberID) {
                 return rejoin(because: reason)

@@ -107,7 +107,8 @@ final class MemberProcess: MemberHost {
         takeover = try MigrationFiles(owned).state()
         if try owned.identity() == nil {
             try owned.found(
-                StoredIdentity(node.identity, founders: node.founders, peers: node.peers))
+                StoredIdentity(
+                    node.identity, initialMembers: node.initialMembers, peers: node.peers))
         }
         var dice = RandomStream(seed: setup.seed, .node, number: UInt64(node.place * 1000 + number))
         let seed = dice.next()
@@ -116,7 +117,7 @@ final class MemberProcess: MemberHost {
             options: PageStoreOptions(cacheBytes: setup.cacheBytes))
         node.hasTakenPart = !store.isBlank
         var settings = ReplicaSettings(identity: node.identity, member: node.ownRow)
-        settings.founders = node.founders
+        settings.initialMembers = node.initialMembers
         settings.seed = seed
         settings.incarnation = dice.next()
         settings.electionTimeoutMilliseconds = setup.electionMilliseconds
@@ -131,7 +132,7 @@ final class MemberProcess: MemberHost {
             settings.isFirstRelease = setup.isUpgraded && number == 1
         #endif
         let directory = PeerDirectory(
-            StoredIdentity(node.identity, founders: node.founders, peers: node.peers),
+            StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),
             beginningWith: store, status: status, advertising: node.isClone ? [node.peerURL] : [],
             takeover: takeover)
         self.directory = directory

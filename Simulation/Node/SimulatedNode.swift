@@ -14,7 +14,7 @@ final class SimulatedNode {
     /// Who it is in the cluster.
     var identity: Identity
     /// The members of the new cluster, on those that found it.
-    var founders: [MemberRow]
+    var initialMembers: [MemberRow]
     /// Whom a joining member was told of.
     var peers: [MemberRow]
     /// The process; nil while it is down.
@@ -62,13 +62,13 @@ final class SimulatedNode {
 
     init(
         place: Int, disk: SimulatedDisk, clock: NodeClock, identity: Identity,
-        founders: [MemberRow], peers: [MemberRow]
+        initialMembers: [MemberRow], peers: [MemberRow]
     ) {
         self.place = place
         self.disk = disk
         self.clock = clock
         self.identity = identity
-        self.founders = founders
+        self.initialMembers = initialMembers
         self.peers = peers
     }
 

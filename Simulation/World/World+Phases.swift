@@ -23,7 +23,8 @@ extension World {
         for row in rows {
             _ = addNode(
                 identity: Identity(clusterID: 0xc1, memberID: row.id),
-                founders: setup.comesFromEtcd ? [] : rows, peers: setup.comesFromEtcd ? rows : [])
+                initialMembers: setup.comesFromEtcd ? [] : rows,
+                peers: setup.comesFromEtcd ? rows : [])
         }
         if setup.comesFromEtcd { inherit(rows) }
         nodes.forEach(start)
@@ -124,10 +125,11 @@ extension World {
         // While a change is under way, or a machine is damaged, nobody may be missing.
         let voters = membership.voters.compactMap { place(of: $0.rawValue) }
         // A change that is not committed may be known to those only that are about to be broken.
-        let founders = Membership(voters: (0..<setup.members).map { MemberID(Self.founderID($0)) })
+        let initialMembers = Membership(
+            voters: (0..<setup.members).map { MemberID(Self.founderID($0)) })
         let isDisputed = nodes.contains { node in
             guard !node.isRetired else { return false }
-            guard let process = node.process else { return membership != founders }
+            guard let process = node.process else { return membership != initialMembers }
             return process.replica.node.membership != membership
         }
         let isChanging =
@@ -147,7 +149,7 @@ extension World {
     /// say yet if there is a cluster, or of its leader.
     private var isFoundingUnclear: Bool {
         let involved = nodes.filter { !$0.isRetired }
-        let needsWord = involved.contains { $0.founders.count > 1 && !$0.hasTakenPart }
+        let needsWord = involved.contains { $0.initialMembers.count > 1 && !$0.hasTakenPart }
         guard needsWord else { return false }
         return involved.contains { node in
             let answer = node.process?.directory.answer(

@@ -74,7 +74,7 @@ extension World {
 
     private func begin(_ node: SimulatedNode, as member: UInt64, among members: [WireMember]) {
         node.identity = Identity(clusterID: node.identity.clusterID, memberID: member)
-        node.founders = []
+        node.initialMembers = []
         node.peers = members.map(MemberRow.init)
         node.awaitsIdentity = false
         node.isEmptied = false

@@ -13,7 +13,7 @@ extension World {
         node.refusal = nil
         do throws(StorageError) {
             let directory = try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk)
-            let joins = node.founders.isEmpty && !node.isSuperseded
+            let joins = node.initialMembers.isEmpty && !node.isSuperseded
             let facts = StartFacts(store: try directory.state(), joins: joins)
             switch StartDecision(facts) {
             case .refuse(let refusal):
@@ -22,7 +22,8 @@ extension World {
             case .askPeers:
                 try directory.markNew()
                 try directory.found(
-                    StoredIdentity(node.identity, founders: node.founders, peers: node.peers))
+                    StoredIdentity(
+                        node.identity, initialMembers: node.initialMembers, peers: node.peers))
             default: break
             }
             try directory.createLog(segmentBytes: setup.segmentBytes)

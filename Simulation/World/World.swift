@@ -247,7 +247,7 @@ public final class World {
 
     /// Adds a machine; `identity` is who it is in the cluster.
     func addNode(
-        identity: Identity, founders: [MemberRow], peers: [MemberRow]
+        identity: Identity, initialMembers: [MemberRow], peers: [MemberRow]
     ) -> SimulatedNode {
         let place = nodes.count
         let disk = SimulatedDisk(
@@ -259,7 +259,8 @@ public final class World {
             startMicroseconds: dice.within(0...UInt64.seconds(1000)),
             driftPerMillion: Int64(dice.within(0...2 * width)) - Int64(width))
         let node = SimulatedNode(
-            place: place, disk: disk, clock: clock, identity: identity, founders: founders,
+            place: place, disk: disk, clock: clock, identity: identity,
+            initialMembers: initialMembers,
             peers: peers)
         if clock.isWrong { faults.count(.clockDrift) }
         nodes.append(node)

@@ -39,7 +39,7 @@ package struct Configuration: Sendable, Equatable {
     package var martletMembers = MemberSeeds()
     /// The file with the secret that members share; empty for none.
     package var joinTokenFile = ""
-    /// Whether founders of other clusters can register here.
+    /// Whether initial members of other clusters can register here.
     package var enableDiscoveryService = false
     /// Whether membership changes that could lose the quorum are refused.
     package var strictReconfigCheck = true

@@ -197,7 +197,7 @@ struct FaultTests {
         world.found()
         world.run(until: Moment(microseconds: .seconds(10)))
         let gone = world.addNode(
-            identity: Identity(clusterID: 0xc1, memberID: 0xff), founders: [], peers: [])
+            identity: Identity(clusterID: 0xc1, memberID: 0xff), initialMembers: [], peers: [])
         gone.isRetired = true
         let file = try gone.disk.open("data/db", create: true)
         try [UInt8](repeating: 1, count: 10).withUnsafeBytes { try file.write($0, at: 0) }

@@ -127,7 +127,8 @@ extension Drill {
         }
         for row in rows {
             _ = world.addNode(
-                identity: Identity(clusterID: 0xc1, memberID: row.id), founders: [], peers: rows)
+                identity: Identity(clusterID: 0xc1, memberID: row.id), initialMembers: [],
+                peers: rows)
         }
         let heritage = EtcdClusterData(
             world: world, committed: 20, voters: rows.map(\.id), removals: [])

@@ -66,7 +66,7 @@ package struct AuthenticatedRequest: FieldMessage, Hashable {
 package struct BootstrapProposal: FieldMessage, Hashable {
     /// The seat that is meant.
     package var seat: UInt64 = 0
-    /// All founders, with names and peer URLs.
+    /// All initial members, with names and peer URLs.
     package var members: [WireMember] = []
 
     package static var empty: Self { Self() }

@@ -136,14 +136,14 @@ package enum BootstrapStep: Equatable, Sendable {
                 return
             }
         }
-        let founders = known.map { seat in
+        let initialMembers = known.map { seat in
             WireMember.with {
                 $0.id = ClusterIdentity.memberID(
                     peerURLs: seat.peerURLs.compactMap { EndpointURL(valid: $0) }, token: token)
                 ($0.name, $0.peerURLs) = (seat.name, seat.peerURLs)
             }
         }
-        let id = ClusterIdentity.clusterID(memberIDs: founders.map(\.id))
+        let id = ClusterIdentity.clusterID(memberIDs: initialMembers.map(\.id))
         if let other = known.first(where: { $0.clusterID != 0 && $0.clusterID != id }) {
             self = .refuse("\(other.name) is bootstrapping a cluster with other members")
             return
@@ -157,7 +157,7 @@ package enum BootstrapStep: Equatable, Sendable {
             waiting.map { place in
                 Letter(
                     place: place,
-                    order: .with { ($0.seat, $0.members) = (known[place].seat, founders) })
+                    order: .with { ($0.seat, $0.members) = (known[place].seat, initialMembers) })
             })
     }
 }

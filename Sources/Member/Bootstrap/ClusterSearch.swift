@@ -52,11 +52,12 @@ package struct ClusterSearch: Sendable {
     }
 
     private mutating func found(with members: [WireMember], as own: UInt64) -> String? {
-        let founders = members.map(MemberRow.init).sorted { $0.id < $1.id }
+        let initialMembers = members.map(MemberRow.init).sorted { $0.id < $1.id }
         let identity = Identity(
-            clusterID: ClusterIdentity.clusterID(memberIDs: founders.map(\.id)), memberID: own)
+            clusterID: ClusterIdentity.clusterID(memberIDs: initialMembers.map(\.id)), memberID: own
+        )
         do throws(StorageError) {
-            try directory.found(StoredIdentity(identity, founders: founders))
+            try directory.found(StoredIdentity(identity, initialMembers: initialMembers))
             return nil
         } catch {
             failure = error
@@ -145,7 +146,7 @@ package struct ClusterSearch: Sendable {
 
     /// Ends the search with a place in a running cluster: no order is taken any more.
     ///
-    /// An order that came meanwhile is void: its founders can't begin without this one.
+    /// An order that came meanwhile is void: its initial members can't begin without this one.
     ///
     /// - Returns: the directory, where nobody else writes from here on: `begin(anew:)` may take seconds.
     package mutating func end() -> DataDirectory {

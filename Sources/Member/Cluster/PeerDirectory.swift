@@ -76,12 +76,12 @@ package final class PeerDirectory {
         _ stored: StoredIdentity, beginningWith store: OpenedStore, status: SharedStatus,
         advertising urls: [String] = [], takeover: MigrationState? = nil
     ) {
-        let isFounder = !stored.founders.isEmpty
+        let isFounder = !stored.initialMembers.isEmpty
         self.init(
-            stored.founders + stored.peers, ownID: stored.identity.memberID,
+            stored.initialMembers + stored.peers, ownID: stored.identity.memberID,
             isFounding: isFounder && store.isBlank, isUndecided: isFounder && store.isUndecided,
             status: status)
-        (initialMemberCount, beganEmpty) = (stored.founders.count, store.isUndecided)
+        (initialMemberCount, beganEmpty) = (stored.initialMembers.count, store.isUndecided)
         (ownURLs, self.takeover) = (urls, takeover)
         migratedAlone = stored.peers.count == 1 && takeover?.outline.lastTerm ?? 0 > 1
         status.isUnreached = !urls.isEmpty
@@ -176,7 +176,7 @@ package final class PeerDirectory {
     /// Notes who takes part in the agreement, for whoever did can't be without data unless it lost its disk.
     ///
     /// A vote and the word that entries were accepted leave once they are on the disk, and a leader speaks once its own
-    /// vote is. To be called for every message; it is one look at a flag once all founders have published their URLs.
+    /// vote is. Called for every message; it only reads a flag once all initial members have published their URLs.
     package func note(_ message: Message) {
         guard awaitsFounders else { return }
         switch message.body {

@@ -14,16 +14,16 @@ package import Storage
 package struct StoredIdentity: Equatable, Sendable {
     package let identity: Identity
     /// Who founded the cluster with it; empty on a member that joined one.
-    package var founders: [MemberRow] = []
+    package var initialMembers: [MemberRow] = []
     /// Whom a joining member was told of: it listens to them until the database names the members.
     package var peers: [MemberRow] = []
 
     /// More than the most members with the most and longest URLs take, 265 KiB (`ClusterLimits`).
     static let bytesMax: UInt64 = 1 << 20
 
-    package init(_ identity: Identity, founders: [MemberRow] = [], peers: [MemberRow] = []) {
+    package init(_ identity: Identity, initialMembers: [MemberRow] = [], peers: [MemberRow] = []) {
         self.identity = identity
-        self.founders = founders
+        self.initialMembers = initialMembers
         self.peers = peers
     }
 
@@ -39,7 +39,7 @@ package struct StoredIdentity: Equatable, Sendable {
         for line in lines.dropFirst(3) {
             guard let (word, row) = Self.member(line) else { return nil }
             switch word {
-            case "founder": founders.append(row)
+            case "founder": initialMembers.append(row)
             case "peer": peers.append(row)
             default: return nil
             }
@@ -64,7 +64,8 @@ package struct StoredIdentity: Equatable, Sendable {
             [
                 "martlet 1", "member \(identity.memberID.idText)",
                 "cluster \(identity.clusterID.idText)",
-            ] + founders.map { Self.line("founder", $0) } + peers.map { Self.line("peer", $0) }
+            ] + initialMembers.map { Self.line("founder", $0) }
+            + peers.map { Self.line("peer", $0) }
         return lines.map { $0 + "\n" }.joined()
     }
 

@@ -33,7 +33,7 @@ package final class HostedMember: @unchecked Sendable {
         output: any ReplicaOutput
     ) throws(StorageError) {
         var settings = settings
-        settings.isUnconfirmedFounder = settings.founders.count > 1 && store.isBlank
+        settings.isUnconfirmedFounder = settings.initialMembers.count > 1 && store.isBlank
         #if SIMULATION
             if ServerBug.foundsUnasked.isPlanted { settings.isUnconfirmedFounder = false }
         #endif

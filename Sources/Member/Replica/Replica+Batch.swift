@@ -380,7 +380,7 @@ extension Replica {
             try MetaTable(connection: connection).set(
                 .clusterID, to: Int64(bitPattern: settings.identity.clusterID))
             let table = MemberTable(connection: connection)
-            for founder in settings.founders {
+            for founder in settings.initialMembers {
                 try table.set(founder.id == settings.member.id ? settings.member : founder)
             }
         }

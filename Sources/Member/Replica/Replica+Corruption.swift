@@ -71,11 +71,11 @@ extension Replica {
 
     /// Who may have a good copy: the leader first, then the others, for the leader's may be damaged too.
     ///
-    /// A member that could not read who the members are asks the leader, and the founders: without it there may be no
-    /// leader. The leader may have joined later than either.
+    /// A member that could not read who the members are asks the leader and the initial members, because without it
+    /// there may be no leader. The leader may have joined later than either.
     private var repairSources: [UInt64] {
         let known = node.membership.members.map(\.rawValue)
-        let others = (known.isEmpty ? settings.founders.map(\.id) : known).filter {
+        let others = (known.isEmpty ? settings.initialMembers.map(\.id) : known).filter {
             $0 != settings.identity.memberID
         }
         guard let leader = node.leader?.rawValue, leader != settings.identity.memberID else {

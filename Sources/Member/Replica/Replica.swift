@@ -213,7 +213,7 @@ package final class Replica {
         guarded { () throws(StorageError) in try perform(node.step(.received(message))) }
     }
 
-    /// A quorum of founders is known: this one may take part.
+    /// A quorum of initial members is known: this one may take part.
     package func confirmed() { isHeldBack = false }
 
     /// The log has saved everything up to a ticket.

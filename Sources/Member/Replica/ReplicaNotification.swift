@@ -25,7 +25,7 @@ package enum ReplicaNotification: Sendable {
     case forwardReady
     case forwardLost(UInt64)
     case forwardRefused([UInt64])
-    /// The other founders are founding too.
+    /// The other initial members are founding too.
     case confirmed
     /// Reading found something of the database damaged.
     case damaged(StorageError)

@@ -41,7 +41,7 @@ package struct ReplicaSettings: Sendable {
     /// started with `--martlet-members`.
     package var organisesItself = false
     /// All members of a cluster that begins; the first leader writes them down.
-    package var founders: [MemberRow]
+    package var initialMembers: [MemberRow]
 
     package init(
         identity: Identity, executor: ExecutorSettings = ExecutorSettings(),
@@ -54,7 +54,7 @@ package struct ReplicaSettings: Sendable {
         appendBytesMax: Int = Raft.Limits().appendBytesMax,
         requestTimeoutMilliseconds: UInt64 = 7000, seed: UInt64 = 0, incarnation: UInt64 = 0,
         member: MemberRow, isUnconfirmedFounder: Bool = false, promotesLearners: Bool = false,
-        founders: [MemberRow] = []
+        initialMembers: [MemberRow] = []
     ) {
         self.identity = identity
         self.executor = executor
@@ -74,7 +74,7 @@ package struct ReplicaSettings: Sendable {
         self.member = member
         self.isUnconfirmedFounder = isUnconfirmedFounder
         self.promotesLearners = promotesLearners
-        self.founders = founders
+        self.initialMembers = initialMembers
     }
     #if SIMULATION
         /// Acts as the first release did when it leads (`Schema.actAsFirstRelease`).

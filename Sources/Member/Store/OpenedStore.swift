@@ -176,7 +176,7 @@ package struct OpenedStore {
         // Else the first checkpoint would fail on it, minutes after each start.
         try pages.renewUnreadableSlot()
         let own = MemberID(settings.identity.memberID)
-        var restored = Restored(membership: try membership(settings.founders))
+        var restored = Restored(membership: try membership(settings.initialMembers))
         let vote = recovered.hardState.vote
         restored.hardState = HardState(
             term: Term(recovered.hardState.term), vote: vote == 0 ? nil : MemberID(vote),
@@ -228,8 +228,8 @@ package struct OpenedStore {
     /// Who takes part as of what is applied: as the table says, once there is one.
     ///
     /// Nobody, if the table is damaged: the member then votes for nobody but listens, until it is repaired.
-    private func membership(_ founders: [MemberRow]) throws(StorageError) -> Membership {
-        guard pages.committedState.pageCount > 0 else { return Membership(founders) }
+    private func membership(_ initialMembers: [MemberRow]) throws(StorageError) -> Membership {
+        guard pages.committedState.pageCount > 0 else { return Membership(initialMembers) }
         do throws(StorageError) {
             return try LoopStore(pages: pages) { _ in }.read { (reader, _) throws(StorageError) in
                 Membership(try MemberTable(connection: reader.connection).all())

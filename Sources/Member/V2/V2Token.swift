@@ -5,7 +5,7 @@
 
 internal import Etcd
 
-/// The name of a directory that nobody can guess; founders register in it.
+/// The name of a directory that nobody can guess; initial members register in it.
 package struct V2Token: Hashable, Sendable {
     private let name: [UInt8]
 

@@ -101,7 +101,7 @@ struct Bootstrapper {
             told = plan
             switch plan {
             case .found(let identity, let members):
-                return StoredIdentity(identity, founders: members)
+                return StoredIdentity(identity, initialMembers: members)
             case .join(let identity, let members): return StoredIdentity(identity, peers: members)
             // However long it takes until somebody leads: a voter that joins must have the newest members.
             case .askAgain: pause()
@@ -187,8 +187,8 @@ extension Configuration {
     func beginsAnew(
         _ stored: StoredIdentity, _ directory: DataDirectory
     ) throws(StorageError) -> Bool {
-        guard !stored.founders.isEmpty else { return false }
-        let isCorrected = initialCluster.count > 1 && stored.founders != foundingMembers
+        guard !stored.initialMembers.isEmpty else { return false }
+        let isCorrected = initialCluster.count > 1 && stored.initialMembers != foundingMembers
         if initialClusterState == .new, !isCorrected, try !directory.wasRefused() { return false }
         return try !directory.hasData()
     }

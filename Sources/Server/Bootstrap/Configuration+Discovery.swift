@@ -19,7 +19,8 @@ extension Configuration {
         guard discovery.isOn else { return }
         if let stored = try memberKept(in: directory) {
             // The records may have called this member's host by another name than its flags do.
-            for row in stored.founders + stored.peers where row.id == stored.identity.memberID {
+            for row in stored.initialMembers + stored.peers where row.id == stored.identity.memberID
+            {
                 initialAdvertisePeerURLs = row.peerURLs.compactMap { EndpointURL(valid: $0) }
             }
             return
@@ -45,7 +46,7 @@ extension Configuration {
         in directory: DataDirectory, _ logger: Logger
     ) throws(NodeError) {
         let settings = discovery.registry
-        let founders: [InitialMember]
+        let initialMembers: [InitialMember]
         do throws(RegistryError) {
             let registry: any DiscoveryRegistry =
                 if let url = settings.url {
@@ -53,29 +54,29 @@ extension Configuration {
                 } else {
                     try V3DiscoveryRegistry(settings)
                 }
-            founders = try RegistrySession(
+            initialMembers = try RegistrySession(
                 configuration: self, registry: registry, logger: logger
-            ).founders()
+            ).initialMembers()
         } catch {
             throw .registry(error)
         }
-        let names = founders.map {
+        let names = initialMembers.map {
             "\($0.name)=\($0.peerURLs.map(\.description).joined(separator: ","))"
         }
         logger.info(
             "discovered the initial members of the cluster",
             metadata: ["members": "\(names.joined(separator: ","))"])
-        let isFounder = founders.contains { $0.name == name && isOwn($0.peerURLs) }
+        let isFounder = initialMembers.contains { $0.name == name && isOwn($0.peerURLs) }
         // Once others have said that its data is gone, a founder can only join, too.
         let isLost = try ServerNode.storing(in: directory) { () throws(StorageError) in
             try directory.wasRefused()
         }
         guard !isFounder || isLost && settings.fallback == .join else {
-            initialCluster = founders
+            initialCluster = initialMembers
             return try checkFound()
         }
         guard settings.fallback == .join else { throw .registry(.full) }
-        martletMembers = MemberSeeds(at: founders.flatMap(\.peerURLs))
+        martletMembers = MemberSeeds(at: initialMembers.flatMap(\.peerURLs))
     }
 
     private func isOwn(_ urls: [EndpointURL]) -> Bool { Set(urls) == Set(initialAdvertisePeerURLs) }

@@ -45,7 +45,7 @@ enum RegistryFault: Error {
     }
 }
 
-/// Finds the founders of this member's cluster.
+/// Finds the initial members of this member's cluster.
 struct RegistrySession {
     let configuration: Configuration
     let registry: any DiscoveryRegistry
@@ -55,8 +55,8 @@ struct RegistrySession {
     private static let pauseNanoseconds: UInt64 = 500_000_000
     private static let reportNanoseconds: UInt64 = 5_000_000_000
 
-    /// The founders, this member among them unless it came too late; blocks until there are as many as the token says.
-    func founders() throws(RegistryError) -> [InitialMember] {
+    /// The initial members, which include this one unless it came too late; blocks until all have registered.
+    func initialMembers() throws(RegistryError) -> [InitialMember] {
         let own = configuration.ownRegistration
         var hasRegistered = false
         var nextReport: UInt64 = 0

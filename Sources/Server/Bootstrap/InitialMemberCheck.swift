@@ -28,7 +28,7 @@ final class InitialMemberCheck: @unchecked Sendable {
     private var etcdURL: EndpointURL?
     private var thread: SystemThread?
 
-    /// The pause after a round: short while founders start together, long once somebody has to come first.
+    /// The pause after a round: short while initial members start together, long once somebody has to come first.
     ///
     /// Each question costs both sides a handshake of TLS.
     static func pauseNanoseconds(after elapsed: UInt64) -> UInt64 {
@@ -71,7 +71,7 @@ final class InitialMemberCheck: @unchecked Sendable {
 
     /// True once this member may vote; false when the node stops before.
     private func run() throws(BootstrapError) -> Bool {
-        let others = stored.founders.filter { $0.id != stored.identity.memberID }
+        let others = stored.initialMembers.filter { $0.id != stored.identity.memberID }
         let began = MonotonicClock.nanoseconds
         var reported = began
         while true {
@@ -112,7 +112,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         }
         logger.warning(
             "waiting for the other initial members: a quorum of them must also be running without data",
-            metadata: ["found": "\(agreeing)", "needed": "\(stored.founders.count / 2)"])
+            metadata: ["found": "\(agreeing)", "needed": "\(stored.initialMembers.count / 2)"])
     }
 
     private func ask(_ other: MemberRow) -> BootstrapVerdict {

@@ -1,10 +1,10 @@
-// DiscoveryEndpoints.swift: a discovery service for founders of other clusters, on the client port.
+// DiscoveryEndpoints.swift: a discovery service for initial members of other clusters, on the client port.
 // Belongs here: which requests it takes, and its bounds. Never here: keys and watches of API v2 (V2Exchange.swift).
 // Source: the public service's protocol: GET /new?size=3 answers with the URL of a token; below it are _config/size and
 // one key a member. They lie in the tree of API v2, in /_etcd/registry, as there.
 //
 // Whoever knows a token may read and add below it; nobody may change or remove, and nothing else can be reached. Where
-// users are checked, a new token takes one; founders have none to show.
+// users are checked, a new token takes one; initial members have none to show.
 
 internal import Calls
 internal import Etcd

@@ -31,7 +31,7 @@ final class MembershipLog: Sendable {
         self.logger = logger
         rejoins = !configuration.martletMembers.isEmpty
         // Peers connect before the database lists them.
-        names.record(stored.founders + stored.peers)
+        names.record(stored.initialMembers + stored.peers)
     }
 
     /// Logs how these members differ from those of the previous call, if they do.

@@ -13,7 +13,7 @@ enum NodeError: Error, CustomStringConvertible {
     case configuration(ConfigurationError)
     /// DNS does not name the members.
     case discovery(DiscoveryError)
-    /// A discovery service does not name the founders.
+    /// A discovery service does not name the initial members.
     case registry(RegistryError)
     /// The data of an etcd member can't be taken over.
     case takeover(OfflineError)

@@ -95,7 +95,9 @@ final class ServerNode {
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, beginning, logger)
         let stored = try ServerNode.claim(configuration, directory, beginning, client, logger)
-        (identity, hasCompany) = (stored.identity, stored.founders.count + stored.peers.count > 1)
+        (identity, hasCompany) = (
+            stored.identity, stored.initialMembers.count + stored.peers.count > 1
+        )
         metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
         let settings = ServerNode.settings(configuration, stored, group)
@@ -382,7 +384,7 @@ final class ServerNode {
                 id: stored.identity.memberID, name: configuration.name,
                 peerURLs: configuration.initialAdvertisePeerURLs.map(\.description),
                 clientURLs: configuration.advertiseClientURLs.map(\.description), role: .voter))
-        settings.founders = stored.founders
+        settings.initialMembers = stored.initialMembers
         settings.promotesLearners = configuration.autoPromote
         settings.organisesItself = configuration.letsMembersJoin
         settings.executor.minimumLeaseTTL = configuration.minimumLeaseTTLSeconds

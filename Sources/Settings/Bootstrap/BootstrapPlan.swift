@@ -9,7 +9,7 @@ package import Storage
 
 /// What a member without data does at its start.
 package enum BootstrapPlan: Equatable, Sendable {
-    /// Begin a cluster with these members; all founders compute the same list.
+    /// Begin a cluster with these members; all initial members compute the same list.
     case found(Identity, members: [MemberRow])
     /// Take the place of a member that was added and never started.
     case join(Identity, members: [MemberRow])

@@ -11,7 +11,7 @@ package struct DiscoverySettings: Equatable, Sendable {
     package var domain = ""
     /// What the names of the services end in, where several clusters share the domain; empty for nothing.
     var suffix = ""
-    /// The service at which founders register.
+    /// The service at which initial members register.
     package var registry = RegistrySettings()
 
     /// Whether somebody else names the members.

@@ -26,7 +26,7 @@ package enum RegistryError: Error, Equatable, CustomStringConvertible {
     /// There is no such token, or its time is over.
     case unknownToken(String)
     case badSize(String)
-    /// The cluster has its founders without this member.
+    /// The cluster has its initial members without this member.
     case full
     /// What a member registered can't be read.
     case malformed(Registration)
@@ -70,7 +70,7 @@ package enum InitialMemberList: Equatable, Sendable {
     /// These found the cluster.
     case complete([InitialMember])
 
-    /// Finds the founders: the first ones that registered.
+    /// Finds the initial members: the first ones that registered.
     package init(_ registrations: [Registration], size: Int) throws(RegistryError) {
         let first = registrations.sorted { ($0.order, $0.id) < ($1.order, $1.id) }.prefix(size)
         guard first.count == size else {

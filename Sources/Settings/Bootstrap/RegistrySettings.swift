@@ -1,18 +1,18 @@
-// RegistrySettings.swift: the discovery service at which the founders of a cluster find each other.
+// RegistrySettings.swift: the discovery service at which the initial members of a cluster find each other.
 // Belongs here: the settings, and what must hold between them. Never here: asking (Server/Runtime/DiscoveryRegistry…),
 // what its lists mean (InitialMemberList.swift).
 // Source: etcd's --discovery (API v2) and --discovery-endpoints with --discovery-token (API v3).
 
 package import Etcd
 
-/// Where founders register, and what a member does that comes too late.
+/// Where initial members register, and what a member does that comes too late.
 package struct RegistrySettings: Equatable, Sendable {
     /// What becomes of a start whose cluster is complete without this member.
     package enum Fallback: String, CaseIterable, Sendable {
         case exit
         /// etcd 3.5 became a proxy; there is none, so this ends the start as well.
         case proxy
-        /// A value of ours: it asks the founders for a place.
+        /// A value of ours: it asks the initial members for a place.
         case join
     }
 
@@ -33,10 +33,10 @@ package struct RegistrySettings: Equatable, Sendable {
     package var user = ""
     package var password = ""
 
-    /// Whether founders register anywhere.
+    /// Whether initial members register anywhere.
     package var isOn: Bool { url != nil || !endpoints.isEmpty }
 
-    /// What etcd takes for the cluster's token: part of all ids, so founders may write the URL differently.
+    /// What etcd takes for the cluster's token: part of all ids, so initial members may write the URL differently.
     var clusterToken: String { url?.description ?? token }
 
     /// Checks what was given together.

@@ -117,7 +117,7 @@ import TestSupport
         ).claim()
     }
 
-    // Without this, it waits for other founders for ever, whatever its flags say.
+    // Without this, it waits for other initial members for ever, whatever its flags say.
     @Test("bootstrap: a founder that came to nothing does as it is told later, one with data not")
     func founderBeginsAnew() throws {
         let disk = FaultyDisk()
@@ -129,7 +129,7 @@ import TestSupport
         // Then the right one counts, but not settings that name nobody else, as those without the flag do
         #expect(try claim("new", in: directory, cluster: "b=http://b:1") == stuck)
         let founder = try claim("new", in: directory)
-        #expect(Set(founder.founders.flatMap(\.peerURLs)) == ["http://a:1", "http://b:1"])
+        #expect(Set(founder.initialMembers.flatMap(\.peerURLs)) == ["http://a:1", "http://b:1"])
         #expect(founder.identity.clusterID != stuck.identity.clusterID)
         let joined = try claim("existing", in: directory, ask: Cluster().answer)
         #expect(joined.identity == Identity(clusterID: 0xc1, memberID: 7))

@@ -1,5 +1,5 @@
 // StartTests.swift: what a node that can't start, or stops before it has, leaves and waits for.
-// Belongs here: whole nodes and founders that never come to serve. Never here: decisions (BootstrapPlanTests).
+// Belongs here: whole nodes and initial members that never come to serve. Never here: decisions (BootstrapPlanTests).
 
 import Calls
 import Foundation
@@ -150,7 +150,7 @@ import Transport
     func founder() throws {
         // Given others who take connections and say nothing
         let silent = try #require(SilentPort())
-        let founders = (1...5).map { id in
+        let initialMembers = (1...5).map { id in
             MemberRow(
                 id: id, name: "m\(id)", peerURLs: ["http://127.0.0.1:\(silent.number)"],
                 clientURLs: [], role: .voter)
@@ -159,7 +159,8 @@ import Transport
         var client = BootstrapClient(name: "m1", group: group, tls: nil, logger: Self.logger)
         client.answerSeconds = 120
         let check = InitialMemberCheck(
-            StoredIdentity(Identity(clusterID: 9, memberID: 1), founders: founders), client: client,
+            StoredIdentity(Identity(clusterID: 9, memberID: 1), initialMembers: initialMembers),
+            client: client,
             directory: try DataDirectory(path: "data", disk: FaultyDisk()), logger: Self.logger)
         check.start(confirmed: {}, failed: {})
         usleep(100_000)

@@ -217,7 +217,8 @@ private final class FakeNames: NameService {
         let directory = try DataDirectory(path: "data", disk: FaultyDisk())
         let row = MemberRow(
             id: 2, name: "n2", peerURLs: ["http://b.x.y:2380"], clientURLs: [], role: .voter)
-        try directory.found(StoredIdentity(Identity(clusterID: 5, memberID: 2), founders: [row]))
+        try directory.found(
+            StoredIdentity(Identity(clusterID: 5, memberID: 2), initialMembers: [row]))
         let names = FakeNames([:])
         let configuration = try start(settings(), in: directory, names)
         #expect(names.questions.isEmpty)

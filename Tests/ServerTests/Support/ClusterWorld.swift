@@ -48,7 +48,7 @@ final class ClusterWorld {
         disks = []
         for _ in 0..<count { try addDisk() }
         ids = (0..<count).map(Self.id)
-        for place in 0..<count { try start(place, founders: count) }
+        for place in 0..<count { try start(place, initialMembers: count) }
     }
 
     private func addDisk() throws {
@@ -57,13 +57,13 @@ final class ClusterWorld {
         disks.append(disk)
     }
 
-    /// Opens a member's store and lets it run; `founders` of 0 is one that is about to join.
-    func start(_ place: Int, founders: Int) throws {
+    /// Opens a member's store and lets it run; `initial members` of 0 is one that is about to join.
+    func start(_ place: Int, initialMembers: Int) throws {
         starts += 1
         let rig = try ReplicaRig(
             disk: disks[place], now: now, seed: UInt64(place + 1 + 100 * starts),
             identity: Identity(clusterID: 0xc1, memberID: ids[place]),
-            founders: (0..<founders).map { Self.row($0) }
+            initialMembers: (0..<initialMembers).map { Self.row($0) }
         ) { settings in
             settings.member = Self.row(place)
             settings.member.id = self.ids[place]
@@ -91,7 +91,7 @@ final class ClusterWorld {
         rigs.append(nil)
         ids.append(id)
         try addDisk()
-        try start(rigs.count - 1, founders: 0)
+        try start(rigs.count - 1, initialMembers: 0)
         return rigs.count - 1
     }
 

@@ -189,12 +189,12 @@ final class ReplicaRig {
     /// Opens the directory; `start` begins.
     ///
     /// - Parameters:
-    ///   - founders: the members of a new cluster; this member alone if none are given.
+    ///   - initial members: the members of a new cluster; this member alone if none are given.
     ///   - retainedBytes: about as much of the log stays behind checkpoints.
     ///   - options: of the page store.
     init(
         disk: FaultyDisk, now: UInt64 = 1000, seed: UInt64 = 7,
-        identity: Identity = ReplicaRig.identity, founders: [MemberRow]? = nil,
+        identity: Identity = ReplicaRig.identity, initialMembers: [MemberRow]? = nil,
         segmentBytes: Int = Storage.LogLimits.segmentBytes, retainedBytes: Int = 0,
         options: PageStoreOptions = PageStoreOptions(),
         _ adjust: (inout ReplicaSettings) -> Void = { _ in }
@@ -209,7 +209,7 @@ final class ReplicaRig {
             identity: identity,
             member: MemberRow(
                 id: identity.memberID, name: "m", peerURLs: [], clientURLs: [], role: .voter))
-        settings.founders = founders ?? [settings.member]
+        settings.initialMembers = initialMembers ?? [settings.member]
         settings.seed = seed
         settings.incarnation = seed &* 0x9E37_79B9_7F4A_7C15 ^ identity.memberID
         adjust(&settings)
@@ -266,7 +266,7 @@ final class ReplicaRig {
     // MARK: the threads' part
 
     func start() {
-        // Tests begin with founders that have found each other.
+        // Tests begin with initial members that have found each other.
         replica.confirmed()
         member.start(on: host)
     }

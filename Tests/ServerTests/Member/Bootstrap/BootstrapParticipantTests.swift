@@ -97,14 +97,17 @@ import Testing
         let (first, second): ([UInt64], [UInt64]) = ([1, 2, 3], [3, 4, 5])
         for orders in [[first, second], [second, first]] {
             var members = (1...5).map { seat($0) }
-            for founders in orders {
-                for id in founders {
-                    let order = order(for: id, founders[0], founders[1], founders[2])
+            for initialMembers in orders {
+                for id in initialMembers {
+                    let order = order(
+                        for: id, initialMembers[0], initialMembers[1], initialMembers[2])
                     _ = members[Int(id) - 1].take(order)
                 }
             }
-            let complete = [first, second].filter { founders in
-                founders.allSatisfy { members[Int($0) - 1].order?.members.map(\.id) == founders }
+            let complete = [first, second].filter { initialMembers in
+                initialMembers.allSatisfy {
+                    members[Int($0) - 1].order?.members.map(\.id) == initialMembers
+                }
             }
             #expect(complete.count == 1)
         }
@@ -115,7 +118,7 @@ import Testing
             answers.enumerated().map { (place: "p\($0.offset)", answer: $0.element) }, token: "t")
     }
 
-    /// The places that get orders, each for the seat that is there and for all founders.
+    /// The places that get orders, each for the seat that is there and for all initial members.
     private func ordered(_ answers: [ParticipantResponse]) -> [Int]? {
         guard case .order(let letters) = step(answers) else { return nil }
         for letter in letters {
@@ -183,7 +186,7 @@ import Testing
         #expect(JoinGate(.closed, seal: []).refusal(question, .joinQuestion, now: now) != nil)
     }
 
-    @Test("founder check: founders by order begin only when all of them have it")
+    @Test("initial members start only when all of them have the bootstrap request")
     func all() {
         #expect(BootstrapVerdict.isEnough([.agrees, .none]))
         #expect(!BootstrapVerdict.isEnough([.agrees, .none], needsAll: true))

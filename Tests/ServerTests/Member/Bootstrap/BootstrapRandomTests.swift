@@ -16,7 +16,7 @@ private struct Town {
         var seat: BootstrapParticipant
         /// The order on its disk.
         var order: [UInt64]?
-        /// It votes: all founders were with it.
+        /// It votes: all initial members were with it.
         var votes = false
     }
 
@@ -31,10 +31,10 @@ private struct Town {
     var letters: [Letter] = []
     /// Each two of them share a member.
     let sets: [[Int]] = [[0, 1, 2], [2, 3, 4], [0, 2, 4], [0, 1, 2, 3, 4]]
-    /// Clusters that a majority of their founders has begun.
+    /// Clusters that a majority of their initial members has begun.
     var begun: Set<[UInt64]> = []
 
-    /// The ids that the members get as founders.
+    /// The ids that the members get as initial members.
     static let ids = (0..<5).map { place in
         ClusterIdentity.memberID(
             peerURLs: [EndpointURL(scheme: .http, host: "n\(place)", port: 1)], token: "")
@@ -69,10 +69,10 @@ private struct Town {
     }
 
     /// One round of "martlet found".
-    mutating func command(_ founders: [Int]) {
-        let answers = founders.map { (place: "\($0)", answer: chance(15) ? nil : answer($0)) }
+    mutating func command(_ initialMembers: [Int]) {
+        let answers = initialMembers.map { (place: "\($0)", answer: chance(15) ? nil : answer($0)) }
         guard case .order(let orders) = BootstrapStep(answers, token: "") else { return }
-        letters += orders.map { Letter(member: founders[$0.place], order: $0.order) }
+        letters += orders.map { Letter(member: initialMembers[$0.place], order: $0.order) }
     }
 
     mutating func deliver() {

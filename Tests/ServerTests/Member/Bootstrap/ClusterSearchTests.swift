@@ -41,7 +41,7 @@ import Testing
         #expect(member.isFounder)
         let stored = try #require(try directory.identity())
         #expect(stored.identity.memberID == 1)
-        #expect(stored.founders.map(\.id) == [1, 2])
+        #expect(stored.initialMembers.map(\.id) == [1, 2])
         #expect(try search(directory) == nil)
     }
 

@@ -99,7 +99,7 @@ import Testing
         #expect(cluster.ask(next, .put("u", "2")) == .failure(EtcdError.userNameEmpty.status))
         let command = AuthCommand.revokeRole(AuthUserRoleRequest(user: "u", role: "r"))
         #expect(isAnswered(cluster.ask(next, .auth(command), by: user("root"))))
-        try cluster.start(leader, founders: 3)
+        try cluster.start(leader, initialMembers: 3)
         cluster.run(milliseconds: 2000)
         #expect(
             cluster.ask(leader, .put("u", "3"), by: user("u"))
@@ -145,7 +145,7 @@ import Testing
         // It has its full time again: who used it when, the new leader can't know.
         cluster.run(milliseconds: 9000)
         #expect(try logins(cluster, next) == 1)
-        try cluster.start(leader, founders: 3)
+        try cluster.start(leader, initialMembers: 3)
         cluster.run(milliseconds: 5000)
         for place in 0..<3 { #expect(try logins(cluster, place) == 0) }
         expectEqual(cluster)

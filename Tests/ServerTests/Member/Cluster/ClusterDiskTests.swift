@@ -45,7 +45,7 @@ import TestSupport
         cluster.writeMilliseconds[leader] = 3000
         #expect(put("a"))
         #expect(isSteady)
-        try cluster.start(away, founders: 3)
+        try cluster.start(away, initialMembers: 3)
         cluster.run(milliseconds: 1000)
         #expect(put("b"))
         #expect(cluster.awaitLeader(not: leader) != nil)
@@ -71,7 +71,7 @@ import TestSupport
         let place = (leader + 1) % 3
         while try !cluster[place].checkpointStep(pages: 1024) { cluster.settle() }
         cluster.kill(place, .everything)
-        try cluster.start(place, founders: 3)
+        try cluster.start(place, initialMembers: 3)
         cluster.run(milliseconds: 500)
         let follower = cluster[place]
         var signs: [[UInt8]] = []
@@ -154,7 +154,7 @@ import TestSupport
         #expect(cluster[leader].status.alarmKinds == 1 << 1)
         _ = cluster.ask(leader, .delete("a"))
         #expect(try cluster[leader].content().keys.keys.sorted() == ["b"])
-        try cluster.start(away, founders: 3)
+        try cluster.start(away, initialMembers: 3)
         cluster.run(milliseconds: 2000)
         #expect(put("c"))
         #expect(cluster[leader].status.alarmKinds == 0)

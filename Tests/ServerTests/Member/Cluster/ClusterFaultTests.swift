@@ -37,7 +37,7 @@ import Transport
         cluster.run(milliseconds: 300)
         cluster.kill(2)
         for place in 0..<2 { try cluster.lose(place) }
-        for place in 0..<2 { try cluster.start(place, founders: 3) }
+        for place in 0..<2 { try cluster.start(place, initialMembers: 3) }
         _ = try #require(cluster.awaitLeader())
         #expect(cluster.ask(0, .put("new", "1")) != nil)
         // In a term that the third has never seen, they would win any election.
@@ -46,7 +46,7 @@ import Transport
             _ = cluster.ask(1, .moveLeader(to: ClusterWorld.id(0)))
         }
         cluster.run(milliseconds: 300)
-        try cluster.start(2, founders: 3)
+        try cluster.start(2, initialMembers: 3)
         cluster.run(milliseconds: 5000)
         #expect(try cluster[2].content().keys.keys.sorted() == ["old"])
         #expect(try cluster[0].content().keys.keys.sorted() == ["new"])
@@ -203,13 +203,13 @@ import Transport
         }
         // A member that starts anew holds no applied entries in memory.
         for place in 0..<3 where place != behind { cluster.kill(place) }
-        for place in 0..<3 where place != behind { try cluster.start(place, founders: 3) }
+        for place in 0..<3 where place != behind { try cluster.start(place, initialMembers: 3) }
         let next = try #require(cluster.awaitLeader())
         cluster.run(milliseconds: 300)
         let first = cluster[next].log.firstIndex
         while try !cluster[next].checkpointStep(pages: 1024) { cluster.settle() }
         #expect(cluster[next].log.firstIndex > first)
-        try cluster.start(behind, founders: 3)
+        try cluster.start(behind, initialMembers: 3)
         cluster.run(milliseconds: 1000)
         #expect(cluster.snapshotFetches.contains { $0.member == behind })
         #expect(cluster[next].replica.failure == nil)
@@ -234,13 +234,13 @@ import Transport
         }
         // A member that starts anew holds no applied entries in memory.
         for place in others { cluster.kill(place) }
-        for place in others { try cluster.start(place, founders: 3) }
+        for place in others { try cluster.start(place, initialMembers: 3) }
         let next = try #require(cluster.awaitLeader())
         cluster.run(milliseconds: 300)
         for offset in stride(from: 1024, to: ends[next], by: 100) {
             cluster.disk(of: next).flipBit(path, offset: offset)
         }
-        try cluster.start(behind, founders: 3)
+        try cluster.start(behind, initialMembers: 3)
         cluster.run(milliseconds: 1000)
         #expect(cluster.snapshotFetches.contains { $0.member == behind })
         #expect(cluster[next].replica.failure == nil)
@@ -379,7 +379,7 @@ import Transport
         cluster.kill(late)
         // When it starts with another URL, and hears the leader but can't speak to it
         cluster.advertise(late, "http://127.0.0.1:9999")
-        try cluster.start(late, founders: 3)
+        try cluster.start(late, initialMembers: 3)
         cluster.refusesRequests = true
         cluster.run(milliseconds: 9000)
         cluster.refusesRequests = false

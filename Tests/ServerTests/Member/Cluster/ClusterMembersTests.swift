@@ -240,7 +240,7 @@ import TestSupport
         cluster.kill(sick)
         let pages = cluster.disk(of: sick).contents("data/db").count / 4096
         for page in 1..<pages { cluster.disk(of: sick).flipBit("data/db", offset: page * 4096 + 9) }
-        try cluster.start(sick, founders: 3)
+        try cluster.start(sick, initialMembers: 3)
         cluster.run(milliseconds: 500)
         for number in 0..<50 { _ = cluster.ask(leader, .put("k\(number)", "new")) }
         cluster.run(milliseconds: 1500)
@@ -395,7 +395,7 @@ import TestSupport
         for page in 1..<pages {
             cluster.kill(sick, .everything)
             cluster.disk(of: sick).flipBit("data/db", offset: page * 4096 + 9)
-            try cluster.start(sick, founders: 3)
+            try cluster.start(sick, initialMembers: 3)
             cluster[sick].send(.subscribe(true))
             cluster.run(milliseconds: 500)
             _ = cluster.ask(leader, .put("after", "\(page)"))
@@ -422,7 +422,7 @@ import TestSupport
         cluster.kill(sick, .everything)
         let page = UInt32(cluster.disk(of: sick).contents("data/db").count / 4096 - 2)
         cluster.disk(of: sick).flipBit("data/db", offset: Int(page - 1) * 4096 + 9)
-        try cluster.start(sick, founders: 3)
+        try cluster.start(sick, initialMembers: 3)
         cluster.run(milliseconds: 500)
         #expect(cluster[sick].replica.damage == nil)
         let source = try cluster[sick].pages.openSnapshotSource(for: .nothing)

@@ -69,7 +69,7 @@ import TestSupport
             Issue.record("the new leader did not answer")
             return
         }
-        try cluster.start(leader, founders: 3)
+        try cluster.start(leader, initialMembers: 3)
         cluster.run(milliseconds: 2000)
         for place in 0..<3 {
             #expect(try cluster[place].content().keys.keys.sorted() == ["a", "b"])
@@ -428,7 +428,7 @@ import TestSupport
             }
         }
         for place in 0..<3 { cluster.kill(place) }
-        for place in 0..<3 { try cluster.start(place, founders: 3) }
+        for place in 0..<3 { try cluster.start(place, initialMembers: 3) }
         _ = try #require(cluster.awaitLeader())
         cluster.run(milliseconds: 500)
         for place in 0..<3 { #expect(try cluster[place].content().keys.count == 10) }

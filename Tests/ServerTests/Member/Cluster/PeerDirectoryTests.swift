@@ -33,8 +33,8 @@ import Testing
         #expect(joining.answer(to: BootstrapRequest(), by: Self.identity) == nil)
     }
 
-    // Of scenario elections with --short, seed 9300440: two of four founders have voted and are restarted. Without
-    // this, the other two wait for a quorum that founds, for ever.
+    // Of scenario elections with --short, seed 9300440: two of four initial members have voted and are restarted.
+    // Without this, the other two wait forever for a quorum to bootstrap.
     @Test("K10: initial members restarted after a vote count only once all respond")
     func undecided() throws {
         let founder = PeerDirectory(
@@ -146,7 +146,7 @@ import Testing
         }
         #expect(try Self.isRefused(2, by: directory))
         #expect(directory.answer(to: BootstrapRequest(memberID: 3), by: Self.identity) == nil)
-        // Once all founders have published their URLs the table tells, and nothing is noted any more.
+        // Once all initial members have published their URLs the table tells, and nothing is noted any more.
         let published = [1, 2, 3].map { (id: UInt64) -> MemberRow in
             var row = Self.row(id)
             row.clientURLs = ["http://127.0.0.1:\(12380 + id)"]

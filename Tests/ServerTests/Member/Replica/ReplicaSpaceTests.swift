@@ -62,7 +62,7 @@ private struct Follower {
         try ReplicaRig.prepareLog(disk, segmentBytes: 256 << 10)
         rig = try ReplicaRig(
             disk: disk, identity: Identity(clusterID: 0xc1, memberID: ClusterWorld.id(0)),
-            founders: (0..<3).map { ClusterWorld.row($0) })
+            initialMembers: (0..<3).map { ClusterWorld.row($0) })
         rig.start()
     }
 

@@ -12,7 +12,7 @@ import TestSupport
 @Suite struct DataDirectoryTests {
     private static let identity = StoredIdentity(
         Identity(clusterID: 0xfedc_ba98_7654_3210, memberID: .max),
-        founders: [
+        initialMembers: [
             MemberRow(
                 id: .max, name: "a b", peerURLs: ["http://10.0.0.1:2380", "http://10.0.0.2:2380"],
                 clientURLs: [], role: .voter)
@@ -45,7 +45,7 @@ import TestSupport
                 id: .max - UInt64($0), name: name, peerURLs: urls, clientURLs: [], role: .voter)
         }
         let identity = StoredIdentity(
-            Identity(clusterID: .max, memberID: .max), founders: members)
+            Identity(clusterID: .max, memberID: .max), initialMembers: members)
         let directory = try DataDirectory(path: "data", disk: FaultyDisk())
         try directory.found(identity)
         #expect(try directory.identity() == identity)
