@@ -87,8 +87,8 @@ public struct PlantedBug: Sendable {
                     "takeoverCountsLearners",
                 ], ["etcd"]
             ),
-            (["foundsUnasked"], ["founders"]),
-            (["foundsAlone", "lostIDKept", "silentRemoved"], ["organised"]),
+            (["foundsUnasked"], ["bootstrap"]),
+            (["foundsAlone", "lostIDKept", "silentRemoved"], ["automatic-membership"]),
             (["logSealedFirst"], ["rolling", "single"]),
             (["soleVoterUnsaved", "redoSkipsEntry"], ["single"]),
             (["newestDeletionCompacted"], ["compaction"]),

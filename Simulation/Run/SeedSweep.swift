@@ -27,7 +27,10 @@ struct SeedSweep {
         }
         var found: [(path: String, scenario: Scenario)] = []
         for path in paths {
-            guard let text = System.contents(path) else {
+            guard
+                let text = System.contents(path)
+                    ?? ScenarioParser.renamedFile(path).flatMap(System.contents)
+            else {
                 throw OptionError(description: "\(path): no such file, or it cannot be read")
             }
             let scenario = try ScenarioParser.parse(text, file: path)

@@ -41,6 +41,20 @@ public struct ScenarioParser {
         "move": "transfer", "rush": "concurrent-churn",
     ]
 
+    /// Aliases of the repository's scenario files, which saved replay commands use.
+    private static let fileAliases: [Substring: Substring] = [
+        "founders.txt": "bootstrap.txt", "organised.txt": "automatic-membership.txt",
+        "mending.txt": "repair.txt",
+    ]
+
+    /// The file for which `path` is an alias; nil if it is none.
+    package static func renamedFile(_ path: String) -> String? {
+        guard let name = path.split(separator: "/").last, let current = fileAliases[name] else {
+            return nil
+        }
+        return String(path.dropLast(name.count) + current)
+    }
+
     /// The documented name of a keyword, which may be an alias.
     static func keyword(_ word: Substring) -> String { aliases[word] ?? String(word) }
 

@@ -124,6 +124,13 @@ struct ScenarioParserTests {
         #expect(change.description == "faults=asymmetric,transfer:2")
     }
 
+    @Test("the former names of scenario files are aliases")
+    func fileAliases() {
+        #expect(ScenarioParser.renamedFile("a/b/founders.txt") == "a/b/bootstrap.txt")
+        #expect(ScenarioParser.renamedFile("mending.txt") == "repair.txt")
+        #expect(ScenarioParser.renamedFile("a/my-founders.txt") == nil)
+    }
+
     @Test("scenario: 0 is taken where it does no harm")
     func zero() throws {
         let scenario = try ScenarioParser.parse(

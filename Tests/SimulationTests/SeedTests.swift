@@ -13,12 +13,10 @@ enum ScenarioFiles {
         .appending(path: "Simulation/Scenarios")
 
     static let names = [
-        "ahead", "auth", "behind", "changes", "clients", "compaction", "corruption", "disk",
-        "elections",
-        "etcd", "founders", "kv",
-        "large", "lease", "members", "mending", "network", "organised", "processes", "quota",
-        "rolling",
-        "single", "slow", "snapshot", "v2", "watch",
+        "ahead", "auth", "automatic-membership", "behind", "bootstrap", "changes", "clients",
+        "compaction", "corruption", "disk", "elections", "etcd", "kv", "large", "lease", "members",
+        "network", "processes", "quota", "repair", "rolling", "single", "slow", "snapshot", "v2",
+        "watch",
     ]
 
     /// A scenario of the repository.
