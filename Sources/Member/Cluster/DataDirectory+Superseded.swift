@@ -47,9 +47,6 @@ extension DataDirectory {
         }
         try removeStore()
         try onDisk { () throws(DiskError) in
-            // The record of a migration belongs to the store that is given up.
-            try disk.remove("\(path)/takeover")
-            try disk.syncDirectory(path)
             try disk.remove(supersededPath)
             try disk.syncDirectory(path)
         }

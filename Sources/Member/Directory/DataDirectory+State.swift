@@ -25,8 +25,11 @@ extension DataDirectory {
         return try wasMigrated() ? .migrating : .none
     }
 
+    /// The file in which a migration records its state.
+    package var migrationPath: String { "\(path)/takeover" }
+
     /// Whether a migration has begun to build this store.
-    package func wasMigrated() throws(StorageError) -> Bool { try has("\(path)/takeover") }
+    package func wasMigrated() throws(StorageError) -> Bool { try has(migrationPath) }
 
     /// Marks a directory that is about to get an identity.
     package func markNew() throws(StorageError) {

@@ -28,7 +28,7 @@ package struct MigrationFiles: Sendable {
         self.directory = directory
     }
 
-    private var statePath: String { "\(path)/takeover" }
+    private var statePath: String { directory.migrationPath }
 
     /// Where a migration in layout 1 left etcd's files.
     var keptPath: String { "\(directory.root)/member.etcd" }
