@@ -132,7 +132,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
             ServiceManager.tell(reason.isAnotherStart || joinsAnew ? .startingAnew : .stopping)
             node.stop(startsAnew: reason.isAnotherStart)
             signals.forgetEnd()
-            loops = NodeLoops()
+            if joinsAnew || reason.isAnotherStart { loops = NodeLoops() }
             switch reason {
             case .node(.removed) where joinsAnew:
                 try ServerNode.storing(in: directory) { () throws(StorageError) in
