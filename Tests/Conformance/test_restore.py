@@ -167,7 +167,7 @@ def test_restore_finds_every_flipped_byte(snapshot: Path, tmp_path: Path) -> Non
         bad = bytearray(good)
         bad[place] ^= 1 << dice.randrange(8)
         damaged.write_bytes(bad)
-        refused("snapshot", "restore", damaged, f"--data-dir={tmp_path / 'd'}", saying="damaged|not an etcd")
+        refused("snapshot", "restore", damaged, f"--data-dir={tmp_path / 'd'}", saying="different checksum|not an etcd")
         assert not (tmp_path / "d").exists()
 
 
