@@ -73,12 +73,16 @@ let package = Package(
         .systemLibrary(name: "CMalloc", path: "Sources/CMalloc"),
         // statfs and fallocate. Part of the C library.
         .systemLibrary(name: "CFileSystem", path: "Sources/CFileSystem"),
-        // SRV records for --discovery-srv: getaddrinfo has addresses only. Part of the C library.
-        .systemLibrary(name: "CResolver", path: "Sources/CResolver"),
-        // Timers that can be put off without a wake-up. Part of the C library.
-        .systemLibrary(name: "CTimer", path: "Sources/CTimer"),
-        // Starting and confining the worker processes of SQL. Part of the C library.
-        .systemLibrary(name: "CProcess", path: "Sources/CProcess"),
+        // The next three wrap the C library. They are compiled, and their headers include no system header: Swift
+        // would otherwise attribute types such as `timespec` to whichever module it happened to load first.
+        // SRV records for --discovery-srv: getaddrinfo has addresses only.
+        .target(
+            name: "CResolver", path: "Sources/CResolver", linkerSettings: [.linkedLibrary("resolv")]
+        ),
+        // Timers that can be postponed without a wake-up.
+        .target(name: "CTimer", path: "Sources/CTimer"),
+        // Starting and confining the worker processes of SQL.
+        .target(name: "CProcess", path: "Sources/CProcess"),
         .target(name: "Raft", path: "Sources/Raft", swiftSettings: strict),
         .target(
             name: "Storage",

@@ -2,8 +2,6 @@
 // Belongs here: asking, and writing the answer down. Never here: the decision (StartDecision.swift).
 // Source: Rules.md K9, K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
-internal import CProcess
-internal import CTimer
 internal import Calls
 internal import Etcd
 internal import Glibc

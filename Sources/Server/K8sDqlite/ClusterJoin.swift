@@ -1,8 +1,6 @@
 // ClusterJoin.swift: a new node in the place of k8s-dqlite adds itself to the cluster that init.yaml names.
 // Belongs here: asking for a place, and whom. Never here: taking it (Bootstrapper.swift), as any member does.
 
-internal import CProcess
-internal import CTimer
 internal import Etcd
 internal import Glibc
 internal import Logging

@@ -1,8 +1,6 @@
 // LogTimestamp.swift: the wall clock as RFC 3339 text in UTC with milliseconds. Belongs here:
 // reading it, and the text. Never here: anything that decides by time.
 
-internal import CProcess
-internal import CTimer
 import Glibc
 
 /// A point of wall-clock time.

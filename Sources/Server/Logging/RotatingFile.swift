@@ -3,8 +3,6 @@
 // a line says. Owner: whoever made it guards it.
 
 import Glibc
-internal import CTimer
-internal import CProcess
 internal import Settings
 
 /// Why a file could not be opened.

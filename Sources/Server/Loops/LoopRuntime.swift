@@ -1,8 +1,6 @@
 // LoopRuntime.swift: binds the services of one event loop to NIO, Transport and the replica's inbox.
 // Belongs here: adapters. Never here: behaviour (RequestRouter, Endpoints, WatchHub).
 
-internal import CProcess
-internal import CTimer
 internal import Calls
 internal import DequeModule
 internal import Etcd

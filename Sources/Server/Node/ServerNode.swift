@@ -2,8 +2,6 @@
 // Belongs here: assembly. Never here: behaviour of any part.
 // Source: Architecture.md, "Threads".
 
-internal import CProcess
-internal import CTimer
 internal import Calls
 internal import Etcd
 internal import Glibc

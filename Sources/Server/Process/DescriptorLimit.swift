@@ -4,7 +4,6 @@
 // Source: getrlimit(2). The soft limit is 1,024 on most systems, for the sake of programs that use select(2); each
 // client takes a descriptor, and the log needs some when it prepares a segment.
 
-internal import CProcess
 internal import Glibc
 
 enum DescriptorLimit {

@@ -2,8 +2,6 @@
 // Belongs here: what `main` does. Never here: the node's parts (ServerNode.swift).
 // Source: etcd's flags: unknown flags and bad values end with status 2, --version with 0.
 
-internal import CProcess
-internal import CTimer
 internal import Etcd
 internal import Glibc
 internal import Logging

@@ -4,7 +4,6 @@
 // Source: sd_notify(3): one datagram to the socket in NOTIFY_SOCKET; etcd says READY=1, and Debian's unit of
 // etcd has Type=notify.
 
-internal import CResolver
 internal import Glibc
 internal import Logging
 

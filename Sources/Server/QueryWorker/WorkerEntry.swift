@@ -2,7 +2,6 @@
 // Belongs here: resource limits, exit statuses. Never here: executing SQL (WorkerMain.swift).
 // Source: setrlimit(2), proc_pid_oom_score_adj(5). The limits are in place before the first byte of a job is read.
 
-internal import CTimer
 internal import CProcess
 internal import Glibc
 internal import Query

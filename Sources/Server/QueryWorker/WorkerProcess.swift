@@ -2,7 +2,6 @@
 // Belongs here: killing and reaping it, explaining its exit. Never here: what it is told (WorkerSession.swift).
 // Invariant: its id is signalled only before it is reaped, so a reused id is never hit.
 
-internal import CResolver
 internal import Glibc
 internal import Query
 internal import Synchronization

@@ -3,7 +3,6 @@
 // An open descriptor stays executable after a package upgrade has replaced the file, and needs no /proc.
 
 internal import CProcess
-internal import CResolver
 internal import Glibc
 internal import Query
 internal import Synchronization

@@ -1,7 +1,6 @@
 // WorkerSocket.swift: one end of the socket between a member and a query worker.
 // Belongs here: blocking reads and writes. Never here: frames (WorkerProtocol.swift), closing the descriptor.
 
-internal import CResolver
 internal import Glibc
 internal import Query
 

@@ -43,7 +43,7 @@ package struct ServiceRecord: Equatable, Sendable {
     private init?(_ answer: [UInt8], _ index: Int32) throws(LookupFault) {
         var priority: UInt16 = 0
         var port: UInt16 = 0
-        var name = [UInt8](repeating: 0, count: Int(NS_MAXDNAME))
+        var name = [UInt8](repeating: 0, count: Int(MARTLET_DNS_NAME_BYTES))
         let result = martlet_srv_record(
             answer, Int32(clamping: answer.count), index, &priority, &port, &name)
         guard result >= 0 else { throw .malformed }

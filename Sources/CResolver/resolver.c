@@ -1,17 +1,15 @@
-// resolver.h: SRV records by the C library's resolver.
-// Belongs here: what Swift cannot express of it: macros, and structures with unions and bit fields.
-// Source: resolver(3), arpa/nameser.h; RFC 1035 section 4 for messages, RFC 2782 for SRV records.
-#pragma once
+// resolver.c: the calls behind resolver.h, which need macros, unions and bit fields.
+// Belongs here: what must be C. Source: resolver(3), arpa/nameser.h; RFC 1035 section 4, RFC 2782.
+#include "resolver.h"
+
 #include <arpa/nameser.h>
 #include <netdb.h>
 #include <resolv.h>
 #include <stdint.h>
 
-/// Asks the system's name servers for the SRV records of a name, in the domains that are searched too.
-///
-/// Blocks for as long as resolv.conf allows. Returns how many bytes of `answer` were filled, 0 if there are no such
-/// records, -1 if no name server had an answer.
-static inline int martlet_srv_query(const char *name, uint8_t *answer, int size) {
+_Static_assert(MARTLET_DNS_NAME_BYTES == NS_MAXDNAME, "the size of the name buffer");
+
+int martlet_srv_query(const char *name, uint8_t *answer, int size) {
     // A state of its own: the one that the thread shares with getaddrinfo stays as it is.
     struct __res_state state = {0};
     if (res_ninit(&state) != 0) { return -1; }
@@ -23,17 +21,13 @@ static inline int martlet_srv_query(const char *name, uint8_t *answer, int size)
     return error == HOST_NOT_FOUND || error == NO_DATA ? 0 : -1;
 }
 
-/// How many records a message answers with, of all types; -1 if it is cut or malformed.
-static inline int martlet_dns_answer_count(const uint8_t *message, int size) {
+int martlet_dns_answer_count(const uint8_t *message, int size) {
     ns_msg parsed;
     if (ns_initparse(message, size, &parsed) != 0 || ns_msg_getflag(parsed, ns_f_tc) != 0) { return -1; }
     return ns_msg_count(parsed, ns_s_an);
 }
 
-/// Reads one of the answers: 1 if it is an SRV record, 0 if it is another one, -1 if it is malformed.
-///
-/// `host` takes NS_MAXDNAME bytes, and ends in a NUL.
-static inline int martlet_srv_record(
+int martlet_srv_record(
     const uint8_t *message, int size, int index, uint16_t *priority, uint16_t *port, uint8_t *host) {
     ns_msg parsed;
     ns_rr record;

@@ -1,7 +1,7 @@
-// shim.h: starts a child process from an open executable, and lets that process confine itself.
-// Belongs here: what must be C. Never here: which limits apply (WorkerEntry.swift).
-// Source: vfork(2), execveat(2), close_range(2), prctl(2), getauxval(3).
-#pragma once
+// process.c: the system calls behind process.h.
+// Belongs here: what must be C. Source: vfork(2), execveat(2), close_range(2), prctl(2), getauxval(3).
+#include "process.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <link.h>
@@ -13,11 +13,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/// The path by which this program was executed.
-static inline const char *process_program_path(void) { return (const char *)getauxval(AT_EXECFN); }
+const char *process_program_path(void) { return (const char *)getauxval(AT_EXECFN); }
 
-/// The path of the dynamic loader if the program was started as its argument; otherwise null.
-static inline const char *process_explicit_loader(void) {
+const char *process_explicit_loader(void) {
   if (getauxval(AT_BASE) != 0) return 0;
   for (struct link_map *map = _r_debug.r_map; map; map = map->l_next) {
     if (map->l_addr == _r_debug.r_ldbase) return map->l_name;
@@ -25,8 +23,7 @@ static inline const char *process_explicit_loader(void) {
   return 0;
 }
 
-/// Opens an executable, which need not be readable, as a descriptor above the standard streams; -1 with errno.
-static inline int process_open_executable(const char *path) {
+int process_open_executable(const char *path) {
   // O_PATH, which has this name only with _GNU_SOURCE.
   int opened = open(path, __O_PATH | O_CLOEXEC);
   if (opened < 0 || opened > STDERR_FILENO) return opened;
@@ -35,12 +32,7 @@ static inline int process_open_executable(const char *path) {
   return moved;
 }
 
-/// Starts `executable` with `stream` as its descriptor 0 and no other; returns the process id, or -1 with errno.
-///
-/// Both descriptors must be above 1. posix_spawn cannot execute a descriptor, and fork would copy the page tables of
-/// a large process.
-__attribute__((noinline)) static pid_t process_spawn(int executable, int stream, char *const *arguments,
-                                                     char *const *environment) {
+int process_spawn(int executable, int stream, char *const *arguments, char *const *environment) {
   const int empty_path = 0x1000;  // AT_EMPTY_PATH
   const rlim_t closed_max = 1 << 20;
   struct rlimit files = {closed_max, closed_max};
@@ -66,10 +58,7 @@ __attribute__((noinline)) static pid_t process_spawn(int executable, int stream,
   return -1;
 }
 
-/// Names this process, and makes it die with the thread that started it, dump no core and gain no privileges.
-///
-/// Returns 0, or -1 with errno.
-static inline int process_confine(const char *name) {
+int process_confine(const char *name) {
   if (prctl(PR_SET_NAME, name, 0UL, 0UL, 0UL) != 0) return -1;
   if (prctl(PR_SET_PDEATHSIG, (unsigned long)SIGKILL, 0UL, 0UL, 0UL) != 0) return -1;
   if (prctl(PR_SET_DUMPABLE, 0UL, 0UL, 0UL, 0UL) != 0) return -1;
