@@ -62,8 +62,9 @@ package struct BootstrapParticipant: Sendable {
         }
         if let other = others.first(where: { $0.state == .running }) {
             return
-                "\(other.name) has the data of a cluster, which \(name) should join: start its other members. To "
-                + "bootstrap a new, empty cluster instead, empty the data directory of \(other.name)"
+                "\(other.name) has the data of a cluster, which \(name) should join: start its other members. Only "
+                + "if you want to discard that data and bootstrap a new, empty cluster, "
+                + "empty the data directory of \(other.name)"
         }
         let cluster = ClusterIdentity.clusterID(memberIDs: order.members.map(\.id))
         let other = others.first { $0.state == .founding && $0.clusterID != cluster }

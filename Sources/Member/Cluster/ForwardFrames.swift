@@ -53,7 +53,8 @@ package enum ForwardFrames {
     /// What is told in place of an answer that too many others are before; a small one stays as it is.
     package static func shortened(_ answer: ForwardedAnswer) -> ForwardedAnswer {
         guard answer.byteCount > smallAnswerBytesMax else { return answer }
-        return unsent(answer, "is one of too many queued for the forwarding member")
+        return unsent(
+            answer, "was dropped because too many responses are queued for the forwarding member")
     }
 
     private static func fitting(_ answer: ForwardedAnswer) -> ForwardedAnswer {

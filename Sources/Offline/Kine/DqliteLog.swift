@@ -73,7 +73,7 @@ struct DqliteLog {
         if open.isEmpty {
             guard snapshot > 0, (closed.last?.last ?? 0) <= snapshot else { return nil }
             return
-                "no entry follows the newest snapshot. Any missing open-N files hold the newest changes"
+                "no entry follows the newest snapshot. If open-N files were left out, the newest changes are missing"
         }
         guard open.count < Self.openCount else { return nil }
         return "of the \(Self.openCount) open-N files that a killed server leaves, \(open.count) "

@@ -64,8 +64,8 @@ struct K8sDqliteStart {
             guard settings.folder.initialAddress != nil else {
                 throw .refused(
                     """
-                    \(settings.directory) belongs to a node whose data is gone (\(directory.path)): restore it, or \
-                    remove everything except cluster.crt and cluster.key and write init.yaml
+                    \(settings.directory) belongs to a node whose data is gone (\(directory.path)): mount or move \
+                    back that directory, or remove everything except cluster.crt and cluster.key and write init.yaml
                     """)
             }
         } catch {
@@ -160,9 +160,9 @@ struct K8sDqliteStart {
         throw .refused(
             """
             the data in \(settings.directory) was already migrated, and \(directory.path), which holds all later \
-            writes, is gone: restore it. If other nodes are serving, remove everything here except cluster.crt and \
-            cluster.key, and write init.yaml. To continue with the old data, remove \(mark) and \(directory.path) \
-            on every node
+            writes, is gone: mount or move back that directory. If other nodes are serving, remove everything here \
+            except cluster.crt and cluster.key, and write init.yaml. To continue with the old data, remove \(mark) \
+            and \(directory.path) on every node
             """
         )
     }

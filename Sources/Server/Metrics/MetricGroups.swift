@@ -125,7 +125,7 @@ struct LeaseMetrics: Sendable {
 
     init(_ registry: inout MetricRegistry) {
         granted = registry.counter("etcd_debugging_lease_granted_total", "Leases granted.")
-        renewed = registry.counter("etcd_debugging_lease_renewed_total", "Keepalives answered.")
+        renewed = registry.counter("etcd_debugging_lease_renewed_total", "Lease keepalives served.")
         revoked = registry.counter("etcd_debugging_lease_revoked_total", "Leases revoked.")
         expired = registry.counter("etcd_debugging_server_lease_expired_total", "Leases expired.")
         ttlSeconds = registry.histogram(
@@ -198,9 +198,9 @@ struct ServerMetrics: Sendable {
             "etcd_server_snapshot_apply_in_progress_total",
             "1 while this member receives a snapshot to apply.")
         healthSuccesses = registry.counter(
-            "etcd_server_health_success", "Health checks answered with true.")
+            "etcd_server_health_success", "Successful health checks.")
         healthFailures = registry.counter(
-            "etcd_server_health_failures", "Health checks answered with false.")
+            "etcd_server_health_failures", "Failed health checks.")
         learnerPromotions = registry.counter(
             "etcd_server_learner_promote_successes", "Learners that this member promoted.")
         apply = registry.applyHistograms()

@@ -27,14 +27,14 @@ enum MigrationOrigin {
         case .etcd:
             """
             etcd has run in \(directory) since this member agreed to migrate to Martlet. Stop etcd on all members. \
-            To migrate its current data, remove the files \(directory)/takeover* on every member, and start \
+            To migrate etcd's current data, remove the files \(directory)/takeover* on every member, and start \
             Martlet again
             """
         case .k8sDqlite(let settings):
             """
             k8s-dqlite has run in \(settings.directory) since this node agreed to migrate to Martlet. Stop \
-            k8s-dqlite on all nodes. To migrate its current data, remove \(directory) on every node, and start \
-            Martlet again
+            k8s-dqlite on all nodes. To migrate k8s-dqlite's current data, remove \(directory) on every node, and \
+            start Martlet again
             """
         }
     }
@@ -62,7 +62,7 @@ enum MigrationOrigin {
         case .otherCluster:
             """
             a member at one of the peer URLs has the data of another cluster (\(answer.clusterID.idText)): correct \
-            the URL, or restore that member's own data directory
+            the URL, or start that member on its original data directory
             """
         case .diverged:
             """

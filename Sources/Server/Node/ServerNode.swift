@@ -282,8 +282,8 @@ final class ServerNode {
                         """
                         this member is a single-node cluster, although --initial-cluster lists \(initialMembers) \
                         members: that flag is ignored once there is data. Add the others with "etcdctl member \
-                        add". If this cluster was bootstrapped by mistake and holds no keys, empty its data \
-                        directory
+                        add". If this cluster was bootstrapped by mistake and holds no data that you need, empty \
+                        its data directory
                         """)
                 }
                 peers.directory.set(rows, removed: removed)

@@ -55,7 +55,10 @@ final class PeerEvidence: Sendable {
             if try directory.wasMigrated() { refusal = .diverged(evidence, marker: marker) }
         } catch {
             logger.error(
-                "cannot record that a peer has newer data; do not restart this member while its peers are down",
+                """
+                cannot record that this member's data does not match its cluster; do not restart this member while \
+                its peers are down
+                """,
                 metadata: ["error": "\(error)"])
         }
         logger.critical("\(refusal)")

@@ -76,28 +76,28 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
         case .alreadyBootstrapped(let id):
             """
             member \(id.idText) has already been bootstrapped: its data is missing from this directory. \
-            Restore the data, or start with --initial-cluster-state=existing to rejoin with a new member \
-            ID
+            Mount or move back the original data directory (not a backup), or start with \
+            --initial-cluster-state=existing to rejoin with a new member ID
             """
         case .identityMissing(let directory):
             """
             \(directory) contains member data, but its identity file is missing; nothing was changed. \
-            Restore that file. If it is lost, move the directory away. Then start with \
+            Put that file back. If it is lost, move the directory away. Then start with \
             --initial-cluster-state=existing to rejoin the other members, or restore a backup if this is \
             the only member
             """
         case .removed(let id):
             """
             the member has been permanently removed from the cluster: ID \(id.idText) cannot be reused. \
-            Start it with an empty --data-dir and --initial-cluster-state=existing. If you removed it \
-            manually, add it first (etcdctl member add)
+            Start it with an empty --data-dir and --initial-cluster-state=existing. Run "etcdctl member add" \
+            first only if you removed it manually
             """
         case .refusedBefore(let file):
             """
             this member has already been bootstrapped, as a peer reported at an earlier start (\(file)): \
-            it will not bootstrap a new cluster, even if the other members are down. Restore its data, or \
-            start with --initial-cluster-state=existing to rejoin. Empty this directory only if you want a \
-            new, empty cluster
+            it will not bootstrap a new cluster, even if the other members are down. Mount or move back its \
+            original data directory (not a backup), or start with --initial-cluster-state=existing to rejoin. \
+            Empty this directory only if you want a new, empty cluster
             """
         case .superseded, .diverged, .migrationWaits, .etcdRuns: evidence
         case .otherCluster(let running, let own):
@@ -115,9 +115,10 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
         case .superseded(let evidence, let marker):
             """
             this member's data does not match its cluster: \(evidence). Its disk was probably lost, not \
-            mounted or rolled back, so it serves no requests. Restore its data, or start with \
-            --initial-cluster-state=existing and all members in --initial-cluster: it then rejoins, and \
-            keeps its current database in a separate file. Only if this member's data is the copy to keep, \
+            mounted or rolled back, so it serves no requests. Mount or move back its original data directory \
+            (not a backup), or start with --initial-cluster-state=existing and all members in \
+            --initial-cluster: it then rejoins, and keeps its current database in a separate file. \
+            Only if this member's data is the copy to keep, \
             stop the other members permanently and remove \(marker)
             """
         case .diverged(let evidence, let marker):

@@ -182,8 +182,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
 
     private var closedText: String {
         greeter.isDialed
-            ? "the other side closed it before it answered; its log says why, and the URL's "
-                + "scheme must be the one it listens with"
+            ? "the other side closed it during the handshake; check its log, and that the URL's "
+                + "scheme matches its --listen-peer-urls"
             : "the other side closed it before its hello was complete"
     }
 

@@ -165,7 +165,7 @@ import Testing
         let text = "\(BootstrapError.removed(0xab))"
         #expect(text.contains("permanently removed from the cluster"))
         // One that rejoined from another disk was not removed by anybody, and must not be added.
-        #expect(text.contains("--initial-cluster-state=existing. If you removed it manually"))
+        #expect(text.contains("first only if you removed it manually"))
     }
 
     // MARK: joining
