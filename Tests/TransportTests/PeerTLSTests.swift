@@ -299,7 +299,7 @@ struct PeerTLSTests {
             Issue.record("plain to a TLS port")
             return
         }
-        #expect(plainError.description.contains("scheme must be the one it listens with"))
+        #expect(plainError.description.contains("scheme matches its --listen-peer-urls"))
         try one.stop()
         try two.stop()
     }
