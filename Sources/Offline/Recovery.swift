@@ -105,7 +105,7 @@ final class Recovery {
         var lines = [
             "will make this the only member of a new cluster, \(name) at "
                 + peerURLs.joined(separator: ",") + ":",
-            "  all keys with their history, leases, users and roles are kept; the other "
+            "  all keys, leases, users and roles are kept; the other "
                 + "\(members.count - 1) members are dropped",
             "  the cluster gets a new id: members of the old one cannot connect, and must restart with "
                 + "empty directories",
