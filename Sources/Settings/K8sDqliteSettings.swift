@@ -29,6 +29,8 @@ package struct K8sDqliteSettings: Equatable, Sendable {
 
     /// Where the member has its own data.
     package var dataDirectory: String { "\(directory)/martlet" }
+    /// The file in the storage directory that records an in-place migration.
+    package static let migratedName = "martlet.taken"
 
     /// The certificate of all nodes, which is its own authority.
     package var certificateFile: String { "\(directory)/cluster.crt" }

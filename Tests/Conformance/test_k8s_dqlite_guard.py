@@ -15,6 +15,7 @@ import pytest
 
 from client import Client, compare, op_put
 from cluster import wait_until
+from migration import martlet, refused
 from test_k8s_dqlite import FIRST_ID, files, make_pair, nodes, write_info
 from test_kine import dqlite
 
@@ -57,6 +58,17 @@ def test_k8s_dqlite_refuses_a_migrated_directory_until_the_rollback(tmp_path: Pa
         node.start()
         assert k8s_dqlite_refuses(old), "after a second migration"
         assert "can still start" not in node.log()
+
+
+def test_the_outdated_files_of_a_migrated_directory_are_not_imported(tmp_path: Path, pair: Path) -> None:
+    old = dqlite(tmp_path / "backend1")
+    with nodes(tmp_path, pair) as [node]:
+        write_info(node, FIRST_ID)
+        node.start()
+        node.stop()
+        refused("import", old, f"--data-dir={tmp_path / 'new'}", saying="lack all later writes")
+        refused("export", old, f"--output={tmp_path / 'out.db'}", saying="lack all later writes")
+        martlet("export", old / "martlet", f"--output={tmp_path / 'out.db'}")
 
 
 def test_k8s_dqlite_refuses_a_directory_that_martlet_began(tmp_path: Path, pair: Path) -> None:

@@ -2,6 +2,7 @@
 // Belongs here: flags, when a damaged source is refused. Never here: reading (KineSource.swift), tables
 // (KineImporter.swift), advice (KineSteps.swift).
 
+internal import Settings
 internal import Storage
 
 /// The choices that only these sources know.
@@ -47,6 +48,15 @@ struct KineChoices {
     /// - Parameter place: beside which a database lies while it is read, if it has to be unpacked.
     func open(beside place: String) throws(OfflineError) -> KineSource? {
         let disk = PosixDisk()
+        for path in flags.files where InputFile.isFile("\(path)/\(K8sDqliteSettings.migratedName)")
+        {
+            throw .refused(
+                """
+                \(path) was migrated to Martlet in place, so dqlite's files there lack all later writes. For the \
+                current data, use "etcdctl snapshot save", or stop the node and run "martlet export \(path)/martlet". \
+                For the old data, use a copy of the directory without the file \(K8sDqliteSettings.migratedName)
+                """)
+        }
         // A directory is told at once, a database only by reading it.
         if try KineSource.isDirectory(flags.files[0], disk: disk) {
             try flags.refuse(

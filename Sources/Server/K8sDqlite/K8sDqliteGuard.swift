@@ -13,6 +13,7 @@ internal import Glibc
 internal import Logging
 internal import Member
 internal import Offline
+internal import Settings
 internal import Storage
 
 /// The guard of one storage directory.
@@ -20,7 +21,7 @@ struct K8sDqliteGuard {
     let directory: String
     let disk: any Disk
 
-    private static let markName = "martlet.taken"
+    private static let markName = K8sDqliteSettings.migratedName
     private static let target = "\(markName)/k8s-dqlite-must-not-start-here"
 
     /// The file with the term and index of dqlite's last entry at the migration; zeros if there was none.
