@@ -71,10 +71,10 @@ let package = Package(
             providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(name: "CChecksum", path: "Sources/CChecksum"),
         .systemLibrary(name: "CMalloc", path: "Sources/CMalloc"),
-        // statfs and fallocate. Part of the C library.
-        .systemLibrary(name: "CFileSystem", path: "Sources/CFileSystem"),
-        // The next three wrap the C library. They are compiled, and their headers include no system header: Swift
+        // The next four wrap the C library. They are compiled, and their headers include no system header: Swift
         // would otherwise attribute types such as `timespec` to whichever module it happened to load first.
+        // statfs and fallocate.
+        .target(name: "CFileSystem", path: "Sources/CFileSystem"),
         // SRV records for --discovery-srv: getaddrinfo has addresses only.
         .target(
             name: "CResolver", path: "Sources/CResolver", linkerSettings: [.linkedLibrary("resolv")]
