@@ -208,7 +208,8 @@ statefulset: build
 
 upgrade: build
 	Tests/Conformance/tools.sh --etcd
-	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow test_rolling_upgrade.py
+	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow \
+	    test_rolling_upgrade.py test_format_upgrade.py
 
 # Without as_root.sh: under root, PostgreSQL runs as the user `postgres`, which a user namespace does not have.
 patroni: build

@@ -30,7 +30,18 @@ final class CompactClient: SimulatedClient {
         }
     }
 
+    /// Asks for another format, or for the defragmentation that replaces stale bases; no response is judged.
+    private func rewrite() {
+        let version = dice.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
+        let request = FormatRequest.with { $0.version = version }
+        let call = world.clients.call(
+            dice.below(world.nodes.count), version == 0 ? .defragment : .format, request.encoded(),
+            onMessage: { _ in }, onEnd: { _ in })
+        world.schedule(after: .seconds(1)) { call.cancel() }
+    }
+
     private func compact() {
+        if workload["rewrite"] > 0, dice.chance(percent: workload["rewrite"]) { rewrite() }
         let newest = world.clients.newestRevision
         let behind = Int64(world.clientDice.within(0...workload["behind"]))
         let ahead = Int64(world.clientDice.within(0...workload["ahead"]))

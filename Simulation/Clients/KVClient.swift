@@ -80,7 +80,7 @@ final class KVClient: SimulatedClient {
         var value = Array("\(number).\(count).\(world.clientDice.below(1000))".utf8)
         if size > 0 {
             let size = Int(world.clientDice.within(0...size))
-            value += (0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ count) }
+            value += count % 4 == 0 ? Self.noise(size, count) : Self.text(size, of: key)
         }
         var put = Put(key, value)
         put.previous = world.clientDice.chance(percent: 30)
@@ -90,6 +90,20 @@ final class KVClient: SimulatedClient {
             put.value = []
         }
         return put
+    }
+
+    /// Bytes so varied that they are stored as they are.
+    private static func noise(_ size: Int, _ count: Int) -> [UInt8] {
+        (0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ count) }
+    }
+
+    /// The beginning of a text that belongs to a key, so that its versions resemble each other.
+    private static func text(_ size: Int, of key: [UInt8]) -> [UInt8] {
+        var state = key.reduce(UInt32(1)) { $0 &* 31 &+ UInt32($1) }
+        return (0..<size).map { _ in
+            state = state &* 1_664_525 &+ 1_013_904_223
+            return UInt8(ascii: "a") + UInt8(state >> 30)
+        }
     }
 
     private func range() -> RangeRead {

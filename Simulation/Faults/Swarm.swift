@@ -73,7 +73,16 @@ enum Swarm {
         setup.comesFromEtcd = comesFromEtcd(scenario, seed)
         drawOrganisation(scenario, &setup)
         drawLoops(&setup)
+        drawEncoding(&setup)
         return setup
+    }
+
+    /// From which length values are encoded: in most worlds even the smallest are.
+    private static func drawEncoding(_ setup: inout WorldSetup) {
+        var dice = RandomStream(seed: setup.seed, .swarm, number: 9)
+        if dice.chance(percent: 75) { setup.encodedBytesMin = Int(dice.within(1...12)) }
+        // A backup is checked by the hash of its pages, which decoding values changes.
+        if setup.workloads.contains(where: { $0.kind == .backup }) { setup.encodedBytesMin = .max }
     }
 
     /// What event loops hold back, and how soon that is too much.

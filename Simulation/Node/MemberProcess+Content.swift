@@ -28,7 +28,7 @@ extension MemberProcess {
             while try cursor.next() {
                 let record = cursor.record
                 let item = KeyValue(
-                    key: Array(cursor.key), value: cursor.withValue { Array($0) },
+                    key: Array(cursor.key), value: try cursor.withValue { Array($0) },
                     createRevision: record.createRevision, modRevision: record.revision.main,
                     version: record.version, lease: record.lease)
                 live.append((record.revision, item))

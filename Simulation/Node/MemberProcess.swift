@@ -130,6 +130,7 @@ final class MemberProcess: MemberHost {
         settings.organisesItself = setup.organisesItself
         #if SIMULATION
             settings.isFirstRelease = setup.isUpgraded && number == 1
+            if settings.isFirstRelease { settings.executor.acceptedFormat = .plain }
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),
@@ -357,6 +358,8 @@ extension ReplicaSettings {
             autoCompaction = .periodic(.milliseconds(history))
         }
         executor.minimumLeaseTTL = 1
+        executor.acceptedFormat = .newest
+        executor.encodedBytesMin = setup.encodedBytesMin
         leaseCheckpointTTLMin = setup.leaseCheckpointTTLMin
         leaseCheckpointMilliseconds = setup.leaseCheckpointMilliseconds
         appendBytesMax = setup.appendBytesMax

@@ -130,7 +130,8 @@ final class ProcessOutput: ReplicaOutput {
         case .stopped(let error): process.ending = .failed("\(error)")
         case .mended(startsAnew: true): process.ending = .reinstall
         case .leaderChanged, .handingOver, .requestFailed, .compacted, .damaged, .mended,
-            .logDamaged, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards:
+            .logDamaged, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
+            .format:
             break
         }
     }

@@ -99,6 +99,11 @@ public struct PlantedBug: Sendable {
                 ], ["watch"]
             ),
             (["futureWatchTold"], ["behind"]),
+            (
+                ["compactionDropsSharedBase", "compactionKeepsBase", "rewriteDropsSharedBase"],
+                ["values"]
+            ),
+            (["formatIgnoresOldMember", "formatIgnoresDownMember"], ["rolling"]),
             (["treeKeyHalved", "treeWaitForgetsPast"], ["v2"]),
         ]
 
@@ -252,6 +257,26 @@ public struct PlantedBug: Sendable {
             ),
             ("parentNotSynced", "The parent of a new data directory is not synced."),
             ("stopsForNothing", "A member occasionally exits with a spurious error."),
+            (
+                "compactionDropsSharedBase",
+                "A compaction removes a base that a later version needs."
+            ),
+            (
+                "compactionKeepsBase",
+                "A compaction leaves the bases of the changes that it removes."
+            ),
+            (
+                "rewriteDropsSharedBase",
+                "Rewriting a value removes a base that an older version needs."
+            ),
+            (
+                "formatIgnoresOldMember",
+                "The format is raised although a member runs an older release."
+            ),
+            (
+                "formatIgnoresDownMember",
+                "The format is raised although a member's release is unknown."
+            ),
             (
                 "lastBlockNotLogged",
                 "Changes to the last block of a page are missing from its log entry."

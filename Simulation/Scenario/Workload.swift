@@ -60,7 +60,8 @@ public struct Workload: Equatable, Sendable {
         case .lease: [("clients", 2), ("ttl", 3), ("renewals", 3)]
         case .auth:
             [("users", 4), ("every", .milliseconds(200)), ("think", .milliseconds(20))]
-        case .compact: [("every", .seconds(2)), ("behind", 50), ("ahead", 0), ("physical", 0)]
+        case .compact:
+            [("every", .seconds(2)), ("behind", 50), ("ahead", 0), ("physical", 0), ("rewrite", 0)]
         case .backup: [("every", .seconds(2))]
         case .v2: [("clients", 3), ("keys", 4), ("ttl", 3), ("think", .milliseconds(50))]
         }

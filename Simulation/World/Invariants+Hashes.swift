@@ -18,6 +18,7 @@ extension Invariants {
         guard world.failure == nil, let first = world.lasting.first?.process,
             let context = first.loops.first?.front.context
         else { return }
+        try checkValues(first)
         let revision = world.finalRevision
         // One member's context for all: then the headers are the same.
         let expected = try first.hashKV(at: revision, context)
@@ -50,10 +51,10 @@ extension Invariants {
 
     /// Waits until the leader has removed what was compacted away, and all members stand at the same entry again.
     private func awaitCompaction() throws(StorageError) {
-        var last: Int64?
+        var last: [Int64]?
         var limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
         while world.failure == nil {
-            let next = try world.lasting.first?.process?.compactionCursor()
+            let next = try world.lasting.first?.process?.compactionProgress()
             if next == nil, world.isConverged { return }
             // However little is done at a time, it gets on.
             if next != last {
@@ -97,11 +98,13 @@ extension MemberProcess {
         }
     }
 
-    /// Where the compaction that is under way goes on; nil if none is.
-    fileprivate func compactionCursor() throws(StorageError) -> Int64? {
+    /// Where the compaction that is under way goes on, and how many changes are left; nil if none is.
+    fileprivate func compactionProgress() throws(StorageError) -> [Int64]? {
         try LoopStore(pages: store.pages) { _ in }.read {
-            (reader, _) throws(StorageError) -> Int64? in
-            try MetaTable(connection: reader.connection).value(.compactionCursor)
+            (reader, _) throws(StorageError) -> [Int64]? in
+            guard let cursor = try MetaTable(connection: reader.connection).value(.compactionCursor)
+            else { return nil }
+            return [cursor, try StoreCheck(connection: reader.connection).changeCount()]
         }
     }
 

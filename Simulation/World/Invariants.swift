@@ -188,6 +188,7 @@ final class Invariants {
         checkChange(process)
         checkPages(process)
         checkBounds(process)
+        checkFormat(process)
     }
 
     private func checkTerm(_ process: MemberProcess) {

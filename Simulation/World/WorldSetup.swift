@@ -15,6 +15,8 @@ struct WorldSetup {
     var preVote = true
     var loopCount = 1
     var compactionBatch = 1000
+    /// Smaller values stay plain.
+    var encodedBytesMin = 2048
     var progressMilliseconds: UInt64 = 1000
     /// A response of a watch that is larger comes in parts.
     var fragmentBytesMax = 1 << 20

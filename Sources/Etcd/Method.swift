@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query
+    case query, format
 
     /// The `:path` of its calls.
     package var path: String {
@@ -77,6 +77,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .resign: "/v3electionpb.Election/Resign"
         // Martlet's own.
         case .query: "/martletpb.SQL/Query"
+        case .format: "/martletpb.Storage/Format"
         }
     }
 

@@ -101,6 +101,10 @@
         case watchOfUsersRefused
         /// A member stops with an error now and then, without any.
         case stopsForNothing
+        /// The format is raised although a member runs an older release.
+        case formatIgnoresOldMember
+        /// The format is raised although the release of a member is unknown.
+        case formatIgnoresDownMember
         /// HashKV counts what a compaction removes.
         case hashCountsReplaced
         /// A member that leads again goes on with the connection, and the cache of pages, of its leadership before.

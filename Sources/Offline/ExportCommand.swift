@@ -168,7 +168,7 @@ package enum ExportCommand {
         let target = output.path
         let exporter = EtcdExporter(connection)
         let total = try storing(in: source) { () throws(StorageError) in
-            try connection.integer("SELECT count(*) FROM log") ?? 0
+            try StoreCheck(connection: connection).changeCount()
         }
         // Every change is read twice.
         let progress = Progress("exporting", total: UInt64(2 * total))

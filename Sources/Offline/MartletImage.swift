@@ -73,15 +73,13 @@ package final class MartletImage {
             guard foreign == 0 else {
                 throw .incompatible(file: self.file.path, found: "triggers or views")
             }
-            let lost = try self.connection.integer(
-                """
-                SELECT count(*) FROM cur LEFT JOIN log ON log.rev = cur.rev \
-                WHERE log.rev IS NULL OR log.key <> cur.key
-                """)
+            let tables = StoreCheck(connection: self.connection)
+            try tables.verifyValues()
+            let lost = try tables.lostKeyCount()
             guard lost == 0 else {
                 throw .corrupt(
                     file: self.file.path, offset: 0,
-                    reason: "\(lost ?? 0) keys have lost their newest change")
+                    reason: "\(lost) keys have lost their newest change")
             }
         }
     }
@@ -139,6 +137,7 @@ extension StateHeader {
         self.init(
             revision: try KeyReader(connection: connection).currentRevision(),
             compactedRevision: try MetaTable(connection: connection).value(.compacted) ?? -1,
-            spare: alarms.reduce(0) { $0 | 1 << Int64(min(max($1.kind, 0), 7)) })
+            spare: alarms.reduce(0) { $0 | 1 << Int64(min(max($1.kind, 0), 7)) },
+            format: try FormatTable(connection: connection).current())
     }
 }

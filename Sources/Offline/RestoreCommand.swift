@@ -111,6 +111,7 @@ struct StorePlan {
         var revision: Int64 = 0
         try builder.write { (connection) throws(StorageError) in
             try begun.write(on: connection)
+            try FormatTable(connection: connection).beginCluster()
             try bump.write(on: connection)
             revision = try KeyReader(connection: connection).currentRevision()
         }

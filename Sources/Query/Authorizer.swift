@@ -3,6 +3,7 @@
 // Source: sqlite.org/c3ref/set_authorizer.html. Whatever is not named here is refused.
 
 internal import CSQLite
+internal import Storage
 
 /// Looks at one statement while it is compiled.
 final class Authorizer {
@@ -60,8 +61,8 @@ final class Authorizer {
     /// Functions that reach outside of the statement, or that take hours on long JSON.
     ///
     /// The member does not depend on this list: it kills a worker that crashes or runs too long.
-    private static let functions: Set = [
-        "load_extension", "fts3_tokenizer", "noting", "json_patch", "jsonb_patch",
-    ]
+    private static let functions = Set(
+        ["load_extension", "fts3_tokenizer", "noting", "json_patch", "jsonb_patch"]
+            + StoredValueSQL.functionNames)
     private static let tables = Set(Query.tables.map(\.name) + ["json_each", "json_tree"])
 }

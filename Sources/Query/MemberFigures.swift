@@ -89,7 +89,8 @@ extension MemberFigures {
         }
         // Values are stored by revision. Reading their sizes in that order lets read-ahead batch the pages.
         var batch: [(revision: Int64, index: Int)] = []
-        let size = connection.statement("SELECT length(val) FROM log WHERE rev = ?1")
+        let size = connection.statement(
+            "SELECT \(StoredValueSQL.size("val")) FROM log WHERE rev = ?1")
         func addSizes() throws(StorageError) {
             batch.sort { $0.revision < $1.revision }
             for (revision, index) in batch {

@@ -27,6 +27,8 @@ final class QueryEngine: QueryExecution {
     private let allowance: MemoryAllowance
     private let shouldContinue: () -> Bool
     private var connection: Connection?
+    /// What the views decode values with.
+    private var values: StoredValueSQL?
     private var statement: OpaquePointer?
     private var sql: String { job.sql }
 
@@ -101,6 +103,7 @@ extension QueryEngine {
         do throws(StorageError) {
             connection = try PageVFS.connect(to: pages)
             self.connection = connection
+            values = StoredValueSQL(connection: connection)
             ViewModule.add(to: connection.handle)
             Functions.add(to: connection.handle)
             limit(connection.handle)

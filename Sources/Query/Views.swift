@@ -9,6 +9,8 @@ extension View {
     static let all = [keys, history, leases, members, kine]
 
     private static let bias = Schema.versionBias
+    private static let value = StoredValueSQL.value("l.val")
+    private static let size = StoredValueSQL.size("l.val")
 
     private static let keys = View(
         name: "keys", summary: "the current state of every key",
@@ -16,16 +18,16 @@ extension View {
         rowID: "c.rev", order: "c.key",
         columns: [
             Column("key", "TEXT", "CAST(c.key AS TEXT)", by: .key),
-            Column("value", "TEXT", "readable(l.val)"),
+            Column("value", "TEXT", "readable(\(value))"),
             Column("create_revision", "INTEGER", "c.crev"),
             Column("mod_revision", "INTEGER", main("c.rev"), by: .revision("c.rev")),
             Column("version", "INTEGER", "c.ver - \(bias)"),
             // The index has only rows with a lease.
             Column(
                 "lease", "INTEGER", "nullif(c.lease, 0)", by: .number("c.lease <> 0 AND c.lease")),
-            Column("size", "INTEGER", "length(l.val)"),
+            Column("size", "INTEGER", size),
             Column("key_bytes", "BLOB", "c.key", by: .key),
-            Column("value_bytes", "BLOB", "l.val"),
+            Column("value_bytes", "BLOB", value),
         ])
 
     private static let history = View(
@@ -34,14 +36,14 @@ extension View {
         columns: [
             Column("mod_revision", "INTEGER", main("l.rev"), by: .revision("l.rev")),
             Column("key", "TEXT", "CAST(l.key AS TEXT)", by: .key),
-            Column("value", "TEXT", "readable(l.val)"),
+            Column("value", "TEXT", "readable(\(value))"),
             Column("deleted", "INTEGER", "l.ver = \(bias)"),
             Column("create_revision", "INTEGER", "l.crev"),
             Column("version", "INTEGER", "l.ver - \(bias)"),
             Column("lease", "INTEGER", "nullif(l.lease, 0)"),
-            Column("size", "INTEGER", "length(l.val)"),
+            Column("size", "INTEGER", size),
             Column("key_bytes", "BLOB", "l.key", by: .key),
-            Column("value_bytes", "BLOB", "l.val"),
+            Column("value_bytes", "BLOB", value),
         ])
 
     private static let leases = View(
@@ -84,8 +86,10 @@ extension View {
                 ELSE \(main("l.prev")) END
                 """),
             Column("lease", "INTEGER", "coalesce((SELECT ttl FROM lease WHERE id = l.lease), 0)"),
-            Column("value", "BLOB", "l.val"),
-            Column("old_value", "BLOB", "(SELECT val FROM log WHERE rev = l.prev)"),
+            Column("value", "BLOB", value),
+            Column(
+                "old_value", "BLOB",
+                "(SELECT \(StoredValueSQL.value("val")) FROM log WHERE rev = l.prev)"),
         ])
 
     /// The revision in a packed one.

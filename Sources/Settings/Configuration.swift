@@ -60,6 +60,8 @@ package struct Configuration: Sendable, Equatable {
     package var snapshotBytesPerSecond: Int64? = 64 << 20
     /// What Maintenance.Snapshot sends to clients.
     package var snapshotFormat = SnapshotFormat.etcd
+    /// Whether this member keeps the cluster from a format with encoded values.
+    package var keepsPlainValues = false
 
     // TLS of the client listeners.
     package var certFile = ""

@@ -35,6 +35,12 @@
         case staleCache
         /// Versions are let go that the committed state needs, once the tip has newer ones.
         case committedNotKept
+        /// A compaction removes a base that a later version of the key needs.
+        case compactionDropsSharedBase
+        /// A compaction leaves the bases of the changes that it removes.
+        case compactionKeepsBase
+        /// Rewriting a value removes its base, although an older version needs it.
+        case rewriteDropsSharedBase
 
         // Set before a world begins, and read by its one thread.
         nonisolated(unsafe) package static var planted: StorageBug?

@@ -158,7 +158,7 @@ def introduce(to: Member, claimed: Member, pair: Pair, channel: int) -> tuple[in
 def say_hello(to: Member, number: int, url: str, pair: Pair, channel: int) -> tuple[int, str]:
     """The same of a member with any id, at any URL. Source of truth for the bytes: PeerWire.swift."""
     cluster = to.cluster
-    body = struct.pack("<HHQQQB", 1, 1, cluster.client(to).status().header.cluster_id, number, 0,
+    body = struct.pack("<HHQQQB", 1, 7, cluster.client(to).status().header.cluster_id, number, 0,
                        channel)
     for text in (b"somebody", url.encode()):
         body += struct.pack("<H", len(text)) + text

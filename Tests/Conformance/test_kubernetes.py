@@ -7,6 +7,7 @@ Never here: what plain clients ask (the other files). Each test names the part i
 """
 
 import threading
+from random import randbytes
 
 import pytest
 
@@ -447,7 +448,7 @@ def test_part5_compaction_makes_room_where_the_quota_is_used_up(start):
     _, expected, seen = claim(client, 0, 0)
     with rejected(*NO_SPACE):
         for n in range(1000):
-            client.put(b"o%d" % (n % 10), bytes(64 << 10))
+            client.put(b"o%d" % (n % 10), randbytes(64 << 10))
     # What is compacted is what the API server saw one interval ago.
     for _ in range(2):
         won, expected, current = claim(client, expected, seen)

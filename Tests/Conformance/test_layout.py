@@ -25,7 +25,8 @@ pytestmark = pytest.mark.martlet
 
 @pytest.fixture
 def server() -> Iterator[Server]:
-    with Server(start=False) as made:
+    # Format 1, because a downgrade refuses any other.
+    with Server(start=False, environment={"ETCD_MARTLET_PLAIN_VALUES": "true"}) as made:
         yield made
 
 

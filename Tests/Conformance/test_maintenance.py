@@ -7,6 +7,7 @@ Servers with alarms or quotas are the test's own.
 import hashlib
 import re
 import threading
+from random import randbytes
 
 import pytest
 
@@ -62,7 +63,7 @@ def test_M1_status_shows_the_configured_quota(start):
 def test_M1_db_size_grows_with_data(empty):
     before = empty.status()
     for n in range(20):
-        empty.put(b"%d" % n, bytes(500_000))
+        empty.put(b"%d" % n, randbytes(500_000))
     after = empty.status()
     assert after.dbSize - before.dbSize > 5_000_000
     assert after.dbSizeInUse - before.dbSizeInUse > 5_000_000
@@ -204,7 +205,7 @@ def fill(client, size=400_000, most=200):
     """Puts new keys until the quota says no."""
     for n in range(most):
         try:
-            client.put(b"fill%04d" % n, bytes(size))
+            client.put(b"fill%04d" % n, randbytes(size))
         except Exception as error:
             assert (error.code().name, error.details()) == NO_SPACE
             return n
@@ -243,7 +244,7 @@ def test_P6_the_quota_is_checked_before_the_request_itself(start):
     client = start(QUOTA)[1]
     fill(client)
     with rejected(*NO_SPACE):
-        client.put(b"", bytes(400_000))
+        client.put(b"", randbytes(400_000))
     with rejected("INVALID_ARGUMENT", "etcdserver: key is not provided"):
         client.range(b"")
 
@@ -252,7 +253,7 @@ def test_M3_a_txn_that_does_not_fit_raises_the_alarm(start):
     client = start(QUOTA)[1]
     with rejected(*NO_SPACE):
         for n in range(200):
-            client.txn(success=[op_put(b"a%d" % n, bytes(300_000)), op_put(b"b%d" % n)])
+            client.txn(success=[op_put(b"a%d" % n, randbytes(300_000)), op_put(b"b%d" % n)])
     assert [alarm.alarm for alarm in client.alarm("GET").alarms] == [NOSPACE]
 
 
@@ -265,7 +266,7 @@ def test_S4_deleting_and_compacting_makes_room_without_defragment(start):
     client.delete(b"fill", prefix_end(b"fill"))
     client.compact(client.revision(), physical=True)
     client.alarm("DEACTIVATE", member, "NOSPACE")
-    assert client.put(b"again", bytes(400_000))
+    assert client.put(b"again", randbytes(400_000))
 
 
 # -- corrupt ------------------------------------------------------------------------------------
@@ -456,7 +457,7 @@ def test_M8_snapshots_are_whole_while_writes_go_on(server, client, p):
 
 def test_M8_a_snapshot_read_slowly_blocks_nobody(empty):
     for n in range(40):
-        empty.put(b"%d" % n, bytes(500_000))
+        empty.put(b"%d" % n, randbytes(500_000))
     stream = empty.snapshot()
     messages = [next(stream)]
     for n in range(100):

@@ -17,7 +17,7 @@ from server import is_etcd
 
 QUOTA = 4 << 20
 FLAGS = (f"--quota-backend-bytes={QUOTA}",)
-VALUE = b"x" * (64 << 10)
+VALUE = random.Random(0).randbytes(64 << 10)  # incompressible
 
 
 def fill(client: Client) -> int:

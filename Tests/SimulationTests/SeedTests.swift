@@ -16,6 +16,7 @@ enum ScenarioFiles {
         "ahead", "auth", "automatic-membership", "behind", "bootstrap", "changes", "clients",
         "compaction", "corruption", "disk", "elections", "etcd", "kv", "large", "lease", "members",
         "network", "processes", "quota", "repair", "rolling", "single", "slow", "snapshot", "v2",
+        "values",
         "watch",
     ]
 

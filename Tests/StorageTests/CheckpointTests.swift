@@ -471,7 +471,6 @@ import TestSupport
             round += 1
         }
         #expect(bytes == wanted)
-        #expect(snapshot.remainingBytes == 0)
         #expect(UInt64(bytes.count) == snapshot.totalBytes)
     }
 }

@@ -31,7 +31,7 @@ import Testing
     }
 
     private static func pagesInUse(_ store: MVCCStore) throws -> Int64 {
-        try store.compactor.pages() - store.compactor.freePages()
+        try store.compactor.space.pages() - store.compactor.space.freePages()
     }
 
     /// All columns of all rows, with their types.

@@ -38,7 +38,7 @@ import Testing
         let cursor = try ChangeCursor(reader: origin.reader, from: PackedRevision(main: 0))
         while try cursor.next() {
             if cursor.record.isLive {
-                try writer.put(cursor.key, cursor.record, value: cursor.value)
+                try writer.put(cursor.key, cursor.record, value: try cursor.value())
             } else {
                 try writer.delete(cursor.key, at: cursor.revision)
             }

@@ -65,7 +65,8 @@ import Testing
             while try cursor.next() {
                 found.append(
                     ModelChange(
-                        key: Array(cursor.key), value: Array(cursor.value), record: cursor.record))
+                        key: Array(cursor.key), value: Array(try cursor.value()),
+                        record: cursor.record))
                 if found.count % 2 == 0 { cursor.rest() }
             }
             return found

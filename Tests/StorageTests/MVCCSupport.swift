@@ -70,7 +70,8 @@ struct MVCCStore {
                     rows.append(
                         RangeRow(
                             key: Array(cursor.key), record: cursor.record,
-                            value: cursor.withValue { Array($0) }, valueCount: cursor.valueCount))
+                            value: try cursor.withValue { Array($0) }, valueCount: cursor.valueCount
+                        ))
                 }
             }
         }

@@ -250,14 +250,14 @@ import Testing
             try store.put(Self.key, [UInt8](repeating: 1, count: 3000))
             store.writer.finishRequest()
         }
-        let full = try store.compactor.pages()
+        let full = try store.compactor.space.pages()
         try store.compactor.begin(at: 201)
         while try store.compactor.step(limit: 50) {}
-        let free = try store.compactor.freePages()
+        let free = try store.compactor.space.freePages()
         #expect(free > 100)
-        try store.compactor.giveBack(pages: 10)
-        #expect(try store.compactor.freePages() == free - 10)
-        #expect(try store.compactor.pages() <= full - 10)
+        try store.compactor.space.reclaim(pages: 10)
+        #expect(try store.compactor.space.freePages() == free - 10)
+        #expect(try store.compactor.space.pages() <= full - 10)
     }
 
     @Test("packing: places order as revision and then order inside the request")
@@ -296,7 +296,7 @@ import Testing
         let store = try MVCCStore()
         #expect(try Schema.exists(on: store.connection))
         try MetaTable(connection: store.connection).set(
-            .formatVersion, to: Schema.formatVersionWithAuth + 1)
+            .formatVersion, to: Schema.formatVersionWithAuth + 2)
         #expect(throws: StorageError.self) { try Schema.exists(on: store.connection) }
         #expect(try !Schema.exists(on: Connection(path: ":memory:")))
     }

@@ -87,7 +87,7 @@ import Testing
     func newerFormat() throws {
         let connection = try store()
         try MetaTable(connection: connection).set(
-            .formatVersion, to: Schema.formatVersionWithAuth + 1)
+            .formatVersion, to: Schema.formatVersionWithAuth + 2)
         #expect(throws: StorageError.self) { try Schema.isCurrent(on: connection) }
     }
 }

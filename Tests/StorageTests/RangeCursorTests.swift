@@ -65,7 +65,7 @@ import Testing
         while move != .end {
             if move == .key {
                 keys.append(Array(cursor.key))
-                #expect(cursor.withValue { $0.count } == Self.valueBytes)
+                #expect(try cursor.withValue { $0.count } == Self.valueBytes)
             } else {
                 pauseCount += 1
                 cursor.rest()

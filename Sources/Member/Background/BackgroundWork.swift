@@ -20,6 +20,9 @@ struct DueWork {
     var compacts = false
     var packs = false
     var givesBack = false
+    var rewritesValues = false
+    /// The format that a new cluster takes.
+    var initialFormat: StoreFormat?
     /// Raise, or clear, the alarm that the disk is full.
     var diskAlarm: Bool?
     /// Clear the alarm that the quota raised.
@@ -34,6 +37,7 @@ struct DueWork {
     var isEmpty: Bool {
         expired.isEmpty && endedLogins.isEmpty && checkpoints.isEmpty && renewed.isEmpty
             && late.isEmpty && compactTo == nil && !compacts && !packs && !givesBack
+            && !rewritesValues && initialFormat == nil
             && diskAlarm == nil && !clearsQuotaAlarm && !raisesCorrupt
     }
 }
@@ -52,6 +56,7 @@ struct BackgroundWork {
     /// Waits for compaction, which makes the holes.
     private var packing = Defragmentation()
     private var nextGiveBack: Tick?
+    private var rewriting: ValueRewriting
     /// The beginning of the turn with the last step, until that turn has ended.
     private var stepBegan: Tick?
     /// What compaction reads is old, and may be on the disk alone while what clients ask for is in memory.
@@ -80,6 +85,7 @@ struct BackgroundWork {
         autoCompactor = AutoCompactor(settings.autoCompaction)
         stepLimitMax = min(settings.compactionBatchLimit, ReplicaLimits.changesPerBatchMax)
         stepLimit = stepLimitMax
+        rewriting = ValueRewriting(limit: stepLimitMax)
         sleepMilliseconds = settings.compactionSleepMilliseconds
         checkpointTTLMin = settings.leaseCheckpointTTLMin
         checkpointMilliseconds = settings.leaseCheckpointMilliseconds
@@ -88,6 +94,7 @@ struct BackgroundWork {
     /// The process begins.
     mutating func start(now: Tick) {
         autoCompactor.start(now: now)
+        rewriting.start(now: now)
     }
 
     /// Looks at what the leader will go by, whoever leads then.
@@ -116,10 +123,11 @@ struct BackgroundWork {
         return renewalWaiters + lateWaiters.map(\.answer)
     }
 
-    /// An operator wants half-empty pages to be filled anew; where another member leads nothing comes of it.
+    /// An operator wants half-empty pages repacked and stale bases replaced; only a leader does that.
     mutating func defragment(now: Tick) {
         guard isLeading else { return }
         packing.isWanted = true
+        rewriting.requestPass(now: now)
         lookForRoom(now: now)
     }
 
@@ -160,6 +168,13 @@ struct BackgroundWork {
         // All of the store is read: clients have half of the time at least.
         packing.nextStep = packing.nextStep?.advanced(milliseconds: 2 * length)
         nextGiveBack = nextGiveBack?.advanced(milliseconds: length)
+        rewriting.delay(by: 2 * length)
+    }
+
+    /// When stored values are to be rewritten next; nil for never.
+    func nextRewrite(on executor: Executor) -> Tick? {
+        rewriting.due(for: executor.converter.state, isCompacting: nextCompactionStep != nil)
+            .map { max($0, pausedUntil) }
     }
 
     /// When there will be something to do, leases apart.
@@ -190,6 +205,9 @@ struct BackgroundWork {
             holdPacking(now: now)
             nextGiveBack = nextGiveBack.map { max($0, later) }
         }
+        if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
+        due.rewritesValues = nextRewrite(on: executor).map { $0 <= now } ?? false
+        if !isCorrupt { due.initialFormat = executor.initialFormat }
         due.clearsQuotaAlarm = executor.isQuotaAlarmOver(bytesInUse: bytesInUse)
         let isLate = !lateWaiters.isEmpty
         if nextLeaseCheck <= now, isLate || executor.leases.nextDeadline.map({ $0 <= now }) == true
@@ -238,10 +256,11 @@ struct BackgroundWork {
         if isLeading { packing.nextStep = packing.nextStep ?? now }
     }
 
-    /// Has packing wait for a while.
+    /// Has packing and the rewriting of values wait for a while.
     mutating func holdPacking(now: Tick) {
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         packing.nextStep = packing.nextStep.map { max($0, later) }
+        rewriting.hold(until: later)
     }
 
     /// Defragmentation met a page that can't be read: tried again it would take all other work of its batch with it.
@@ -258,6 +277,7 @@ struct BackgroundWork {
         if !due.late.isEmpty { lateWaiters = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         nextLeaseCheck = max(nextLeaseCheck, pausedUntil)
+        if due.rewritesValues { rewriting.failed(now: now) }
         guard due.compacts else { return }
         let least = min(stepLimit, ReplicaLimits.revisionsPerReducedStepMin)
         stepLimit = max(least, stepLimit / 2)
@@ -291,6 +311,10 @@ struct BackgroundWork {
         answers += due.renewed
         answerLate(due, on: executor, answers: &answers)
         for id in due.checkpoints { try executor.checkpoint(id) }
+        // An operator may have chosen one in the same batch.
+        if let format = due.initialFormat, executor.converter.state.isUndecided {
+            try storing { () throws(StorageError) in try executor.converter.change(to: format) }
+        }
         if due.raisesCorrupt { try executor.raiseCorrupt() }
         if let isFull = due.diskAlarm {
             try isFull ? executor.raiseNoSpace(.disk) : executor.clearNoSpace(.disk)
@@ -305,6 +329,7 @@ struct BackgroundWork {
         // Followers read events from the history: what this batch wrote must not go with it.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.packs { try pack(on: executor) }
+        if due.rewritesValues { try rewriteValues(on: executor) }
         // A step that fails does not count: its batch is void, and `putBack` takes back all that was noted.
         stepLoads += connection.pageLoads - loadsBefore
         if due.givesBack { try giveBack(on: executor) }
@@ -396,17 +421,28 @@ struct BackgroundWork {
         stepBegan = executor.now
     }
 
+    private mutating func rewriteValues(on executor: Executor) throws(RequestFailure) {
+        let pageLoadsMax = pageLoadsPerStepMax
+        let isDone = try storing { () throws(StorageError) in
+            try rewriting.step(
+                on: executor.converter, now: executor.now, pageLoadsMax: pageLoadsMax)
+        }
+        rewriting.hold(until: executor.now.advanced(milliseconds: sleepMilliseconds))
+        stepBegan = executor.now
+        if isDone { nextGiveBack = executor.now }
+    }
+
     private mutating func giveBack(on executor: Executor) throws(RequestFailure) {
         let free = try storing { () throws(StorageError) -> Int64 in
-            let pages = try executor.compactor.pages()
+            let pages = try executor.compactor.space.pages()
             // Alert rules hold the whole file against the quota, whatever of it is free.
             let bytesMax = executor.settings.quotaBytes.map(QuotaMarks.low) ?? .max
             let isTooLarge =
                 executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
             let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor
-            let free = try executor.compactor.freePages()
+            let free = try executor.compactor.space.freePages()
             guard free > max(ReplicaLimits.freePagesKept, spare) else { return 0 }
-            try executor.compactor.giveBack(pages: Self.pagesPerStep(free: free))
+            try executor.compactor.space.reclaim(pages: Self.pagesPerStep(free: free))
             return free
         }
         guard free > 0 else { return }

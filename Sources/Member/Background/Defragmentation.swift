@@ -68,7 +68,7 @@ struct Defragmentation {
         guard removedCount >= (keptCount ?? 0) / divisor,
             let quota = executor.settings.quotaBytes
         else { return false }
-        let pages = try executor.compactor.pages() - executor.compactor.freePages()
+        let pages = try executor.compactor.space.pages() - executor.compactor.space.freePages()
         return pages * Int64(PageLimits.pageBytes) > QuotaMarks.packing(quota)
     }
 }

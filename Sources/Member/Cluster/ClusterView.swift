@@ -2,6 +2,8 @@
 // Belongs here: contact and progress by member. Never here: rules that use them (ReconfigurationRules).
 // Source: Rules.md K3, K5, K6; etcd's HealthInterval of 5 seconds.
 
+internal import Storage
+
 /// The other members as the leader sees them.
 struct ClusterView: Equatable, Sendable {
     /// How long a member can be heard by now.
@@ -25,6 +27,8 @@ struct ClusterView: Equatable, Sendable {
         var contact: Contact
         /// Its log equals the leader's through here.
         var match: UInt64
+        /// The newest format that it accepts; nil if that is not known.
+        var format: StoreFormat?
     }
 
     /// How long a connection must have lasted to count in a membership change (K3).

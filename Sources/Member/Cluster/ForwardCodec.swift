@@ -6,7 +6,7 @@
 // Whoever asked travels as a user's name, which the asking member has made sure of; tokens and passwords do not.
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
-//                                   9 modest  10 for API v2
+//                                   9 modest  10 for API v2  11 for the format
 //   answers:  1 answer*    answer:  1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
 // Term and round are of the sender when it sends: to a leader an acknowledgement, as the answer to a heartbeat.
@@ -89,6 +89,8 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     ///
     /// Older releases take it for the end of lease 0, which there never is: they refuse that, and go on.
     var isV2 = false
+    /// Whether it is a `FormatRequest`, which older releases refuse in the same way.
+    var isFormat = false
 
     package static var empty: Self { Self() }
 
@@ -105,6 +107,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 8: round = try reader.uint64(field)
             case 9: isModest = try reader.bool(field)
             case 10: isV2 = try reader.bool(field)
+            case 11: isFormat = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -121,6 +124,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.uint64(8, round)
         writer.bool(9, isModest)
         writer.bool(10, isV2)
+        writer.bool(11, isFormat)
     }
 }
 
@@ -162,6 +166,10 @@ extension ForwardedRequestFields {
         case .v2(let command):
             set(.leaseRevoke, command)
             isV2 = true
+        case .format(let message):
+            // Not the client's own bytes, which may have a field 1.
+            (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
+            isFormat = true
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
         }
@@ -206,6 +214,7 @@ extension ForwardedRequestFields {
     /// - Throws: `unknownKind` for a kind of a newer version; otherwise what is wrong with the message.
     func body() throws(WireError) -> ReplicaRequest.Body {
         if isV2 { return .v2(try V2Command(decoding: message.array)) }
+        if isFormat { return .format(try FormatRequest(decoding: message.array)) }
         guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }
         let bytes = message.array
         switch kind {

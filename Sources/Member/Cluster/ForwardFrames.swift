@@ -6,6 +6,7 @@
 
 internal import Calls
 package import Etcd
+internal import Storage
 
 /// Cuts lists of requests and answers into frames.
 package enum ForwardFrames {
@@ -21,13 +22,24 @@ package enum ForwardFrames {
     static let smallAnswerBytesMax = 16 << 10
 
     /// The frames for requests, each with the sequences that it carries.
+    ///
+    /// - Parameter compresses: whether the receiver takes `compressedRequests`.
     package static func frames(
-        of requests: [ForwardedRequestFields]
+        of requests: [ForwardedRequestFields], compresses: Bool = false
     ) -> [(frame: PeerFrame.Content, sequences: [UInt64])] {
         split(requests) { $0.message.count }.map { group in
-            let list = WireList(elements: Array(group))
-            return ((PeerFrame.requests.rawValue, list.encoded()), group.map(\.sequence))
+            let list = WireList(elements: Array(group)).encoded()
+            let block = compresses ? CompressedBlock.compress(list) : nil
+            let kind: PeerFrame = block == nil ? .requests : .compressedRequests
+            return ((kind.rawValue, block ?? list), group.map(\.sequence))
         }
+    }
+
+    /// The list of requests in a frame of the kind `compressedRequests`.
+    package static func expand(_ payload: [UInt8]) throws(WireError) -> [UInt8] {
+        guard let list = CompressedBlock.expand(payload, bytesMax: requestBytesMax + frameBytesMax)
+        else { throw .unknownKind(UInt64(PeerFrame.compressedRequests.rawValue)) }
+        return list
     }
 
     /// The frames for answers; they belong together.

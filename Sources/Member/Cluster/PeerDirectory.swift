@@ -273,6 +273,12 @@ package final class PeerDirectory {
                 "its certificate is for none of the hosts at which others reach member \(id): "
                     + urls.joined(separator: ", "))
         }
+        guard PeerFrame.newestFormat(ofVersion: hello.newestVersion) >= status.format else {
+            return .refuse(
+                .versionMismatch,
+                "member \(id) runs a release that cannot read this cluster's format \(status.format): upgrade it, "
+                    + "or lower the format with \"martlet format\"")
+        }
         if isNews { meet(hello) }
         return .accept
     }

@@ -2,6 +2,8 @@
 // Belongs here: the numbers, and which channel each belongs to. Never here: their content.
 // Numbers are never used again for something else; Transport keeps 0 for its own pings.
 
+package import Storage
+
 /// What a frame between members holds.
 package enum PeerFrame: UInt8 {
     /// A frame as Transport takes it.
@@ -18,6 +20,14 @@ package enum PeerFrame: UInt8 {
 
     /// The version of the protocol from which members know users of API v2.
     package static let forwardTakesV2Users: UInt16 = 5
+
+    /// The version of the protocol from which channel forward takes `compressedRequests`.
+    package static let forwardTakesCompressed: UInt16 = 7
+
+    /// The newest format that a member with a version of the protocol can read.
+    package static func newestFormat(ofVersion version: UInt16) -> StoreFormat {
+        version >= 7 ? .encodedValues : .plain
+    }
 
     /// Channel log: one message of the consensus core; channel forward: a heartbeat that is not to wait behind entries.
     case raft = 1
@@ -58,4 +68,6 @@ package enum PeerFrame: UInt8 {
     case joinQuestion = 21
     /// Channel bootstrap: how many members there are to be (`AuthenticatedRequest` of `DeclareMembersRequest`).
     case declareQuestion = 22
+    /// Channel forward: the payload of `requests` as a `CompressedBlock`.
+    case compressedRequests = 23
 }

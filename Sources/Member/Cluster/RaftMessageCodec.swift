@@ -3,9 +3,11 @@
 // (MessageFields.swift).
 // The format is that of Message+Bytes.swift, and behind it: 12 the cluster's incarnation  13 whether the disk is full
 // 14, 15 term and index of the last committed entry that the receiver acknowledged and then lost
+// 16 the newest format that the sender accepts, minus one
 
 internal import Etcd
 package import Raft
+internal import Storage
 
 /// What each message of the consensus core tells of its sender besides.
 package struct SenderStamp: Hashable, Sendable {
@@ -15,6 +17,8 @@ package struct SenderStamp: Hashable, Sendable {
     var isDiskFull = false
     /// The receiver acknowledged committed entries through this one, and no longer has them; zero otherwise.
     var lostThrough = EntryID.zero
+    /// The newest format to which it lets the cluster go.
+    var acceptedFormat = StoreFormat.plain
 }
 
 /// A message of the consensus core as it is sent: its fields, its entries, and the sender's stamp.
@@ -72,6 +76,9 @@ package struct RaftMessageFields: WireMessage, Hashable {
             case 15:
                 let index = LogIndex(try reader.uint64(field))
                 stamp.lostThrough = EntryID(term: stamp.lostThrough.term, index: index)
+            case 16:
+                let version = UInt8(min(try reader.uint64(field), 254)) + 1
+                stamp.acceptedFormat = StoreFormat(version: version)
             default: try reader.skip(field)
             }
         }
@@ -93,6 +100,7 @@ package struct RaftMessageFields: WireMessage, Hashable {
         writer.bool(13, stamp.isDiskFull)
         writer.uint64(14, stamp.lostThrough.term.rawValue)
         writer.uint64(15, stamp.lostThrough.index.rawValue)
+        writer.uint64(16, UInt64(stamp.acceptedFormat.version - 1))
     }
 }
 

@@ -250,7 +250,7 @@ package final class RangeOperation {
             if !encoded.isEmpty, encoded.isFull {
                 return try measureRest(cursor)
             }
-            cursor.withValue { value in
+            try cursor.withValue { value in
                 writer.appendRangeKV(KeyValueView(cursor.key, cursor.record, value))
             }
             emitted += 1
@@ -317,17 +317,17 @@ package final class RangeOperation {
             seen += 1
             if seen == request.limit { lastKey = Array(cursor.key) }
             if seen == request.limit &+ 1 { nextKey = Array(cursor.key) }
-            if request.keeps(cursor.record) { gather(cursor) }
+            if request.keeps(cursor.record) { try gather(cursor) }
             guard sortValueBytes <= RangeLimits.heldBytesMax else { return giveUp() }
         }
         return .more
     }
 
-    private func gather(_ cursor: RangeCursor) {
+    private func gather(_ cursor: RangeCursor) throws(StorageError) {
         let record = cursor.record
         let valueCount = request.keysOnly ? 0 : cursor.valueCount
         if request.sortTarget == .value {
-            let value = cursor.withValue { Array($0) }
+            let value = try cursor.withValue { Array($0) }
             sortValueBytes += value.count
             sortValues.append(value)
         }

@@ -129,7 +129,7 @@ package final class EtcdExporter {
             let change = changes.record
             record.removeAll()
             if change.isLive {
-                record.keyValueRecord(KeyValueView(changes.key, change, changes.value))
+                record.keyValueRecord(KeyValueView(changes.key, change, try changes.value()))
             } else {
                 record.tombstoneRecord(key: changes.key)
             }

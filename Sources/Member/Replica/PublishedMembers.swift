@@ -14,6 +14,8 @@ struct PublishedMembers {
         var connections: Int
         /// When the first was made, or the last one broke.
         var since: Tick
+        /// The newest format that it accepts; nil until it says so after a change of its connections.
+        var format: StoreFormat?
     }
 
     /// This member's id, and how it has to stand in the table.
@@ -83,6 +85,7 @@ struct PublishedMembers {
     mutating func connected(_ member: UInt64, now: Tick) {
         if let place = contacts.firstIndex(where: { $0.member == member }) {
             contacts[place].connections += 1
+            contacts[place].format = nil
         } else {
             contacts.append(Contact(member: member, connections: 1, since: now))
         }
@@ -93,7 +96,19 @@ struct PublishedMembers {
         guard let place = contacts.firstIndex(where: { $0.member == member }) else { return }
         contacts[place].connections -= 1
         contacts[place].since = now
+        contacts[place].format = nil
         if contacts[place].connections == 0 { contacts.remove(at: place) }
+    }
+
+    /// Notes the newest format that a member accepts.
+    mutating func note(_ format: StoreFormat, of member: UInt64) {
+        guard let place = contacts.firstIndex(where: { $0.member == member }) else { return }
+        contacts[place].format = format
+    }
+
+    /// The newest format that a member accepts; nil if that is not known.
+    func format(of member: UInt64) -> StoreFormat? {
+        contacts.first { $0.member == member }?.format
     }
 
     /// How a member is connected.

@@ -84,8 +84,16 @@ extension Replica {
         pages.publish(through: last.index.rawValue, term: last.term.rawValue)
         status.committed = node.commit.rawValue
         tip?.executor.leases.agreed = last.index.rawValue
-        status.publish(pages.committedState, freePages: pages.statistics().freePages)
+        publishStatus()
         for loop in status.takeWishes(publication.loops) { output.post(.published, to: loop) }
+    }
+
+    /// Lets other threads know the published state.
+    func publishStatus() {
+        let format = status.format
+        status.publish(pages.committedState, freePages: pages.statistics().freePages)
+        guard status.format != format else { return }
+        output.report(.format(status.format, isAccepted: status.format <= status.acceptedFormat))
     }
 
     private func deliver(_ batch: ProposedBatch) {
@@ -153,7 +161,7 @@ extension Replica {
             defer { cursor.close() }
             while try cursor.next() {
                 let event = ChangeEvent(
-                    key: Bytes(Array(cursor.key)), value: Bytes(Array(cursor.value)),
+                    key: Bytes(Array(cursor.key)), value: Bytes(Array(try cursor.value())),
                     record: cursor.record, previous: cursor.previous)
                 bytes += event.byteCount
                 guard bytes <= ReplicaLimits.eventBytesPerLoopMax else { return nil }

@@ -380,8 +380,11 @@ extension Replica {
             try MetaTable(connection: connection).set(
                 .clusterID, to: Int64(bitPattern: settings.identity.clusterID))
             let table = MemberTable(connection: connection)
-            for founder in settings.initialMembers {
-                try table.set(founder.id == settings.member.id ? settings.member : founder)
+            for member in settings.initialMembers {
+                try table.set(member.id == settings.member.id ? settings.member : member)
+            }
+            if settings.executor.acceptedFormat > .plain {
+                try FormatTable(connection: connection).beginCluster()
             }
         }
         let meta = MetaTable(connection: connection)

@@ -4,7 +4,7 @@
 
 internal import Etcd
 internal import Raft
-package import Storage
+internal import Storage
 
 extension ReplicaOutput {
     /// Where a turn takes no time, its end is soon enough.
@@ -43,11 +43,7 @@ extension Replica {
         if let index = effects.truncateAfter {
             ticket = try log.truncate(after: index.rawValue, term: term(at: index).rawValue)
         }
-        let entries = effects.append.map {
-            LogEntry(
-                index: $0.id.index.rawValue, term: $0.id.term.rawValue, kind: $0.kind.rawValue,
-                payload: $0.payload)
-        }
+        let entries = effects.append.map(LogEntry.init)
         let hardState = effects.save.map {
             LogHardState(
                 term: $0.term.rawValue, vote: $0.vote?.rawValue ?? 0, commit: $0.commit.rawValue)
@@ -190,20 +186,5 @@ extension Replica {
         }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()
-    }
-}
-
-extension Entry {
-    /// An entry as the log on disk has it.
-    ///
-    /// - Throws: `incompatible` if it is of a kind that only a newer version knows.
-    package init(_ stored: LogEntry) throws(StorageError) {
-        guard let kind = Kind(rawValue: stored.kind) else {
-            throw .incompatible(
-                file: "log", found: "entry \(stored.index) is of kind \(stored.kind)")
-        }
-        self.init(
-            id: EntryID(term: Term(stored.term), index: LogIndex(stored.index)), kind: kind,
-            payload: stored.payload)
     }
 }

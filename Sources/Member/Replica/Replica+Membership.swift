@@ -12,7 +12,7 @@ extension Replica {
     /// At the start: the state as recovery left it.
     func noteRestored() throws(StorageError) {
         publication.advance(to: pages.committedState.header.revision)
-        status.publish(pages.committedState, freePages: pages.statistics().freePages)
+        publishStatus()
         status.committed = node.commit.rawValue
         status.isLearner = node.membership.learners.contains(node.id)
         try noteMembers()
@@ -118,7 +118,7 @@ extension Replica {
                     id: row.id,
                     contact: memberBook.contact(
                         with: row.id, isHeard: progress?.isActive ?? false, now: now),
-                    match: progress?.match.rawValue ?? 0))
+                    match: progress?.match.rawValue ?? 0, format: memberBook.format(of: row.id)))
         }
         return view
     }

@@ -54,6 +54,7 @@ extension Replica {
         due.add(executor.leases.nextDeadline.map { max($0, background.nextLeaseCheck) })
         due.add(executor.logins.clock.nextDeadline.map { max($0, background.nextLoginCheck) })
         due.add(background.nextWake)
+        due.add(background.nextRewrite(on: executor))
         return due.tick
     }
 

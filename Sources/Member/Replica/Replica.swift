@@ -154,6 +154,7 @@ package final class Replica {
         store = LoopStore(pages: pages) { _ in }
         background = BackgroundWork(settings: settings)
         status.note(last: node.last)
+        status.acceptedFormat = settings.executor.acceptedFormat
         status.learnersServe = settings.organisesItself
         // Followers too: an entry may change thousands of pages, and its leader needs a quorum that it hears from.
         pages.whileLoading = { [weak self] in self?.showLife() }
@@ -201,7 +202,10 @@ package final class Replica {
     /// - Parameter stamp: what came with it; nil if nothing did.
     package func received(_ message: Message, stamp: SenderStamp? = nil) {
         guard !isHeldBack, isOfOurs(message.from, stamp?.incarnation ?? 0) else { return }
-        if let stamp { diskRoom.note(message.from, isFull: stamp.isDiskFull) }
+        if let stamp {
+            diskRoom.note(message.from, isFull: stamp.isDiskFull)
+            memberBook.note(stamp.acceptedFormat, of: message.from.rawValue)
+        }
         guard checkRegression(message, stamp: stamp) else { return }
         // Nothing else brings entries, and to ask the core that takes a copy of it.
         if case .append = message.body, let entry = node.contradiction(in: message) {

@@ -39,6 +39,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case quotaNear(bytesInUse: Int64, quota: Int64)
     /// The quota is used up, or there is room again.
     case quotaReached(Bool)
+    /// The store's format has changed, or was not the lowest at the start; whether this member's settings accept it.
+    case format(StoreFormat, isAccepted: Bool)
 }
 
 /// What the replica does, for its metrics.

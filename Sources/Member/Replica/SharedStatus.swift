@@ -3,7 +3,7 @@
 
 internal import Etcd
 package import Raft
-internal import Storage
+package import Storage
 internal import Synchronization
 
 /// Where the replica stands; written by its loop, read by any thread.
@@ -42,6 +42,8 @@ package final class SharedStatus: Sendable {
     private let atomicRevision = Atomic<Int64>(1)
     private let atomicCompacted = Atomic<Int64>(-1)
     private let atomicReadsBegun = Atomic<Int>(0)
+    private let atomicFormat = Atomic<UInt8>(1)
+    private let atomicAcceptedFormat = Atomic<UInt8>(1)
     private let atomicWishes = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
     private let atomicWithoutV2Users = Atomic<Bool>(false)
@@ -214,7 +216,19 @@ package final class SharedStatus: Sendable {
     }
 
     /// What messages to other members say of this one.
-    package var stamp: SenderStamp { SenderStamp(incarnation: incarnation, isDiskFull: isDiskFull) }
+    package var stamp: SenderStamp {
+        SenderStamp(
+            incarnation: incarnation, isDiskFull: isDiskFull, acceptedFormat: acceptedFormat)
+    }
+
+    /// The format of the published state.
+    package var format: StoreFormat { StoreFormat(version: atomicFormat.load(ordering: .relaxed)) }
+
+    /// The newest format to which this member lets the cluster go.
+    var acceptedFormat: StoreFormat {
+        get { StoreFormat(version: atomicAcceptedFormat.load(ordering: .relaxed)) }
+        set { atomicAcceptedFormat.store(newValue.version, ordering: .relaxed) }
+    }
 
     /// The same for one member, which is also told of entries that it has lost.
     package func stamp(for member: MemberID) -> SenderStamp {
@@ -342,6 +356,7 @@ package final class SharedStatus: Sendable {
             state.header.revision == 0 ? -1 : state.header.compactedRevision, ordering: .relaxed)
         alarmKinds = UInt8(truncatingIfNeeded: state.header.spare)
         atomicAuthMark.store(AuthMark(header: state.header).rawValue, ordering: .releasing)
+        atomicFormat.store(state.header.format.version, ordering: .relaxed)
         atomicAppliedTerm.store(state.term, ordering: .relaxed)
         applied = state.index
     }

@@ -100,6 +100,8 @@ package struct ReplicaRequest: Sendable {
         case loginUsed(LoginUsedRequest)
         /// A change of API v2's tree; whoever was asked has checked that it is allowed.
         case v2(V2Command)
+        /// Asks for the cluster's format version, or changes it.
+        case format(FormatRequest)
         /// Fill half-empty pages anew; only the leader does that, and nobody waits for it.
         case defragment
         /// Wants to know when reads that began before this may be served from local state (G7).

@@ -30,6 +30,10 @@ package struct ExecutorSettings: Equatable, Sendable {
     package var tokenTTLSeconds: UInt64
     /// The most changes of keys that one request may make; less than the room for them in tests only.
     var changesPerRequestMax: Int
+    /// The newest format to which this member lets the cluster go.
+    package var acceptedFormat = StoreFormat.plain
+    /// Smaller values stay plain in every format; changed in tests and in the simulator only.
+    var encodedBytesMin = KeyWriter.encodedBytesMin
 
     package init(
         minimumLeaseTTL: Int64 = 2, quotaBytes: Int64? = nil, strictReconfigCheck: Bool = true,
@@ -59,6 +63,7 @@ package final class Executor {
     let identity: Identity
     let keys: KeyWriter
     let compactor: Compactor
+    let converter: FormatConverter
     let leaseTable: LeaseTable
     let meta: MetaTable
     /// What API v2 shows.
@@ -109,7 +114,8 @@ package final class Executor {
         answeringMember = identity.memberID
         self.settings = settings
         self.leaseIDs = leaseIDs
-        keys = try KeyWriter(connection: connection)
+        keys = try KeyWriter(connection: connection, encodedBytesMin: settings.encodedBytesMin)
+        converter = try FormatConverter(keys: keys)
         compactor = Compactor(connection: connection, hasher: ChangeHasher().add)
         leaseTable = LeaseTable(connection: connection)
         meta = MetaTable(connection: connection)
@@ -208,7 +214,7 @@ package final class Executor {
     var stateHeader: StateHeader {
         StateHeader(
             revision: keys.revision, compactedRevision: compacted,
-            spare: auth.mark.spare(alarmKinds: alarmBook.kinds))
+            spare: auth.mark.spare(alarmKinds: alarmBook.kinds), format: converter.state.current)
     }
 
     /// Hands over the batch's changes.
@@ -274,6 +280,7 @@ package final class Executor {
         case .declareMembers(let request): return try declareMembers(request)
         case .auth(let command): return try change(command)
         case .v2(let command): return try run(command, by: authority)
+        case .format(let request): return try format(request)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .moveLeader, .loginUsed, .defragment,
             .readIndex, .subscribe:
             preconditionFailure("\(body) does not go through the log")

@@ -81,6 +81,7 @@ extension ReplicaRequest.Body {
             RequestKind(nil, [.logged, .vital, .members])
         case .auth(.login): RequestKind(.authenticate, .logged)
         case .auth(let command): RequestKind(command.method, [.logged, .vital])
+        case .format: RequestKind(.format, [.logged, .vital])
         case .v2: RequestKind(nil, .logged)
         case .moveLeader: RequestKind(.moveLeader, .vital)
         case .defragment: RequestKind(.defragment, .vital)

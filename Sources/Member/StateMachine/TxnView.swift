@@ -70,7 +70,7 @@ package struct TxnView {
             var hasKeys = false
             while try cursor.next(while: mayGoOn) {
                 hasKeys = true
-                let passes = cursor.withValue { compare.passes(cursor.record, value: $0) }
+                let passes = try cursor.withValue { compare.passes(cursor.record, value: $0) }
                 guard passes else { return (true, false) }
             }
             return (hasKeys, true)

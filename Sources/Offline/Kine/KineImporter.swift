@@ -26,6 +26,7 @@ final class KineImporter {
     func run() throws(OfflineError) -> UInt64 {
         try tables.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
+            try FormatTable(connection: connection).beginCluster()
         }
         try copy()
         try compare()
@@ -75,7 +76,9 @@ final class KineImporter {
             let reader = KeyReader(connection: try tables.openConnection())
             let changes = try ChangeCursor(reader: reader, from: PackedRevision(main: 0))
             defer { changes.close() }
-            while try changes.next() { written.add(changes.key, changes.value, changes.record) }
+            while try changes.next() {
+                written.add(changes.key, try changes.value(), changes.record)
+            }
         }
         guard written == given else {
             throw .refused(

@@ -49,7 +49,20 @@ package enum DowngradeCommand {
                     + "changed. Start the older release with --data-dir=\(layout.newFolder) instead"
             )
         }
+        try refuseNewerFormat(in: layout)
         try LayoutMove(layout, on: layout.disk()).downgrade()
         Console.say("\(root) has layout 1 now: start the older release with its usual flags")
+    }
+
+    /// The older release would refuse such a store too, but without saying what to do.
+    private static func refuseNewerFormat(in layout: DataLayout) throws(OfflineError) {
+        let state = try storing(in: layout.root) { () throws(StorageError) in
+            try PageStore.storedState(disk: PosixDisk(), directory: layout.newFolder)
+        }
+        guard let format = state?.header.format, format > .plain else { return }
+        throw .refused(
+            "the store in \(layout.root) has format \(format), which 0.6.0 and earlier cannot read. Nothing was "
+                + "changed. Start the member, run \"martlet format 1\", stop the member with SIGTERM, and run this "
+                + "command again")
     }
 }

@@ -23,6 +23,7 @@ final class EtcdImporter {
     func run() throws(OfflineError) {
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
+            try FormatTable(connection: connection).beginCluster()
             try cluster.write(on: connection)
         }
         let floor = try copyHistory()

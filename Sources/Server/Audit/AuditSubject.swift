@@ -75,6 +75,8 @@ enum AuditSubject {
             json.number("alarm", Int64(request.alarm.rawValue))
             member(request.memberID, &json)
         case .hashKV: json.number("revision", try HashKVRequest(decoding: message).revision)
+        case .format:
+            json.number("version", Int64(clamping: try FormatRequest(decoding: message).version))
         case .query: json.key("sql", Bytes(try QueryRequest(decoding: message).sql))
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             try coordination(method, message, &json)

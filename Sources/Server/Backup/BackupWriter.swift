@@ -111,8 +111,13 @@ struct BackupWriter {
     func copyState(
         progressed: (SnapshotReader) -> Void = { _ in }
     ) throws(BackupError) -> Copy {
-        let source = try storing { () throws(StorageError) in try pages.openSnapshot() }
+        let source = try storing { () throws(StorageError) in try pages.openPlainSnapshot() }
         progressed(source)
+        while try !storing({ () throws(StorageError) in try source.measure() }) {
+            guard !stopping.wasGiven else { throw .stopped }
+            guard !source.isTooOld() else { throw .tooSlow }
+            progressed(source)
+        }
         try checkSpace(for: source.totalBytes)
         let name = try currentName(revision: source.state.header.revision)
         let output = try outputting { () throws(OfflineError) in
@@ -169,6 +174,7 @@ struct BackupWriter {
             }
             guard count > 0 else { return offset }
             progressed(source)
+            if part.isEmpty { continue }
             try outputting { () throws(OfflineError) in
                 try reading(output.path) { () throws(BoltError) in
                     try output.write(part, at: offset)

@@ -8,7 +8,7 @@ extension Command {
         [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command,
             ImportCommand.command, ExportCommand.command, RecoverCommand.command,
-            DowngradeCommand.command,
+            FormatCommand.command, DowngradeCommand.command,
             ShellCommand.command, TopCommand.command,
         ] + MembersCommand.all
 

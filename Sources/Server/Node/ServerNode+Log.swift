@@ -81,7 +81,17 @@ extension ServerNode {
                 --quota-backend-bytes is raised
                 """)
         case .quotaReached(false): logger.info("the database is below the quota again")
+        case .format(let format, let isAccepted): log(format, isAccepted: isAccepted, logger)
         }
+    }
+
+    private static func log(_ format: StoreFormat, isAccepted: Bool, _ logger: Logger) {
+        guard !isAccepted else { return logger.info("the cluster uses storage format \(format)") }
+        logger.warning(
+            """
+            the cluster uses storage format \(format), so --martlet-plain-values has no effect until you run \
+            "martlet format 1"
+            """)
     }
 
     static func log(_ report: CheckpointReport, _ logger: Logger) {

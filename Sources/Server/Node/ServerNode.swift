@@ -388,6 +388,7 @@ final class ServerNode {
         settings.executor.minimumLeaseTTL = configuration.minimumLeaseTTLSeconds
         settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaMarks.limit)
         settings.executor.strictReconfigCheck = configuration.strictReconfigCheck
+        settings.executor.acceptedFormat = configuration.keepsPlainValues ? .plain : .newest
         settings.executor.maxLearners = configuration.maxLearners
         settings.executor.tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)

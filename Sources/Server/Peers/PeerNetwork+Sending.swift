@@ -2,8 +2,11 @@
 // Belongs here: messages, requests that are passed on, their answers. Never here: which connection (PeerNetwork.swift).
 
 internal import Etcd
+internal import Logging
+internal import Machine
 internal import Member
 internal import Raft
+internal import Storage
 internal import Transport
 
 extension PeerNetwork {
@@ -15,6 +18,19 @@ extension PeerNetwork {
                 RaftMessageFields($0, stamp: status.stamp(for: $0.to)).encoded()
             )
         }
+    }
+
+    /// Whether the member's release can read the log entries; logs a warning if not.
+    ///
+    /// It may have been downgraded since the leader saw that all members accept the format.
+    func canRead(_ traffic: PeerTraffic, on connection: PeerConnection?) -> Bool {
+        guard let format = connection?.format, format < .newest,
+            traffic.messages.contains(where: { $0.format > format })
+        else { return true }
+        olderReleases.log(
+            "cannot send log entries to a member with an older release",
+            ["member": "\(traffic.member.idText)"], at: MonotonicClock.now)
+        return false
     }
 
     /// Answers what a member passed on; lost only if the connection is: then that member knows that it can't know.
@@ -49,7 +65,8 @@ extension PeerNetwork {
             fields.filter { $0.message.count <= limit }, fields.filter { $0.message.count > limit }
         )
         var isSent = true
-        for (frame, sequences) in ForwardFrames.frames(of: fitting) {
+        let compresses = link?.connection?.version ?? 0 >= PeerFrame.forwardTakesCompressed
+        for (frame, sequences) in ForwardFrames.frames(of: fitting, compresses: compresses) {
             // Behind one that is not sent nothing is: requests keep their order.
             isSent = isSent && link?.send([frame]) ?? false
             note(isSent, [frame], counts)

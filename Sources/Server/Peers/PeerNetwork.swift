@@ -31,6 +31,7 @@ final class PeerNetwork: @unchecked Sendable {
     let gate: JoinGate
     /// They try again all the time.
     let strangers: RateLimitedWarning
+    let olderReleases: RateLimitedWarning
     let logger: Logger
     private var links: [MemberLinks] = []
     /// The connections that members made to this one for log and requests.
@@ -71,6 +72,7 @@ final class PeerNetwork: @unchecked Sendable {
         self.evidence = evidence
         self.gate = gate
         strangers = RateLimitedWarning(logger)
+        olderReleases = RateLimitedWarning(logger)
         self.metrics = metrics
         self.limits = limits
         self.callers = callers
@@ -215,6 +217,7 @@ final class PeerNetwork: @unchecked Sendable {
         let place = links.firstIndex { $0.member == traffic.member }
         let repeated = place.flatMap { links[$0].way.takesOther(traffic.messages, frames) }
         let found = place.map { links[$0] }
+        guard canRead(traffic, on: found?.log.connection) else { return reset(traffic.member) }
         if !frames.isEmpty { note(found?.log.send(frames) ?? false, frames, found?.counts) }
         if let repeated, let other = found?.forward.connection,
             other.version >= PeerFrame.forwardTakesHeartbeats
@@ -445,6 +448,8 @@ extension PeerNetwork: PeerHandler {
             directory.note(message)
             inbox.add(message, stamp: fields.stamp, byteCount: bytes.count)
         case (.forward, .requests): try takeRequests(bytes, connection)
+        case (.forward, .compressedRequests):
+            try takeRequests(try ForwardFrames.expand(bytes), connection)
         case (.forward, .answers):
             let parts = parts(on: connection)
             let list = try WireList<ForwardedAnswerFields>(decoding: parts.join(bytes))
@@ -479,3 +484,8 @@ extension PeerNetwork: PeerHandler {
 }
 
 extension PeerCertificate: HostCertificate {}
+
+extension PeerConnection {
+    /// The newest format that both ends can read.
+    var format: StoreFormat { PeerFrame.newestFormat(ofVersion: version) }
+}

@@ -116,6 +116,8 @@ final class SnapshotSender: @unchecked Sendable {
     /// A state is pinned no longer than this takes.
     private func answer(_ question: SnapshotFetchRequest) throws(StorageError) -> Bool {
         let reply = try SnapshotReply(to: question, from: pages)
+        // The format may have been raised since the member was admitted.
+        guard reply.source?.state.header.format ?? .plain <= connection.format else { return false }
         log(reply)
         if case .state(let have) = question {
             repeats.asked(have, by: connection.member, at: MonotonicClock.now)

@@ -32,6 +32,8 @@ enum KineDump {
         }
         do throws(StorageError) {
             let connection = try Connection(path: dump)
+            let values = StoredValueSQL(connection: connection)
+            defer { withExtendedLifetime(values) {} }
             try connection.execute("ATTACH '\(store.replacing("'", with: "''"))' AS store")
             for statement in statements { try connection.execute(statement) }
         } catch {

@@ -80,7 +80,7 @@ final class HashOperation {
                 return finish()
             }
             guard let isCounted = try counts(place, until: bound) else { return false }
-            if isCounted { hasher.add(&checksum, cursor.key, cursor.record, cursor.value) }
+            if isCounted { hasher.add(&checksum, cursor.key, cursor.record, try cursor.value()) }
             if reader.isPast(bound) { return false }
         }
         return false

@@ -24,6 +24,7 @@ final class MaintenanceService {
             .defragment: MethodHandler(defragment), .hash: MethodHandler(hash),
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
+            .format: MethodHandler(by: desk) { .format($0) },
         ]
     }
 

@@ -12,7 +12,7 @@ internal import Storage
 /// The state stays pinned as long as this reads it.
 final class SnapshotOperation {
     private enum Source {
-        /// SQLite's pages as they are.
+        /// An SQLite file with plain values.
         case sqlite(SnapshotReader)
         /// The rows, as etcd's database has them; on a connection that is nobody else's.
         case etcd(EtcdExporter, LoopReader)
@@ -34,9 +34,7 @@ final class SnapshotOperation {
     init(pages: PageStore, format: SnapshotFormat) throws(StorageError) {
         switch format {
         case .sqlite:
-            let reader = try pages.openSnapshot()
-            remaining = reader.totalBytes
-            source = .sqlite(reader)
+            source = .sqlite(try pages.openPlainSnapshot())
         case .etcd:
             let reader = try LoopReader(try pages.openReader())
             do throws(StorageError) {
@@ -78,6 +76,8 @@ final class SnapshotOperation {
         taken = 0
         switch source {
         case .sqlite(let reader):
+            guard try reader.measure() else { return }
+            if remaining == nil { remaining = reader.totalBytes }
             if try reader.read(pages: Self.pagesPerStep, into: &content) == 0 { close() }
         case .etcd(let exporter, let reader):
             do throws(StorageError) {

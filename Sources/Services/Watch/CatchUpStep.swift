@@ -165,7 +165,7 @@ final class CatchUpStep {
                     events.append(try encodeWithPrevious(cursor, record, reader))
                     full = place
                 } else {
-                    events.append(Self.encode(cursor, record))
+                    events.append(try Self.encode(cursor, record))
                     plain = place
                 }
                 eventBytes += events[Int(place)].field.count
@@ -199,19 +199,23 @@ final class CatchUpStep {
     private func encodeWithPrevious(
         _ cursor: ChangeCursor, _ record: KeyRecord, _ reader: KeyReader
     ) throws(StorageError) -> EncodedEvent {
+        let new = try cursor.value()
         isReadingPrevious = true
         let encoded = try reader.withChange(
             cursor.previous, before: record.revision.main
         ) { key, previous, value in
             EncodedEvent.make(
-                key: cursor.key, record: record, value: cursor.value,
+                key: cursor.key, record: record, value: new,
                 previous: previous.isLive ? KeyValueView(key, previous, value) : nil)
         }
         isReadingPrevious = false
-        return encoded ?? Self.encode(cursor, record)
+        return encoded
+            ?? EncodedEvent.make(key: cursor.key, record: record, value: new, previous: nil)
     }
 
-    private static func encode(_ cursor: ChangeCursor, _ record: KeyRecord) -> EncodedEvent {
-        EncodedEvent.make(key: cursor.key, record: record, value: cursor.value, previous: nil)
+    private static func encode(_ cursor: ChangeCursor, _ record: KeyRecord) throws(StorageError)
+        -> EncodedEvent
+    {
+        EncodedEvent.make(key: cursor.key, record: record, value: try cursor.value(), previous: nil)
     }
 }

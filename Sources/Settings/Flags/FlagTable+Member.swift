@@ -61,6 +61,12 @@ extension FlagTable {
             "Bytes of Raft log to retain for lagging members. A member that lags further receives a snapshot."
         ),
         Flag(
+            "martlet-plain-values", default: "false", .member, .boolean(\.keepsPlainValues),
+            """
+            Keep the cluster on format 1, in which sqlite3 can read all values in the file db. An existing cluster \
+            with format 2 also needs "martlet format 1".
+            """),
+        Flag(
             "martlet-snapshot-bytes-per-second", default: "67108864", .member,
             .custom("number") { text, configuration throws(ValueProblem) in
                 let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)

@@ -91,6 +91,7 @@ public struct AuthTokenRow: Hashable, Sendable {
 /// The tables of users, roles and logins; on the writer's connection or a reader's.
 public struct AuthTable {
     private let meta: MetaTable
+    private let format: FormatTable
     private let selectUsers: Statement
     private let selectUserRoles: Statement
     private let selectRoles: Statement
@@ -110,6 +111,7 @@ public struct AuthTable {
     /// The statements on a connection; the tables must exist by their first use (`exists(on:)`, `Schema.isCurrent`).
     public init(connection: Connection) {
         meta = MetaTable(connection: connection)
+        format = FormatTable(connection: connection)
         selectUsers = connection.statement(
             "SELECT name, hash, no_password FROM auth_user ORDER BY name")
         selectUserRoles = connection.statement(
@@ -153,8 +155,7 @@ public struct AuthTable {
         } else {
             try meta.remove(.authEnabled)
         }
-        try meta.set(
-            .formatVersion, to: isEnabled ? Schema.formatVersionWithAuth : Schema.formatVersion)
+        try format.note(hasAuth: isEnabled)
     }
 
     /// The auth revision: it counts changes of users, roles and permissions, from 1 on (A2).

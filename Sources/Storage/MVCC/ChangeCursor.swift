@@ -7,6 +7,7 @@
 /// One at a time on a reader.
 public final class ChangeCursor {
     let statement: Statement
+    private let reader: KeyReader
     private var isDone = false
     // The change at which the pass rests; nil while the statement is under way, or has yet to begin.
     private var restsAt: PackedRevision?
@@ -15,12 +16,12 @@ public final class ChangeCursor {
     public convenience init(
         reader: KeyReader, from revision: PackedRevision
     ) throws(StorageError) {
-        self.init(try reader.changes(from: revision))
+        self.init(try reader.changes(from: revision), of: reader)
     }
 
     /// - Parameter statement: has the columns of `KeyReader.changes`, and the place it begins at as its parameter.
-    init(_ statement: Statement) {
-        self.statement = statement
+    init(_ statement: Statement, of reader: KeyReader) {
+        (self.statement, self.reader) = (statement, reader)
     }
 
     deinit {
@@ -68,6 +69,9 @@ public final class ChangeCursor {
     public var previous: PackedRevision { PackedRevision(rawValue: statement.integer(2)) }
     /// What the change made of the key.
     public var record: KeyRecord { KeyRecord(at: revision, statement, from: 3) }
-    /// The new value; empty for a deletion.
-    public var value: UnsafeRawBufferPointer { statement.bytes(6) }
+
+    /// The new value, which each call decodes; empty for a deletion.
+    public func value() throws(StorageError) -> UnsafeRawBufferPointer {
+        try reader.value(statement, 6, ofChangeCursor: true)
+    }
 }

@@ -11,11 +11,11 @@ public final class ChangeSizes {
     public init(reader: KeyReader) {
         let statement = reader.connection.statement(
             """
-            SELECT rev, length(key), prev, crev, ver, lease, length(val) FROM log \
-            WHERE rev >= ? ORDER BY rev
+            SELECT rev, length(key), prev, crev, ver, lease, \(ValueReference.sizeColumn("val")) \
+            FROM log WHERE rev >= ? ORDER BY rev
             """)
         statement.bind(1, 0)
-        cursor = ChangeCursor(statement)
+        cursor = ChangeCursor(statement, of: reader)
     }
 
     /// Ends the pass.
@@ -32,5 +32,5 @@ public final class ChangeSizes {
     /// The length of the key.
     public var keyBytes: Int { Int(cursor.statement.integer(1)) }
     /// The length of the new value; 0 for a deletion.
-    public var valueBytes: Int { Int(cursor.statement.integer(6)) }
+    public var valueBytes: Int { cursor.statement.valueCount(6) }
 }

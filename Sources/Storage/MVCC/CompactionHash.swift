@@ -7,8 +7,8 @@
 /// A checksum over all changes behind the revision that was compacted before, up to the compacted one.
 ///
 /// What lies before them and still counts is in the store as long as no later revision is compacted. The compaction's
-/// steps add to it as they go. It counts for nothing if a release that does not know it has done one of them: then
-/// `next` is not where the compaction stands.
+/// steps add to it before they remove anything. It counts for nothing if a release that does not know it has done one
+/// of them: then `next` is behind the compaction's cursor.
 public struct CompactionHash: Equatable, Sendable {
     /// The revision compacted before; -1 if there was none.
     public let former: Int64
@@ -51,6 +51,9 @@ public struct CompactionHash: Equatable, Sendable {
         return bytes
     }
 
+    /// Whether a change has yet to be taken in.
+    func lacks(_ place: PackedRevision) -> Bool { place.rawValue >= next }
+
     /// Takes in the next change, whose bytes `add` appends to the checksum.
     mutating func take(_ place: PackedRevision, _ add: (inout RunningChecksum) -> Void) {
         if place.main > former { add(&checksum) }
@@ -66,13 +69,15 @@ public struct CompactionHash: Equatable, Sendable {
 extension MetaTable {
     /// The finished checksum of the compaction at `revision`; nil if there is none.
     public func compactionHash(at revision: Int64) throws(StorageError) -> CompactionHash? {
-        try compactionHash(at: revision, next: PackedRevision.last(of: revision).rawValue + 1)
+        try compactionHash(at: revision, reaching: PackedRevision.last(of: revision).rawValue + 1)
     }
 
-    /// The checksum of the compaction at `revision` that stands at `next`.
-    func compactionHash(at revision: Int64, next: Int64) throws(StorageError) -> CompactionHash? {
+    /// The checksum of the compaction at `revision` if it has every change before `next`.
+    func compactionHash(at revision: Int64, reaching next: Int64) throws(StorageError)
+        -> CompactionHash?
+    {
         guard let bytes = try bytes(.compactionHash), let hash = CompactionHash(bytes),
-            hash.revision == revision, hash.next == next
+            hash.revision == revision, hash.next >= next
         else { return nil }
         return hash
     }

@@ -1,23 +1,28 @@
 // Compactor.swift: removing history up to the compacted revision, in small steps.
-// Belongs here: which rows go. Never here: when a step runs (Member/Background).
-// Source: Rules.md C1-C5. Measured: 1.9 us a revision.
+// Belongs here: which rows go, and in which order. Never here: when a step runs (Member/Background).
+// Source: Rules.md C1-C5.
 
 /// Removes compacted history inside the writer's open transaction; confined to the replica loop.
 ///
-/// The compacted revision takes effect at once, as a number in `meta`; the rows go later, in steps, and
-/// the step's cursor is stored with them, so that a new leader or a restart goes on where it stopped.
-/// A step walks changes in order and (1) removes what each of them replaced, (2) removes tombstones
-/// before the compacted revision with their key; a tombstone exactly at it stays (C3). Of what a step takes apart it
-/// adds the hash to what HashKV says at the compacted revision (`CompactionHash`).
+/// The compacted revision takes effect at once, as a number in `meta`. The rows go later, one window of changes at a
+/// time. The first steps walk the window, add its changes to the hash that HashKV reports at the compacted revision,
+/// and list what goes: the change that each one replaced, and tombstones before the compacted revision (C3). Further
+/// steps remove these rows in ascending order, so that a page is read and written once, however scattered the updates
+/// were. The stored cursor moves when a window is done; a new leader or a restart repeats the unfinished window.
 public final class Compactor {
     private let connection: Connection
     private let meta: MetaTable
+    private let format: FormatTable
+    private let bases: BaseTable
+    private let decoder: ValueDecoder
     private let walk: Statement
     /// The walk that brings along what is hashed.
     private let hashingWalk: Statement
     private let hasher: ChangeHasher?
+    private let selectKey: Statement
     private let removeChange: Statement
     private let removeKey: Statement
+    private var window: Window?
 
     /// Bytes of keys that one step removes from the key index, and one key more: some 20 ms.
     ///
@@ -27,8 +32,14 @@ public final class Compactor {
     private static let pagesFreedPerStepMax: Int64 = 8192
     /// Bytes that one step hashes, and those of a change more: about 10 ms.
     private static let hashedBytesPerStepMax: Int64 = 16 << 20
-    /// Changes after which a step looks how many it has freed, and free pages moved at a time.
+    /// Removals after which a step looks how many pages it has freed.
     private static let changesPerLook = 8
+    /// Changes that are walked in the time that one is removed.
+    private static let walkedPerRemoval = 4
+    /// A window has the changes of this many steps of removal: 4 MiB of memory with the default limit.
+    private static let stepsPerWindow = 256
+    /// The most changes of a window whatever the limit, because its rows are sorted in one step: about 25 ms.
+    private static let changesPerWindowMax = 1 << 18
     /// Pages that one step reads from the database file, and those of one change more: 0.1 to 0.2 s where the system
     /// does not have them in memory, for this member and for each that follows.
     public static let pageLoadsPerStepMax = 100
@@ -37,14 +48,39 @@ public final class Compactor {
     public private(set) var hasReadMuch = false
     /// Rows that the last step removed, at most: some may have been gone before.
     public private(set) var removedCount = 0
-    /// Fills anew the pages in which these have left holes.
+    /// Repacks the pages in which these have left holes.
     public let packer: Defragmenter
+    /// Returns the pages that have become free.
+    public let space: FreeSpace
 
     /// Adds the bytes of a change to a checksum, as HashKV has them.
     public typealias ChangeHasher = (
         _ checksum: inout RunningChecksum, _ key: UnsafeRawBufferPointer, _ change: KeyRecord,
         _ value: UnsafeRawBufferPointer
     ) -> Void
+
+    /// A row that goes.
+    private struct Removal {
+        let revision: Int64
+        /// The change that replaced it; 0 for a tombstone, whose key goes too unless it was written again.
+        let successor: Int64
+    }
+
+    /// The changes that are compacted together.
+    private struct Window {
+        /// The stored cursor, at which it begins.
+        let start: Int64
+        /// The first change that has not been walked.
+        var next: Int64
+        var walkedCount = 0
+        /// Whether `removals` is complete and sorted, with the next row last.
+        var isWalked = false
+        /// Whether it reaches the compacted revision.
+        var isLast = false
+        /// The next window begins here at the latest.
+        var restart = Int64.max
+        var removals: [Removal] = []
+    }
 
     /// The statements on a connection.
     ///
@@ -54,17 +90,16 @@ public final class Compactor {
         self.connection = connection
         self.hasher = hasher
         packer = Defragmenter(connection: connection)
+        space = FreeSpace(connection: connection)
         meta = MetaTable(connection: connection)
-        walk = connection.statement(
-            """
-            SELECT rev, prev, ver, CASE WHEN ver = \(Schema.versionBias) THEN key END FROM log \
-            WHERE rev >= ? AND rev <= ? ORDER BY rev LIMIT ?
-            """)
+        format = FormatTable(connection: connection)
+        bases = BaseTable(connection: connection)
+        decoder = ValueDecoder(connection: connection)
+        let range = "FROM log WHERE rev >= ? AND rev <= ? ORDER BY rev"
+        walk = connection.statement("SELECT rev, prev, ver \(range)")
         hashingWalk = connection.statement(
-            """
-            SELECT rev, prev, ver, key, crev, ver, lease, val FROM log \
-            WHERE rev >= ? AND rev <= ? ORDER BY rev LIMIT ?
-            """)
+            "SELECT rev, prev, ver, key, crev, ver, lease, val \(range)")
+        selectKey = connection.statement("SELECT key FROM log WHERE rev = ?")
         removeChange = connection.statement("DELETE FROM log WHERE rev = ?")
         removeKey = connection.statement("DELETE FROM cur WHERE key = ? AND rev = ?")
     }
@@ -89,6 +124,11 @@ public final class Compactor {
         let start = min(pending ?? former, former)
         try meta.set(.compacted, to: revision)
         try meta.set(.compactionCursor, to: start)
+        // The window is kept, or frequent compactions would let none finish.
+        if let current = window, current.next > former {
+            window?.restart = min(current.restart, former)
+        }
+        window?.isLast = false
         // Of what an unfinished compaction has taken, no hash can be made any more; etcd has none then, either.
         if hasher != nil, pending == nil {
             try meta.set(
@@ -103,11 +143,11 @@ public final class Compactor {
         #endif
     }
 
-    /// Looks at up to `limit` changes, and at fewer where what goes is large, or has to be read from the disk; returns
-    /// whether more may be left.
+    /// Does as much as removing `limit` changes takes; returns whether more may be left.
     ///
-    /// - Parameter pageLoadsMax: pages to read from the database file, and those of one change more. Half of them at
-    ///   most go into the walk: so each step gets on.
+    /// It does less where what goes is large, or has to be read from the disk.
+    ///
+    /// - Parameter pageLoadsMax: pages to read from the database file, and those of one change more.
     public func step(
         limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
     ) throws(StorageError) -> Bool {
@@ -115,110 +155,131 @@ public final class Compactor {
         guard let start = try meta.value(.compactionCursor),
             let compacted = try meta.value(.compacted)
         else { return false }
-        var hash = try hasher == nil ? nil : meta.compactionHash(at: compacted, next: start)
-        let hashed = hash?.checksum.byteCount ?? 0
+        var current =
+            window.take().flatMap { $0.start == start ? $0 : nil }
+            ?? Window(start: start, next: start)
+        let loadsEnd = connection.pageLoads + pageLoadsMax
+        defer { hasReadMuch = connection.pageLoads >= loadsEnd }
+        if !current.isWalked {
+            try advance(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
+        }
+        if current.isWalked { try remove(&current.removals, limit: limit, loadsEnd: loadsEnd) }
+        guard current.isWalked, current.removals.isEmpty else {
+            window = current
+            return true
+        }
+        guard current.isLast, current.restart == .max else {
+            try meta.set(.compactionCursor, to: min(current.next, current.restart))
+            return true
+        }
+        try meta.remove(.compactionCursor)
+        return false
+    }
+
+    /// Walks the next changes of a window, hashes them, and lists the rows that go.
+    private func advance(
+        _ window: inout Window, through compacted: Int64, limit: Int, loadsEnd: Int
+    ) throws(StorageError) {
+        var hash = try meta.compactionHash(at: compacted, reaching: window.start)
+        if hasher == nil, hash.take() != nil { try meta.remove(.compactionHash) }
+        let hashedEnd = (hash?.checksum.byteCount ?? 0) + Self.hashedBytesPerStepMax
+        let windowEnd = min(limit * Self.stepsPerWindow, Self.changesPerWindowMax)
+        let stepEnd = min(window.walkedCount + limit * Self.walkedPerRemoval, windowEnd)
         let walk = hash == nil ? walk : hashingWalk
-        var work: [(place: Int64, previous: Int64, deletedKey: [UInt8]?, hash: CompactionHash?)] =
-            []
-        var keyBytes = 0
-        var isCut = false
-        let loads = connection.pageLoads
-        walk.bind(1, start)
+        defer { walk.reset() }
+        walk.bind(1, window.next)
         walk.bind(2, PackedRevision.last(of: compacted).rawValue)
-        walk.bind(3, Int64(limit))
-        while !isCut, try walk.step() {
-            var isOldTombstone =
-                walk.integer(2) == Schema.versionBias
-                && PackedRevision(rawValue: walk.integer(0)).main < compacted
-            #if SIMULATION
-                if StorageBug.newestDeletionCompacted.isPlanted {
-                    isOldTombstone = walk.integer(2) == Schema.versionBias
-                }
-            #endif
-            let key = isOldTombstone ? Array(walk.bytes(3)) : nil
-            keyBytes += key?.count ?? 0
-            add(walk, to: &hash)
-            work.append((walk.integer(0), walk.integer(1), key, hash))
-            isCut =
-                keyBytes >= Self.keyBytesPerStepMax
-                || (hash?.checksum.byteCount ?? 0) - hashed >= Self.hashedBytesPerStepMax
-                || connection.pageLoads - loads >= pageLoadsMax / 2
-        }
-        walk.reset()
-        let free = try freePages()
-        var done = 0
-        for change in work {
-            if change.previous != 0 { try remove(change.previous) }
-            if let key = change.deletedKey {
-                try remove(change.place)
-                try remove(key: key, at: change.place)
-            }
-            done += 1
-            if connection.pageLoads - loads >= pageLoadsMax { break }
-            guard done % Self.changesPerLook == 0 else { continue }
-            if try freePages() - free >= Self.pagesFreedPerStepMax { break }
-        }
-        hasReadMuch = done < limit && connection.pageLoads - loads >= pageLoadsMax / 2
-        guard isCut || done < work.count || done == limit, done > 0 else {
-            try meta.remove(.compactionCursor)
-            hash?.finish()
-            if let hash { try meta.set(hash) }
-            return false
-        }
-        try meta.set(.compactionCursor, to: work[done - 1].place + 1)
-        if let hash = work[done - 1].hash { try meta.set(hash) }
-        return true
+        repeat {
+            window.isLast = try !walk.step()
+            if window.isLast { break }
+            try add(walk, to: &hash)
+            list(walk, in: &window, compacted: compacted)
+        } while window.walkedCount < stepEnd && connection.pageLoads < loadsEnd
+            && hash?.checksum.byteCount ?? 0 < hashedEnd
+        if window.isLast { hash?.finish() }
+        if let hash { try meta.set(hash) }
+        guard window.isLast || window.walkedCount >= windowEnd else { return }
+        // A tombstone that was replaced is listed twice, and its key is looked at first.
+        window.removals.sort { ($0.revision, $0.successor) > ($1.revision, $1.successor) }
+        window.isWalked = true
     }
 
-    /// Hashes the change on which `hashingWalk` stands.
-    private func add(_ row: Statement, to hash: inout CompactionHash?) {
-        guard let hasher, hash != nil else { return }
+    /// Lists what the change on which a walk stands makes obsolete.
+    private func list(_ row: Statement, in window: inout Window, compacted: Int64) {
+        let (revision, previous) = (row.integer(0), row.integer(1))
+        var isOldTombstone =
+            row.integer(2) == Schema.versionBias
+            && PackedRevision(rawValue: revision).main < compacted
+        #if SIMULATION
+            if StorageBug.newestDeletionCompacted.isPlanted {
+                isOldTombstone = row.integer(2) == Schema.versionBias
+            }
+        #endif
+        if previous != 0 {
+            window.removals.append(Removal(revision: previous, successor: revision))
+        }
+        if isOldTombstone { window.removals.append(Removal(revision: revision, successor: 0)) }
+        window.next = revision + 1
+        window.walkedCount += 1
+    }
+
+    /// Hashes the change on which `hashingWalk` stands, unless an earlier walk of its window has.
+    private func add(_ row: Statement, to hash: inout CompactionHash?) throws(StorageError) {
         let place = PackedRevision(rawValue: row.integer(0))
+        guard let hasher, hash?.lacks(place) == true else { return }
+        let value = try decoder.value(row, 7)
         hash?.take(place) { checksum in
-            hasher(&checksum, row.bytes(3), KeyRecord(at: place, row, from: 4), row.bytes(7))
+            hasher(&checksum, row.bytes(3), KeyRecord(at: place, row, from: 4), value)
         }
     }
 
-    private func remove(_ place: Int64) throws(StorageError) {
-        removeChange.bind(1, place)
-        try removeChange.run()
-        removedCount += 1
-    }
-
-    private func remove(key: [UInt8], at place: Int64) throws(StorageError) {
-        var failure: StorageError?
-        key.withUnsafeBytes { bytes in
-            do throws(StorageError) {
-                removeKey.bind(1, bytes)
-                removeKey.bind(2, place)
-                try removeKey.run()
-            } catch {
-                failure = error
+    /// Removes the next rows of a window.
+    private func remove(_ removals: inout [Removal], limit: Int, loadsEnd: Int) throws(StorageError)
+    {
+        let hasBases = try format.current() >= .encodedValues
+        let freeEnd = try space.freePages() + Self.pagesFreedPerStepMax
+        var (count, keyBytes) = (0, 0)
+        while let removal = removals.popLast() {
+            if removal.successor == 0 {
+                keyBytes += try removeKey(deletedAt: removal.revision)
+            } else if hasBases {
+                try releaseBase(of: removal)
             }
+            removeChange.bind(1, removal.revision)
+            try removeChange.run()
+            removedCount += 1
+            count += 1
+            guard count < limit, keyBytes < Self.keyBytesPerStepMax,
+                connection.pageLoads < loadsEnd
+            else { return }
+            if count % Self.changesPerLook == 0, try space.freePages() >= freeEnd { return }
         }
-        if let failure { throw failure }
+    }
+
+    /// Removes a deleted key from the key index; returns its length.
+    private func removeKey(deletedAt revision: Int64) throws(StorageError) -> Int {
+        defer { selectKey.reset() }
+        selectKey.bind(1, revision)
+        guard try selectKey.step() else { return 0 }
+        removeKey.bind(1, selectKey.bytes(0))
+        removeKey.bind(2, revision)
+        try removeKey.run()
         removedCount += 1
+        return selectKey.count(0)
     }
 
-    /// All pages of the database file.
-    public func pages() throws(StorageError) -> Int64 {
-        try connection.integer("PRAGMA page_count") ?? 0
-    }
-
-    /// Free pages of the database file, which `giveBack` can remove.
-    public func freePages() throws(StorageError) -> Int64 {
-        try connection.integer("PRAGMA freelist_count") ?? 0
-    }
-
-    /// Moves up to `pages` free pages to the end of the file and cuts them off; fewer where much has to be read.
-    public func giveBack(pages: Int) throws(StorageError) {
-        let loads = connection.pageLoads
-        var left = pages
-        while left > 0, connection.pageLoads - loads < Self.pageLoadsPerStepMax {
-            let count = min(left, Self.changesPerLook)
-            try connection.execute("PRAGMA incremental_vacuum(\(count))")
-            left -= count
-        }
+    /// Removes the base of a change that goes, unless the next version of its key has the same.
+    ///
+    /// Older versions are gone already, and the versions that share a base are consecutive.
+    private func releaseBase(of removal: Removal) throws(StorageError) {
+        guard let base = try bases.reference(of: removal.revision)?.base else { return }
+        var isShared = try bases.reference(of: removal.successor)?.base == base
+        #if SIMULATION
+            if StorageBug.compactionDropsSharedBase.isPlanted { isShared = false }
+            if StorageBug.compactionKeepsBase.isPlanted { return }
+        #endif
+        guard isShared else { return try bases.remove(base) }
+        if base == removal.revision { try bases.markStale(base) }
     }
 }
 

@@ -20,6 +20,9 @@ public final class KeyReader {
     public let connection: Connection
     /// The tree of etcd's API v2, on the same connection.
     public private(set) lazy var tree = TreeTables(connection: connection)
+    /// For values that are passed to a closure, and for those under a `ChangeCursor`, which may be in use meanwhile.
+    private lazy var decoder = ValueDecoder(connection: connection)
+    private lazy var changeDecoder = ValueDecoder(connection: connection)
     private let selectKey: Statement
     private let selectChange: Statement
     private let selectRecord: Statement
@@ -35,10 +38,12 @@ public final class KeyReader {
     /// Steps of SQLite's machine that reading has cost so far, at about 30 ns each; a row takes some 15.
     ///
     /// A change that a search in the history passes costs 2 us: it lies by itself, often on a page that is not at hand.
-    /// What `withLiveKey` and cursors over changes read is not counted.
+    /// The rows that `withLiveKey` and cursors over changes read are not counted, but decoding their values is.
     public private(set) var work = 0
     /// Added for each such change to the 8 steps that its row takes.
     private static let passedChangeWork = 60
+    /// Bytes of a value that are decoded in the time of a step.
+    private static let decodedBytesPerStep = 64
 
     /// What a pass meets that does not find the row on which it rested: the state that it reads does not change.
     static let lostPlace = StorageError.corrupt(
@@ -52,7 +57,8 @@ public final class KeyReader {
             "SELECT prev, crev, ver, lease, val, key FROM log WHERE rev = ?")
         // Without the value, which may be long: SQLite tells the length without reading it.
         selectRecord = connection.statement(
-            "SELECT key, crev, ver, lease, length(val) FROM log WHERE rev = ?")
+            "SELECT key, crev, ver, lease, \(ValueReference.sizeColumn("val")) FROM log WHERE rev = ?"
+        )
         selectPrevious = connection.statement("SELECT prev FROM log WHERE rev = ?")
         selectLeaseKeys = connection.statement(
             """
@@ -95,6 +101,17 @@ public final class KeyReader {
         work += statement.takeWork()
     }
 
+    /// The plain value in a column of the current row, valid until the next call for the same kind of row.
+    @inline(__always)
+    func value(
+        _ row: Statement, _ column: Int32, ofChangeCursor: Bool = false
+    ) throws(StorageError) -> UnsafeRawBufferPointer {
+        guard row.storageClass(column) == .text else { return row.bytes(column) }
+        let value = try (ofChangeCursor ? changeDecoder : decoder).decode(row.bytes(column))
+        work += value.count / Self.decodedBytesPerStep
+        return value
+    }
+
     /// The main revision of the newest change, or what a restore raised it to; 1 on an empty store
     /// (Rules.md G1).
     public func currentRevision() throws(StorageError) -> Int64 {
@@ -124,7 +141,7 @@ public final class KeyReader {
         guard try selectChange.step() else { return nil }
         return body(
             selectChange.bytes(5), KeyRecord(at: revision, selectChange, from: 1),
-            selectChange.bytes(4))
+            try value(selectChange, 4))
     }
 
     /// As `withChange`, with the length of the value instead of its bytes, which are not read.
@@ -137,7 +154,7 @@ public final class KeyReader {
         guard try selectRecord.step() else { return nil }
         return body(
             selectRecord.bytes(0), KeyRecord(at: revision, selectRecord, from: 1),
-            Int(selectRecord.integer(4)))
+            selectRecord.valueCount(4))
     }
 
     /// Passes what a key was before a main revision to `body`; nil if that is compacted away.
@@ -194,7 +211,7 @@ public final class KeyReader {
         defer { selectLive.reset() }
         selectLive.bind(1, key)
         guard try selectLive.step() else { return nil }
-        return body(KeyRecord(selectLive, from: 0), selectLive.bytes(4))
+        return body(KeyRecord(selectLive, from: 0), try value(selectLive, 4))
     }
 
     /// Counts the keys that exist now in the first `limit` rows of a range, and says which was the last row's.
@@ -261,7 +278,8 @@ public final class KeyReader {
                 switch shape {
                 case .records: "SELECT \(columns) FROM cur \(range)"
                 case .values: "SELECT \(columns), log.val FROM cur \(joined) \(range)"
-                case .lengths: "SELECT \(columns), length(log.val) FROM cur \(joined) \(range)"
+                case .lengths:
+                    "SELECT \(columns), \(ValueReference.sizeColumn("log.val")) FROM cur \(joined) \(range)"
                 }
             statement = connection.statement(sql)
             scans[slot] = statement

@@ -9,6 +9,7 @@
 public final class KeyWriter {
     /// Reads on the same connection: they see the writes of the open transaction.
     public let reader: KeyReader
+    let encoder: ValueEncoder
     private let insertLog: Statement
     private let insertKey: Statement
     private let putKey: Statement
@@ -19,9 +20,17 @@ public final class KeyWriter {
     /// Main revision of the newest request that changed something, in this batch or before.
     public private(set) var revision: Int64
 
+    /// Values below this length stay plain: reading a base would cost more than it saves.
+    public static let encodedBytesMin = 2048
+
     /// Reads where the history stands.
-    public init(connection: Connection) throws(StorageError) {
+    ///
+    /// - Parameter encodedBytesMin: lower in tests and in the simulator only.
+    public init(connection: Connection, encodedBytesMin: Int = KeyWriter.encodedBytesMin)
+        throws(StorageError)
+    {
         reader = KeyReader(connection: connection)
+        encoder = try ValueEncoder(connection: connection, bytesMin: encodedBytesMin)
         insertLog = connection.statement("INSERT INTO log VALUES(?, ?, ?, ?, ?, ?, ?)")
         insertKey = connection.statement("INSERT INTO cur VALUES(?, ?, ?, ?, ?)")
         formerRow = connection.formerRow
@@ -81,7 +90,12 @@ public final class KeyWriter {
             }
             if StorageBug.createRevisionMoves.isPlanted { record.createRevision = place.main }
         #endif
-        insertLog.bind(7, value)
+        if encoder.accepts(value) {
+            let previous = try encoder.bases.reference(of: former?.revision.rawValue ?? 0)
+            insertLog.bind(7, text: try encoder.encode(value, at: place.rawValue, after: previous))
+        } else {
+            insertLog.bind(7, value)
+        }
         try append(key, record, replacing: former)
         return (record, former)
     }

@@ -5,8 +5,14 @@
 public struct MetaTable {
     /// What is stored.
     public enum Name: String, Sendable {
-        /// `Schema.formatVersion` of the writer.
+        /// What a release has to know to read the tables (`FormatTable`).
         case formatVersion = "format"
+        /// The lower format to which values are being converted; absent otherwise.
+        case formatTarget = "format_target"
+        /// The packed revision of the next value to convert; absent when none is left.
+        case formatCursor = "format_cursor"
+        /// Present until a new cluster has chosen its format.
+        case formatUndecided = "format_undecided"
         /// The compacted main revision; absent on a store never compacted (Rules.md C2).
         case compacted
         /// First packed revision that the running compaction has yet to look at; absent when none runs.

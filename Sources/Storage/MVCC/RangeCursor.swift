@@ -90,20 +90,22 @@ public final class RangeCursor {
 
     /// Passes the value under the cursor; empty where values were not asked for.
     @inline(__always)
-    public func withValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+    public func withValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) throws(StorageError)
+        -> Result
+    {
         if place != nil { return oldValue.withUnsafeBytes { body($0) } }
         guard case .full = values else {
             return body(UnsafeRawBufferPointer(start: nil, count: 0))
         }
-        return body(statement.bytes(5))
+        return body(try reader.value(statement, 5))
     }
 
     /// The length of the value under the cursor; 0 where values were not asked for.
     public var valueCount: Int {
         switch values {
         case .none: 0
-        case .length: place == nil ? Int(statement.integer(5)) : oldValueCount
-        case .full: place == nil ? statement.count(5) : oldValue.count
+        case .length: place == nil ? statement.valueCount(5) : oldValueCount
+        case .full: place == nil ? statement.valueCount(5) : oldValue.count
         }
     }
 

@@ -9,7 +9,7 @@
 /// `ver` is biased by `versionBias`, so that SQLite can overwrite a record in place as it grows: a log
 /// entry then holds a few changed bytes instead of half a page.
 public enum Schema {
-    /// Raised when the meaning of a table changes; a newer one is refused.
+    /// The row `format` of `meta` in a store of format 1; `FormatTable` has the later ones.
     public static let formatVersion: Int64 = 1
     /// The version of a store whose calls are checked: releases that knew no users refuse it.
     public static let formatVersionWithAuth: Int64 = 2
@@ -77,10 +77,10 @@ public enum Schema {
     public static func exists(on connection: Connection) throws(StorageError) -> Bool {
         guard try hasTable("meta", on: connection) else { return false }
         let found = try MetaTable(connection: connection).value(.formatVersion) ?? 0
-        guard found == formatVersion || found == formatVersionWithAuth else {
-            throw .incompatible(
-                file: "db", found: "table format \(found), this is \(formatVersionWithAuth)")
+        guard found >= formatVersion else {
+            throw .incompatible(file: "db", found: "table format \(found)")
         }
+        try FormatTable(connection: connection).current().checkSupported(in: "db")
         return true
     }
 

@@ -97,7 +97,7 @@ extension StoreState {
         bytes.append(databaseHash)
         bytes.append(UInt64(bitPattern: header.revision))
         bytes.append(UInt64(bitPattern: header.compactedRevision))
-        bytes.append(UInt64(bitPattern: header.spare))
+        bytes.append(UInt64(bitPattern: header.packedWord))
     }
 
     /// The bytes that go ahead of a snapshot's pieces; the layout is that in `db.meta`.
@@ -129,7 +129,7 @@ extension StoreState {
         self.init(
             index: index, term: term, pageCount: pageCount, databaseHash: databaseHash,
             header: StateHeader(
-                revision: revision, compactedRevision: compactedRevision, spare: spare))
+                revision: revision, compactedRevision: compactedRevision, packedWord: spare))
     }
 }
 

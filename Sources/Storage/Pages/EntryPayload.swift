@@ -29,7 +29,7 @@ struct EntryHeader: Equatable {
         (output + 16).storeBytes(of: databaseHash.littleEndian, as: UInt64.self)
         (output + 24).storeBytes(of: header.revision.littleEndian, as: Int64.self)
         (output + 32).storeBytes(of: header.compactedRevision.littleEndian, as: Int64.self)
-        (output + 40).storeBytes(of: header.spare.littleEndian, as: Int64.self)
+        (output + 40).storeBytes(of: header.packedWord.littleEndian, as: Int64.self)
     }
 
     /// Reads and checks the 48 bytes; nil if they are not a header.
@@ -52,7 +52,7 @@ struct EntryHeader: Equatable {
         self.changedPages = changedPages
         self.databaseHash = databaseHash
         header = StateHeader(
-            revision: revision, compactedRevision: compactedRevision, spare: spare)
+            revision: revision, compactedRevision: compactedRevision, packedWord: spare)
     }
 
     init(pageCount: UInt32, changedPages: UInt32, databaseHash: UInt64, header: StateHeader) {

@@ -11,13 +11,14 @@ final class MetaFile: @unchecked Sendable {
     // FileClaim.
     static let slotStride: UInt64 = 4096
     static let magic: UInt64 = 0x3154_454C_5452_414D
-    static let formatVersion: UInt32 = 1
     private static let slotBytes = 24 + StoreState.bytes + 4
 
     private let file: any DiskFile
     private var sequence: UInt64 = 0
     /// The slot that `load` found to be the newest.
     private var newest: [UInt8] = []
+    /// The format of the state in each slot.
+    private var formats: [StoreFormat] = [.plain, .plain]
     /// Why `load` could not read one of the slots, until it is written anew.
     private(set) var failure: DiskError?
 
@@ -87,19 +88,28 @@ final class MetaFile: @unchecked Sendable {
                 let sequence = reader.integer(UInt64.self), let state = StoreState(&reader),
                 let stored = reader.integer(UInt32.self), stored == sum
             else { return nil }
-            guard version == Self.formatVersion, pageBytes == PageLimits.pageBytes else {
+            try StoreFormat(version: UInt8(clamping: version)).checkSupported(in: file.path)
+            guard version > 0, pageBytes == PageLimits.pageBytes else {
                 throw .incompatible(
                     file: file.path, found: "format \(version) with pages of \(pageBytes) bytes")
             }
+            formats[Int(sequence % 2)] = state.header.format
             return (sequence, state)
         }
     }
 
     /// Writes a state into the slot of the older one and makes it durable.
+    ///
+    /// A release refuses the file if either slot has a format that it does not know, so a lower one is written to both.
     func store(_ state: StoreState) throws(StorageError) {
+        try write(state)
+        if formats.contains(where: { $0 > state.header.format }) { try write(state) }
+    }
+
+    private func write(_ state: StoreState) throws(StorageError) {
         var bytes: [UInt8] = []
         bytes.append(Self.magic)
-        bytes.append(Self.formatVersion)
+        bytes.append(UInt32(state.header.format.version))
         bytes.append(UInt32(PageLimits.pageBytes))
         bytes.append(sequence + 1)
         state.append(to: &bytes)
@@ -110,6 +120,7 @@ final class MetaFile: @unchecked Sendable {
             try file.sync()
         }
         sequence += 1
+        formats[Int(sequence % 2)] = state.header.format
         // It was this one: the other is the newest that could be read.
         failure = nil
     }

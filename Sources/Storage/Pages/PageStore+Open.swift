@@ -63,12 +63,19 @@ extension PageStore {
     public static func storedIndex(
         disk: any Disk, directory: String
     ) throws(StorageError) -> UInt64 {
+        try storedState(disk: disk, directory: directory)?.index ?? 0
+    }
+
+    /// The state of the last checkpoint in a directory, without opening the store; nil if there is none.
+    public static func storedState(
+        disk: any Disk, directory: String
+    ) throws(StorageError) -> StoreState? {
         let path = "\(directory)/db.meta"
         let file = try onDisk { () throws(DiskError) in
             try disk.exists(path) ? disk.open(path, create: false) : nil
         }
-        guard let file else { return 0 }
-        return try MetaFile(file: file).load()?.index ?? 0
+        guard let file else { return nil }
+        return try MetaFile(file: file).load()
     }
 
     /// Why a slot of `db.meta` can't be read, if the store was opened by the other one; nil once it is written anew.

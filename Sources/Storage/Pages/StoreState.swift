@@ -9,14 +9,35 @@ public struct StateHeader: Equatable, Sendable {
     public var revision: Int64
     /// Revision that history was compacted to.
     public var compactedRevision: Int64
-    /// Free for the owner.
+    /// Free for the owner, up to 56 bits.
     public var spare: Int64
+    /// The format that a release must support to read the state.
+    public var format: StoreFormat
 
     /// Creates a header; without arguments that of an empty store.
-    public init(revision: Int64 = 0, compactedRevision: Int64 = 0, spare: Int64 = 0) {
+    public init(
+        revision: Int64 = 0, compactedRevision: Int64 = 0, spare: Int64 = 0,
+        format: StoreFormat = .plain
+    ) {
         self.revision = revision
         self.compactedRevision = compactedRevision
         self.spare = spare
+        self.format = format
+    }
+
+    private static let formatShift: Int64 = 56
+
+    /// The third word as it is stored: `spare`, and in the highest byte the format minus one.
+    var packedWord: Int64 {
+        spare & (1 << Self.formatShift - 1) | Int64(format.version - 1) << Self.formatShift
+    }
+
+    /// A header from its stored words.
+    init(revision: Int64, compactedRevision: Int64, packedWord: Int64) {
+        let version = UInt8(clamping: UInt64(bitPattern: packedWord) >> Self.formatShift + 1)
+        self.init(
+            revision: revision, compactedRevision: compactedRevision,
+            spare: packedWord & (1 << Self.formatShift - 1), format: StoreFormat(version: version))
     }
 }
 

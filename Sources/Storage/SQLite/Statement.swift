@@ -21,7 +21,7 @@ public final class Statement {
     // Keeps the connection open for as long as a statement may run on it.
     private let connection: Connection
     // SQLITE_TRANSIENT, a cast that the importer can't see.
-    private static let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
+    static let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
 
     init(_ sql: String, on connection: Connection) {
         self.sql = sql
@@ -73,6 +73,14 @@ public final class Statement {
             bytes.count == 0
             ? sqlite3_bind_zeroblob(prepared, index, 0)
             : sqlite3_bind_blob(prepared, index, bytes.baseAddress, Int32(bytes.count), keeping)
+        if code != SQLITE_OK { refuse(index, code) }
+    }
+
+    /// Binds bytes as TEXT; SQLite stores them as they are, whether or not they are UTF-8.
+    func bind(_ index: Int32, text bytes: UnsafeRawBufferPointer, isCopied: Bool = false) {
+        guard let prepared else { return }
+        let code = sqlite3_bind_text(
+            prepared, index, bytes.baseAddress, Int32(bytes.count), isCopied ? Self.transient : nil)
         if code != SQLITE_OK { refuse(index, code) }
     }
 
@@ -163,9 +171,21 @@ public final class Statement {
         sqlite3_column_type(handle, column) == SQLITE_NULL
     }
 
-    /// Whether a column of the current row holds bytes.
-    func isBytes(_ column: Int32) -> Bool {
-        sqlite3_column_type(handle, column) == SQLITE_BLOB
+    /// How SQLite stores a value.
+    enum StorageClass {
+        case blob, text
+        /// A number or NULL.
+        case other
+    }
+
+    /// The storage class of a column of the current row.
+    @inline(__always)
+    func storageClass(_ column: Int32) -> StorageClass {
+        switch sqlite3_column_type(handle, column) {
+        case SQLITE_BLOB: .blob
+        case SQLITE_TEXT: .text
+        default: .other
+        }
     }
 
     private func failure(_ code: Int32) -> StorageError {

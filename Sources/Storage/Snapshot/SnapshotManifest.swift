@@ -8,7 +8,6 @@ internal import CChecksum
 /// What is known of the staged pages.
 struct SnapshotManifest: Equatable {
     private static let magic: UInt64 = 0x5041_4E53_5452_414D
-    private static let version: UInt8 = 1
     private static let completeFlag: UInt8 = 1
     private static let bytesMax =
         16 + 2 * StoreState.bytes + 4 + PageLimits.snapshotSegmentsMax * 12
@@ -28,7 +27,8 @@ struct SnapshotManifest: Equatable {
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(Self.magic)
-        bytes.append(Self.version)
+        // A release ignores the snapshot of a format that it does not know.
+        bytes.append(state.header.format.version)
         bytes.append(isComplete ? Self.completeFlag : 0)
         bytes.append(UInt16(0))
         bytes.append(records)
@@ -58,7 +58,8 @@ struct SnapshotManifest: Equatable {
             var reader = ByteReader(start, count: all.count)
             let sum = martlet_crc32c(0, start, all.count - 4)
             guard reader.integer(UInt64.self) == Self.magic,
-                reader.integer(UInt8.self) == Self.version,
+                let version = reader.integer(UInt8.self),
+                (1...StoreFormat.newest.version).contains(version),
                 let flags = reader.integer(UInt8.self), flags <= Self.completeFlag,
                 reader.integer(UInt16.self) == 0, let records = reader.integer(UInt32.self),
                 let base = StoreState(&reader), let state = StoreState(&reader),

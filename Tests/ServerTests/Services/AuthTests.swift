@@ -31,7 +31,7 @@ import Transport
         #expect(
             Set(root) == [
                 .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment,
-                .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .authEnable,
+                .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .format, .authEnable,
                 .authDisable,
                 .userAdd,
                 .userList, .userDelete, .userChangePassword, .userGrantRole, .userRevokeRole,

@@ -44,7 +44,8 @@ import Transport
                 lines.append(
                     line(
                         place, cursor.key, change.isLive ? change : .missing,
-                        change.isLive ? cursor.value : UnsafeRawBufferPointer(start: nil, count: 0))
+                        change.isLive
+                            ? try cursor.value() : UnsafeRawBufferPointer(start: nil, count: 0))
                 )
             }
             return lines

@@ -43,7 +43,7 @@ import TestSupport
                 }
                 let key = Array(cursor.key)
                 let name = String(decoding: key, as: UTF8.self)
-                let value = String(decoding: cursor.value, as: UTF8.self)
+                let value = String(decoding: try cursor.value(), as: UTF8.self)
                 let isDelete = !cursor.record.isLive
                 let before = cursor.record.version == 1 ? "-" : state[key] ?? "-"
                 changes.append((key, isDelete ? nil : "\(value)@\(revision)"))

@@ -372,7 +372,7 @@ final class ReplicaRig {
             while try cursor.next() {
                 let record = cursor.record
                 found.keys[String(decoding: cursor.key, as: UTF8.self)] = ModelKey(
-                    value: cursor.withValue { String(decoding: $0, as: UTF8.self) },
+                    value: try cursor.withValue { String(decoding: $0, as: UTF8.self) },
                     created: record.createRevision, modified: record.revision.main,
                     version: record.version, lease: record.lease)
             }

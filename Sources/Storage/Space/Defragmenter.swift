@@ -26,6 +26,7 @@ public final class Defragmenter {
     fileprivate enum Value {
         case integer(Int64)
         case bytes([UInt8])
+        case text([UInt8])
         case null
     }
 
@@ -100,7 +101,9 @@ public final class Defragmenter {
             start: .integer(0), wholeRowBytesMax: 4061, readsLongRows: false, columnCount: 7,
             sizes: connection.statement(
                 """
-                SELECT rev, length(key) + ifnull(length(val), 0) + CASE WHEN length(key) < 400 \
+                SELECT rev, length(key) + CASE typeof(val) WHEN 'text' \
+                THEN length(CAST(val AS BLOB)) ELSE ifnull(length(val), 0) END \
+                + CASE WHEN length(key) < 400 \
                 THEN 29 + (prev <> 0) * 8 + (lease <> 0) * 8 ELSE 41 END \
                 FROM log WHERE rev >= ? ORDER BY rev
                 """),
@@ -118,7 +121,14 @@ public final class Defragmenter {
             select: connection.statement("SELECT * FROM cur WHERE key = ?"),
             delete: connection.statement("DELETE FROM cur WHERE key = ?"),
             insert: connection.statement("INSERT INTO cur VALUES(?, ?, ?, ?, ?)"))
-        tables = [changes, keys]
+        let bases = Table(
+            start: .integer(0), wholeRowBytesMax: 4061, readsLongRows: false, columnCount: 3,
+            sizes: connection.statement(
+                "SELECT rev, length(data) + 18 FROM value_base WHERE rev >= ? ORDER BY rev"),
+            select: connection.statement("SELECT * FROM value_base WHERE rev = ?"),
+            delete: connection.statement("DELETE FROM value_base WHERE rev = ?"),
+            insert: connection.statement("INSERT INTO value_base VALUES(?, ?, ?)"))
+        tables = [changes, keys, bases]
     }
 
     /// Goes on with a pass that has not ended; returns whether there is more of it.
@@ -151,7 +161,9 @@ public final class Defragmenter {
             pass.place = next
             if next == nil {
                 pass.table += 1
-                guard pass.table < tables.count else { return false }
+                // The last table does not exist in format 1.
+                let hasBases = try Schema.hasTable(BaseTable.name, on: connection)
+                guard pass.table < tables.count - (hasBases ? 0 : 1) else { return false }
             }
         } while work < limit && connection.pageLoads - loads < pageLoadsMax
         return true
@@ -234,12 +246,16 @@ extension Statement {
         switch value {
         case .integer(let number): bind(index, number)
         case .bytes(let bytes): bytes.withUnsafeBytes { bind(index, copying: $0) }
+        case .text(let bytes): bytes.withUnsafeBytes { bind(index, text: $0, isCopied: true) }
         case .null: bindNull(index)
         }
     }
 
     fileprivate func value(_ column: Int32) -> Defragmenter.Value {
-        if isNull(column) { return .null }
-        return isBytes(column) ? .bytes(Array(bytes(column))) : .integer(integer(column))
+        switch storageClass(column) {
+        case .blob: .bytes(Array(bytes(column)))
+        case .text: .text(Array(bytes(column)))
+        case .other: isNull(column) ? .null : .integer(integer(column))
+        }
     }
 }

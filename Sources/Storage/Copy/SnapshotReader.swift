@@ -13,25 +13,49 @@ public final class SnapshotReader {
     private let buffer = UnsafeMutableRawPointer.allocate(
         byteCount: PageLimits.pageBytes, alignment: 64)
     private var next: UInt32 = 1
+    /// What makes the pages if values have to be decoded, and the connection whose transaction is the pin.
+    private let plain: (database: PlainDatabase, reader: StoreReader)?
     /// The state it reads.
     public let state: StoreState
 
-    init(store: PageStore, slot: UnsafeMutablePointer<ReaderSlot>, state: StoreState) {
+    init(
+        store: PageStore, slot: UnsafeMutablePointer<ReaderSlot>, state: StoreState,
+        plain: (PlainDatabase, StoreReader)? = nil
+    ) {
         self.store = store
         self.slot = slot
         self.state = state
+        self.plain = plain
     }
 
     deinit {
-        store.unpinCopy(slot)
+        if plain == nil { store.unpinCopy(slot) }
         buffer.deallocate()
     }
 
-    /// Bytes of the whole database.
-    public var totalBytes: UInt64 { UInt64(state.pageCount) << PageLimits.pageShift }
-    /// Bytes not read yet.
-    public var remainingBytes: UInt64 {
-        UInt64(state.pageCount - (next - 1)) << PageLimits.pageShift
+    /// Does a bounded part of finding the length of the copy; returns whether `totalBytes` is known, and `read` may be
+    /// called.
+    public func measure() throws(StorageError) -> Bool {
+        guard let plain, plain.database.pageCount == nil else { return true }
+        try reading { () throws(StorageError) in try plain.database.measure() }
+        return plain.database.pageCount != nil
+    }
+
+    private func reading<Result>(
+        _ body: () throws(StorageError) -> Result
+    ) throws(StorageError) -> Result {
+        try store.enterPinned(slot)
+        defer { store.readers.leave(slot) }
+        do throws(StorageError) {
+            return try body()
+        } catch {
+            throw plain?.reader.takeFailure() ?? error
+        }
+    }
+
+    /// Bytes of the whole copy.
+    public var totalBytes: UInt64 {
+        UInt64(plain?.database.pageCount ?? state.pageCount) << PageLimits.pageShift
     }
 
     /// Whether this pin keeps more page versions in memory than `overlayBytesMax`, as
@@ -48,13 +72,20 @@ public final class SnapshotReader {
         store.takeBack(slot)
     }
 
-    /// Appends the next pages, at most `limit`, to `output`; returns how many, 0 at the end.
+    /// Reads the next pages, at most `limit`; returns how many, 0 at the end.
+    ///
+    /// A copy with decoded values appends them to `output` in groups of 820, so a call may append none.
     ///
     /// - Throws: `corruptPage` or `disk`, or `busy` once the state was taken back; the copy is
     ///   worthless then.
     public func read(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
-        try store.enterPinned(slot)
-        defer { store.readers.leave(slot) }
+        try reading { () throws(StorageError) in
+            guard let plain else { return try copy(pages: limit, into: &output) }
+            return try plain.database.read(pages: limit, into: &output)
+        }
+    }
+
+    private func copy(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
         #if SIMULATION
             var state = self.state
             if StorageBug.backupNotPinned.isPlanted { state.index = store.committedState.index }
@@ -85,6 +116,34 @@ extension PageStore {
     public func openSnapshot() throws(StorageError) -> SnapshotReader {
         let (slot, state) = try pinForCopy()
         return SnapshotReader(store: self, slot: slot, state: state)
+    }
+
+    /// The same for a copy in which every value is plain, whatever the store's format.
+    public func openPlainSnapshot() throws(StorageError) -> SnapshotReader {
+        let stored = try openSnapshot()
+        guard stored.state.header.format > .plain else { return stored }
+        let reader = try openReader()
+        do throws(StorageError) {
+            // A transaction pins its state when it reads its first row.
+            try reader.connection.execute("BEGIN; SELECT 1 FROM meta LIMIT 1")
+            guard let state = reader.pinned, let slot = reader.connection.slot else {
+                preconditionFailure("a transaction that reads has no state")
+            }
+            let database = try PlainDatabase(
+                connection: reader.connection, pageCount: state.pageCount
+            ) { [self] (page, output) throws(StorageError) in
+                #if SIMULATION
+                    if StorageBug.backupNotPinned.isPlanted {
+                        return try copy(page, at: committedState.index, to: output)
+                    }
+                #endif
+                try copy(page, at: state.index, to: output)
+            }
+            reader.rest()
+            return SnapshotReader(store: self, slot: slot, state: state, plain: (database, reader))
+        } catch {
+            throw reader.takeFailure() ?? error
+        }
     }
 
     /// Takes a slot and pins the committed state in it, outside of any epoch.

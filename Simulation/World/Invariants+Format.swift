@@ -1,0 +1,28 @@
+// Invariants+Format.swift: the rules of the format version and of encoded values.
+// Belongs here: what must hold of them. Never here: whether clients read the right values (Checkers/).
+
+@testable import Member
+@testable import Storage
+
+extension Invariants {
+    /// While a member that knows only format 1 runs, no member has a later one.
+    func checkFormat(_ process: MemberProcess) {
+        guard world.setup.isUpgraded, process.status.format > .plain else { return }
+        for node in world.nodes where node.process?.status.acceptedFormat == .plain {
+            world.fail(
+                "format of all members",
+                "\(process.node.name) has format \(process.status.format), which \(node.name) cannot read"
+            )
+        }
+    }
+
+    /// Every stored value can be decoded, and every base will be removed once no version needs it.
+    func checkValues(_ process: MemberProcess) throws(StorageError) {
+        let lost = try LoopStore(pages: process.store.pages) { _ in }.read {
+            (reader, _) throws(StorageError) in
+            try StoreCheck(connection: reader.connection).verifyValues()
+        }
+        guard lost > 0 else { return }
+        world.fail("bases", "\(process.node.name) has \(lost) bases that nothing would ever remove")
+    }
+}

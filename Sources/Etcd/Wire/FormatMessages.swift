@@ -1,0 +1,48 @@
+// FormatMessages.swift: the messages of /martletpb.Storage/Format, Martlet's own RPC for the cluster's format version.
+// Belongs here: fields and their numbers. Never here: when a change is allowed (Member/Format).
+
+/// Asks for the cluster's format, or changes it.
+package struct FormatRequest: FieldMessage, Hashable {
+    /// The wanted version; 0 changes nothing.
+    ///
+    /// There is no field 1: a leader of 0.6.0 or earlier reads a forwarded request as the revocation of lease 0.
+    package var version: UInt64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(2, &version)
+    }
+}
+
+/// The format after a request, which changed nothing if `target` is not what it asked for.
+package struct FormatResponse: FieldMessage, Hashable {
+    /// The format that a release must support to read the store.
+    package var current: UInt64 = 0
+    /// The format of new writes; lower than `current` until all values are converted.
+    package var target: UInt64 = 0
+    /// The newest format that the leader's release knows.
+    package var newest: UInt64 = 0
+    /// The revision that the conversion of values has reached; 0 if none is running.
+    package var convertingRevision: Int64 = 0
+    /// Whether that conversion waits for space.
+    package var lacksSpace = false
+    /// Members that do not accept the wanted format, or the newest one if none was wanted.
+    package var refusing: [String] = []
+    /// Members from which the leader has not heard, so that their release is unknown.
+    package var unreachable: [String] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &current)
+        try fields.field(2, &target)
+        try fields.field(3, &newest)
+        try fields.field(4, &convertingRevision)
+        try fields.field(5, &lacksSpace)
+        try fields.field(6, &refusing)
+        try fields.field(7, &unreachable)
+    }
+}

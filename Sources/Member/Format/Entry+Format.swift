@@ -1,0 +1,55 @@
+// Entry+Format.swift: log entries on disk and on the wire, as far as their format decides who may read them.
+// Belongs here: marking and checking entries. Never here: saving and sending them (Replica+Effects.swift, Server).
+// Why: 0.6.0 and earlier would apply any pages and serve encoded values as they are. They refuse a log with an unknown
+// kind of entry, so the kind marks the entries that they must not replay.
+
+package import Raft
+package import Storage
+
+extension Entry {
+    /// Added to the stored kind of an entry that leads to a state in format 2 or later.
+    fileprivate static let formatMark: UInt8 = 0x80
+
+    /// An entry as the log on disk has it.
+    ///
+    /// - Throws: `incompatible` if it is of a kind or a format that only a newer version knows.
+    package init(_ stored: LogEntry) throws(StorageError) {
+        guard let kind = Kind(rawValue: stored.kind & ~Self.formatMark) else {
+            throw .incompatible(
+                file: "log", found: "entry \(stored.index) is of kind \(stored.kind)")
+        }
+        self.init(
+            id: EntryID(term: Term(stored.term), index: LogIndex(stored.index)), kind: kind,
+            payload: stored.payload)
+        if stored.kind & Self.formatMark != 0 { try format.checkSupported(in: "log") }
+    }
+
+    /// The format of the state that it leads to; the lowest if it changes no pages.
+    package var format: StoreFormat {
+        let changes: [UInt8]? =
+            switch kind {
+            case .noop: nil
+            case .normal: payload
+            case .membership: Membership.split(payload).map { Array(payload[$0.1...]) }
+            }
+        return changes.flatMap { StateHeader(entryPayload: $0) }?.format ?? .plain
+    }
+}
+
+extension LogEntry {
+    /// An entry as it is stored.
+    init(_ entry: Entry) {
+        self.init(
+            index: entry.id.index.rawValue, term: entry.id.term.rawValue,
+            kind: entry.kind.rawValue | (entry.format > .plain ? Entry.formatMark : 0),
+            payload: entry.payload)
+    }
+}
+
+extension Message {
+    /// The newest format among the entries that it carries.
+    package var format: StoreFormat {
+        guard case .append(_, let entries, _) = body else { return .plain }
+        return entries.lazy.map(\.format).max() ?? .plain
+    }
+}

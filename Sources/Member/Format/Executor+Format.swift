@@ -1,0 +1,57 @@
+// Executor+Format.swift: raising and lowering the cluster's format version.
+// Belongs here: the request, and the choice that a new cluster makes. Never here: converting values
+// (Storage's FormatConverter), or its pace (ValueRewriting.swift).
+
+internal import Etcd
+internal import Storage
+
+extension Executor {
+    /// Changes the format if that is allowed, and reports it either way.
+    func format(_ request: FormatRequest) throws(RequestFailure) -> [UInt8] {
+        let wanted =
+            request.version == 0 ? .newest : StoreFormat(version: UInt8(clamping: request.version))
+        let support = support(for: wanted)
+        // Every member can read the present format already, also while it is being lowered.
+        if request.version > 0, wanted <= converter.state.current || support.isUnanimous {
+            try refuseIfCorrupt()
+            try storing { () throws(StorageError) in try converter.change(to: wanted) }
+        }
+        let state = converter.state
+        func name(_ member: MemberRow) -> String {
+            member.name.isEmpty ? member.id.idText : member.name
+        }
+        return FormatResponse.with {
+            $0.current = UInt64(state.current.version)
+            $0.target = UInt64(state.target.version)
+            $0.newest = UInt64(StoreFormat.newest.version)
+            $0.convertingRevision = state.cursor?.main ?? 0
+            $0.lacksSpace =
+                state.cursor != nil
+                && (batch.isDiskFull || isTooFullToConvert(bytesInUse: batch.bytesInUse))
+            $0.refusing = support.refusing.map(name)
+            $0.unreachable = support.unreachable.map(name)
+        }.encoded()
+    }
+
+    /// The format that a new cluster takes; nil if it has one, or if a member has yet to be heard.
+    var initialFormat: StoreFormat? {
+        guard converter.state.isUndecided else { return nil }
+        let support = support(for: .newest)
+        guard support.refusing.isEmpty else { return converter.state.current }
+        return support.isUnanimous ? .newest : nil
+    }
+
+    /// Whether decoding more values would bring the store near its quota, where puts would be refused.
+    func isTooFullToConvert(bytesInUse: Int64) -> Bool {
+        guard converter.state.target == .plain, let quota = settings.quotaBytes else {
+            return false
+        }
+        return bytesInUse > QuotaMarks.low(quota)
+    }
+
+    private func support(for format: StoreFormat) -> FormatSupport {
+        FormatSupport(
+            for: format, members: members, view: clusterView(),
+            own: (identity.memberID, settings.acceptedFormat))
+    }
+}

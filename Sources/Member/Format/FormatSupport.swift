@@ -1,0 +1,37 @@
+// FormatSupport.swift: whether all members accept a format, as far as the leader knows.
+// Belongs here: that decision. Never here: changing the format (Executor+Format.swift).
+// Source: Documentation/Format.md. Every Raft message states the newest format that its sender accepts.
+
+internal import Etcd
+internal import Storage
+
+/// The members that stand in the way of a format.
+struct FormatSupport: Equatable {
+    /// Those that run an older release, or were told to keep plain values.
+    private(set) var refusing: [MemberRow] = []
+    /// Those that have sent nothing on their present connections.
+    private(set) var unreachable: [MemberRow] = []
+
+    /// - Parameters:
+    ///   - members: all members, learners included.
+    ///   - own: the leader, and the newest format that it accepts.
+    init(
+        for format: StoreFormat, members: [MemberRow], view: ClusterView,
+        own: (id: UInt64, format: StoreFormat)
+    ) {
+        for member in members {
+            let peer = view.peers.first { $0.id == member.id }
+            guard let accepted = member.id == own.id ? own.format : peer?.format else {
+                unreachable.append(member)
+                continue
+            }
+            if accepted < format { refusing.append(member) }
+        }
+        #if SIMULATION
+            if ServerBug.formatIgnoresOldMember.isPlanted { refusing = [] }
+            if ServerBug.formatIgnoresDownMember.isPlanted { unreachable = [] }
+        #endif
+    }
+
+    var isUnanimous: Bool { refusing.isEmpty && unreachable.isEmpty }
+}

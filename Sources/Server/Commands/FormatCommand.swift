@@ -1,0 +1,133 @@
+// FormatCommand.swift: shows the cluster's format version, and raises or lowers it.
+// Belongs here: asking, waiting, and what is said. Never here: when a change is allowed (Member/Format).
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Offline
+internal import Storage
+internal import Transport
+
+/// `martlet format [VERSION]`.
+enum FormatCommand {
+    static let command = Command(
+        words: ["format"],
+        form: CommandForm(
+            usage: "format [VERSION]",
+            summary: """
+                Shows the storage format of a running cluster, or changes it without downtime. Format 2 stores
+                large values compressed, and their updates as deltas. It is refused while a member is down, runs
+                0.6.0 or earlier, or has --martlet-plain-values. Format 1 is needed for a downgrade to those
+                releases: the command then waits until all values are plain again. If it is interrupted, the
+                conversion continues. Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
+                """,
+            fileCount: 0, takesMoreFiles: true, flags: EndpointFlags.all, shared: []),
+        run: run)
+
+    /// How often a raise is tried while members are unreachable: an idle one may not have sent anything yet.
+    private static let attemptsMax = 10
+    private static let pauseMicroseconds: UInt32 = 300_000
+    private static let pollsPerReport = 30
+
+    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+        let wanted = try version(in: flags.files)
+        let (client, token) = try EndpointFlags(flags).connect()
+        guard var response = try ask(wanted, client, token) else {
+            let reason =
+                "the leader or this endpoint runs Martlet 0.6.0 or earlier, or is not Martlet"
+            guard wanted <= 1 else { throw .refused("\(reason): upgrade all members first") }
+            return Console.say("format 1: \(reason)")
+        }
+        for _ in 1..<attemptsMax
+        where wanted > response.target && response.refusing.isEmpty && !response.unreachable.isEmpty
+        {
+            usleep(pauseMicroseconds)
+            response = try ask(wanted, client, token) ?? response
+        }
+        guard wanted == 0 || response.target == wanted else {
+            throw .refused(
+                "the format stays \(response.target): \(obstacles(response).joined(separator: "; "))"
+            )
+        }
+        var polls = 0
+        while wanted > 0, response.current > response.target {
+            guard !response.lacksSpace else { throw .refused(describe(response)) }
+            if polls % pollsPerReport == 1 { Console.warn(describe(response)) }
+            polls += 1
+            usleep(pauseMicroseconds)
+            guard let next = try ask(0, client, token), next.target == wanted else {
+                throw .refused("the format was changed again by somebody else")
+            }
+            response = next
+        }
+        Console.say(describe(response))
+    }
+
+    /// The version that was typed; 0 for none.
+    private static func version(in words: [String]) throws(OfflineError) -> UInt64 {
+        guard let word = words.first else { return 0 }
+        guard words.count == 1, let version = UInt8(word),
+            (1...StoreFormat.newest.version).contains(version)
+        else {
+            throw .usage(
+                "VERSION must be a number from 1 to \(StoreFormat.newest), not \"\(words.joined(separator: " "))\""
+            )
+        }
+        return UInt64(version)
+    }
+
+    /// Sends one request; nil if the server or its leader does not know it.
+    private static func ask(
+        _ version: UInt64, _ client: GRPCClient, _ token: String
+    ) throws(OfflineError) -> FormatResponse? {
+        try EndpointFlags.asking { () throws(ClientError) -> FormatResponse? in
+            let message: [UInt8]?
+            do throws(ClientError) {
+                let request = FormatRequest.with { $0.version = version }
+                try client.begin(Method.format.path, request.encoded(), token: token)
+                message = try client.next()
+                while try client.next() != nil {}
+            } catch .refused(let status)
+                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
+            {
+                return nil
+            }
+            do throws(WireError) {
+                return try FormatResponse(decoding: message ?? [])
+            } catch {
+                throw .foreign(reason: "the response cannot be read: \(error)")
+            }
+        }
+    }
+
+    private static func obstacles(_ response: FormatResponse) -> [String] {
+        response.refusing.map {
+            "\(RowText.line($0)) runs an older release, or has --martlet-plain-values"
+        }
+            + response.unreachable.map {
+                "\(RowText.line($0)) is not connected to the leader (start it, or remove it)"
+            }
+    }
+
+    static func describe(_ response: FormatResponse) -> String {
+        let progress = "the conversion is at revision \(response.convertingRevision)"
+        guard response.current == response.target else {
+            let text =
+                "format \(response.current), changing to \(response.target): \(progress), and proceeds to the oldest"
+            guard response.lacksSpace else { return text }
+            return text
+                + ". It is paused, because plain values need more space: compact, raise --quota-backend-bytes or "
+                + "free disk space, or cancel it with \"martlet format \(response.current)\""
+        }
+        guard response.convertingRevision == 0 else {
+            return
+                "format \(response.current): existing values are being compressed, and \(progress)"
+        }
+        guard response.current < response.newest else { return "format \(response.current)" }
+        let obstacles = obstacles(response)
+        return "format \(response.current)\n"
+            + (obstacles.isEmpty
+                ? "all members support format \(response.newest): raise it with \"martlet format \(response.newest)\""
+                : "format \(response.newest) is not available: \(obstacles.joined(separator: "; "))")
+    }
+}

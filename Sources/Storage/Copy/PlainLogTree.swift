@@ -1,0 +1,197 @@
+// PlainLogTree.swift: the pages of table `log` with plain values, made one after the other from the stored rows.
+// Belongs here: the shape of the tree. Never here: the other pages of the file (PlainDatabase.swift).
+// The rows are read twice: their sizes first, which fixes the slot of every page, and then their content. A leaf
+// follows the overflow pages of its rows, and the interior pages come last, level by level.
+
+internal import DequeModule
+
+/// A page and its entry in the pointer map.
+struct MadePage {
+    let bytes: [UInt8]
+    let pointer: PagePointer
+}
+
+/// Builds the tree from a state that does not change; no statement is under way between two calls.
+final class PlainLogTree {
+    /// A page of the tree.
+    private struct Node {
+        var slot: Int
+        var lastRevision: Int64
+    }
+
+    /// Children of an interior page: a cell takes up to 15 bytes.
+    private static let childrenMax = 256
+
+    private let root: UInt32
+    private let sizes: Statement
+    private let rows: Statement
+    private let decoder: ValueDecoder
+    /// The leaves first; the last level has the root alone.
+    private var levels: [[Node]] = [[]]
+    /// The first row that the current pass has not read.
+    private var nextRevision: Int64 = 0
+    /// Of the leaf that is being measured.
+    private var leafBytes = 0
+    /// The slots that the tree takes, once it is measured.
+    private(set) var slotCount = 0
+    /// Whether any value is encoded; otherwise the stored tree will do.
+    private(set) var hasEncodedValues = false
+
+    private var leaf = TablePage()
+    private var leafIndex = 0
+    /// The slots of all pages made so far.
+    private var madeCount = 0
+    private var made = Deque<MadePage>()
+    private var nextInterior = (level: 1, index: 0)
+
+    /// - Parameter root: the page number of the table's root, which stays.
+    init(connection: Connection, root: UInt32) {
+        self.root = root
+        let (numbers, range) = (
+            "rev, prev, crev, ver, lease", "FROM log WHERE rev >= ? ORDER BY rev"
+        )
+        sizes = connection.statement(
+            "SELECT \(numbers), length(key), \(ValueReference.sizeColumn("val")) \(range)")
+        rows = connection.statement("SELECT \(numbers), key, val \(range)")
+        decoder = ValueDecoder(connection: connection)
+    }
+
+    // MARK: measuring
+
+    /// Measures more rows, as long as `mayContinue`; returns whether all are done.
+    func measure(while mayContinue: () -> Bool) throws(StorageError) -> Bool {
+        defer { sizes.reset() }
+        sizes.bind(1, nextRevision)
+        while try sizes.step() {
+            hasEncodedValues = hasEncodedValues || sizes.storageClass(6) == .text
+            let record = LogRecord(
+                sizes, keyCount: Int(sizes.integer(5)),
+                valueCount: sizes.isNull(6) ? nil : sizes.valueCount(6))
+            let bytes = record.leafBytes
+            if leafBytes + bytes > TablePage.leafBytesMax { endLeaf() }
+            leafBytes += bytes
+            slotCount += record.overflowPageCount
+            nextRevision = record.revision + 1
+            guard mayContinue() else { return false }
+        }
+        endLeaf()
+        addInteriorLevels()
+        nextRevision = 0
+        return true
+    }
+
+    private func endLeaf() {
+        levels[0].append(Node(slot: slotCount, lastRevision: nextRevision - 1))
+        slotCount += 1
+        leafBytes = 0
+    }
+
+    private func addInteriorLevels() {
+        while let below = levels.last, below.count > 1 {
+            let count = (below.count + Self.childrenMax - 1) / Self.childrenMax
+            levels.append(
+                (0..<count).map { index in
+                    let last = Self.children(of: index, among: count, below: below.count).upperBound
+                    return Node(slot: slotCount + index, lastRevision: below[last - 1].lastRevision)
+                })
+            slotCount += count
+        }
+        // The root was counted last, and has its own page.
+        slotCount -= 1
+    }
+
+    /// Children are shared out evenly, so that every interior page has at least two.
+    private static func children(of index: Int, among count: Int, below: Int) -> Range<Int> {
+        index * below / count..<(index + 1) * below / count
+    }
+
+    private func page(level: Int, index: Int, in map: PageMap) -> UInt32 {
+        level == levels.count - 1 ? root : map.page(ofSlot: levels[level][index].slot)
+    }
+
+    private func pointer(level: Int, index: Int, in map: PageMap) -> PagePointer {
+        let parent = ((index + 1) * levels[level + 1].count - 1) / levels[level].count
+        return PagePointer(kind: .child, parent: page(level: level + 1, index: parent, in: map))
+    }
+
+    // MARK: making pages
+
+    /// The root page; to be called before the first `next`.
+    func rootPage(in map: PageMap) throws(StorageError) -> [UInt8] {
+        guard levels.count == 1 else { return interior(level: levels.count - 1, index: 0, in: map) }
+        try addLeaf(in: map)
+        return leaf.bytes
+    }
+
+    /// The page of the next slot, of `slotCount`.
+    func next(in map: PageMap) throws(StorageError) -> MadePage {
+        if made.isEmpty, leafIndex < levels[0].count { try addLeaf(in: map) }
+        if let page = made.popFirst() { return page }
+        let (level, index) = nextInterior
+        nextInterior = index + 1 < levels[level].count ? (level, index + 1) : (level + 1, 0)
+        return MadePage(
+            bytes: interior(level: level, index: index, in: map),
+            pointer: pointer(level: level, index: index, in: map))
+    }
+
+    private func interior(level: Int, index: Int, in map: PageMap) -> [UInt8] {
+        let below = levels[level - 1]
+        let children = Self.children(of: index, among: levels[level].count, below: below.count)
+        var page = TablePage(rightChild: map.page(ofSlot: below[children.upperBound - 1].slot))
+        for child in below[children].dropLast() {
+            var cell: [UInt8] = []
+            cell.append(bigEndian: map.page(ofSlot: child.slot))
+            cell.append(varint: UInt64(child.lastRevision))
+            page.add(cell)
+        }
+        return page.bytes
+    }
+
+    /// Makes the next leaf, after the overflow pages of its rows: at most eight rows have any.
+    private func addLeaf(in map: PageMap) throws(StorageError) {
+        let node = levels[0][leafIndex]
+        let number = page(level: 0, index: leafIndex, in: map)
+        leaf = TablePage()
+        defer { rows.reset() }
+        rows.bind(1, nextRevision)
+        while nextRevision <= node.lastRevision {
+            guard try rows.step() else { throw KeyReader.lostPlace }
+            let isTombstone = rows.isNull(6)
+            let (key, value) = (rows.bytes(5), try decoder.value(rows, 6))
+            let record = LogRecord(
+                rows, keyCount: key.count, valueCount: isTombstone ? nil : value.count)
+            let bytes = record.bytes(key: key, value: value)
+            var cell = record.cellHeader + bytes[..<record.localCount]
+            if bytes.count > record.localCount {
+                cell.append(bigEndian: map.page(ofSlot: madeCount))
+                addOverflow(bytes[record.localCount...], of: number, in: map)
+            }
+            leaf.add(cell)
+            nextRevision = record.revision + 1
+        }
+        guard madeCount == node.slot else { throw KeyReader.lostPlace }
+        if levels.count > 1 {
+            made.append(
+                MadePage(bytes: leaf.bytes, pointer: pointer(level: 0, index: leafIndex, in: map)))
+            madeCount += 1
+        }
+        leafIndex += 1
+    }
+
+    private func addOverflow(_ content: ArraySlice<UInt8>, of leaf: UInt32, in map: PageMap) {
+        var rest = content
+        var pointer = PagePointer(kind: .firstOverflow, parent: leaf)
+        while !rest.isEmpty {
+            var bytes: [UInt8] = []
+            bytes.reserveCapacity(PageLimits.pageBytes)
+            let isLast = rest.count <= LogRecord.overflowBytes
+            bytes.append(bigEndian: isLast ? 0 : map.page(ofSlot: madeCount + 1))
+            bytes += rest.prefix(LogRecord.overflowBytes)
+            bytes += repeatElement(0, count: PageLimits.pageBytes - bytes.count)
+            made.append(MadePage(bytes: bytes, pointer: pointer))
+            pointer = PagePointer(kind: .laterOverflow, parent: map.page(ofSlot: madeCount))
+            madeCount += 1
+            rest = rest.dropFirst(LogRecord.overflowBytes)
+        }
+    }
+}

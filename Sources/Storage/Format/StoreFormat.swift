@@ -1,0 +1,36 @@
+// StoreFormat.swift: the numbered formats of the replicated state.
+// Belongs here: the versions. Never here: how a store changes its format (FormatConverter.swift), or when (Member).
+// Source: Documentation/Format.md.
+
+/// A version of the stored format, which is the same on all members at a log index.
+public struct StoreFormat: Hashable, Comparable, Sendable, CustomStringConvertible {
+    /// The number that operators see.
+    public let version: UInt8
+
+    /// Every value is stored as it was written.
+    public static let plain = StoreFormat(version: 1)
+    /// Large values are compressed, and their updates are deltas.
+    public static let encodedValues = StoreFormat(version: 2)
+    /// The newest format that this release reads and writes.
+    public static let newest = encodedValues
+
+    /// A format by its number, which a later release may have assigned.
+    public init(version: UInt8) {
+        self.version = max(version, 1)
+    }
+
+    /// The number.
+    public var description: String { "\(version)" }
+
+    /// Orders by version.
+    public static func < (left: StoreFormat, right: StoreFormat) -> Bool {
+        left.version < right.version
+    }
+
+    /// Refuses a format of a later release that was found in a file.
+    public func checkSupported(in file: String) throws(StorageError) {
+        guard self > .newest else { return }
+        throw .incompatible(
+            file: file, found: "format \(self), and this release reads up to \(Self.newest)")
+    }
+}

@@ -1,0 +1,35 @@
+// FreeSpace.swift: the free pages of the database, and returning them to the file system.
+// Belongs here: the pragmas. Never here: how many pages are kept, and the pace (Member/Background).
+
+/// Shrinks the database inside the writer's open transaction.
+public struct FreeSpace {
+    private let connection: Connection
+
+    /// Pages that are moved between two looks at what has been read.
+    private static let pagesPerLook = 8
+
+    init(connection: Connection) {
+        self.connection = connection
+    }
+
+    /// All pages of the database file.
+    public func pages() throws(StorageError) -> Int64 {
+        try connection.integer("PRAGMA page_count") ?? 0
+    }
+
+    /// Free pages of the database file, which `reclaim` can remove.
+    public func freePages() throws(StorageError) -> Int64 {
+        try connection.integer("PRAGMA freelist_count") ?? 0
+    }
+
+    /// Moves up to `pages` free pages to the end of the file and truncates it; fewer if much has to be read.
+    public func reclaim(pages: Int) throws(StorageError) {
+        let loads = connection.pageLoads
+        var left = pages
+        while left > 0, connection.pageLoads - loads < Compactor.pageLoadsPerStepMax {
+            let count = min(left, Self.pagesPerLook)
+            try connection.execute("PRAGMA incremental_vacuum(\(count))")
+            left -= count
+        }
+    }
+}

@@ -1,0 +1,127 @@
+// ValueCodec.swift: compresses a value, alone or against a base, with LZ4.
+// Belongs here: bytes in, bytes out. Never here: tables (BaseTable.swift), what is worth storing (ValueEncoder.swift).
+// Source: Docs.docc/Values.md. LZ4 reaches back 64 KiB, so a delta is made of blocks, each with the part of the base
+// around the block's own offset as its dictionary.
+
+internal import CLZ4
+
+/// Memory that is reused from one value to the next.
+struct ValueBuffer: ~Copyable {
+    private var start: UnsafeMutableRawPointer?
+    private var capacity = 0
+
+    /// Memory that is kept whatever the next value needs.
+    private static let keptBytesMax = 256 << 10
+
+    deinit {
+        start?.deallocate()
+    }
+
+    /// Space for `count` bytes, whose content is undefined.
+    mutating func reserve(_ count: Int) -> UnsafeMutableRawPointer {
+        if let start, count <= capacity, capacity <= max(Self.keptBytesMax, 4 * count) {
+            return start
+        }
+        start?.deallocate()
+        capacity = count + count / 4
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
+        start = memory
+        return memory
+    }
+}
+
+/// The compressor's state; decompression needs none.
+struct ValueCodec: ~Copyable {
+    /// No value is larger, because each came through one segment of the log.
+    static let bytesMax = LogLimits.segmentBytes
+    private static let blockBytes = 32 << 10
+    /// Content may move this far in either direction and still be found in the base.
+    private static let shiftBytesMax = 16 << 10
+
+    private var stream: UnsafeMutablePointer<LZ4_stream_t>?
+
+    deinit {
+        LZ4_freeStream(stream)
+    }
+
+    /// Compresses a value; returns the length, or nil if that would exceed `capacity`.
+    static func compress(
+        _ value: UnsafeRawBufferPointer, to output: UnsafeMutableRawPointer, capacity: Int
+    ) -> Int? {
+        let count = LZ4_compress_default(
+            value.baseAddress, output, Int32(value.count), Int32(capacity))
+        return count > 0 ? Int(count) : nil
+    }
+
+    /// The opposite of `compress`; false unless the result has exactly `size` bytes.
+    static func decompress(
+        _ data: UnsafeRawBufferPointer, to output: UnsafeMutableRawPointer, size: Int
+    ) -> Bool {
+        LZ4_decompress_safe(data.baseAddress, output, Int32(data.count), Int32(size)) == size
+    }
+
+    /// Writes a value as a delta against a base; returns the length, or nil if that would exceed `capacity`.
+    mutating func delta(
+        of value: UnsafeRawBufferPointer, against base: UnsafeRawBufferPointer,
+        to output: UnsafeMutableRawPointer, capacity: Int
+    ) -> Int? {
+        if stream == nil { stream = LZ4_createStream() }
+        guard let stream, let start = value.baseAddress else { return nil }
+        var used = 0
+        for offset in stride(from: 0, to: value.count, by: Self.blockBytes) {
+            guard capacity - used > 2 else { return nil }
+            let dictionary = Self.dictionary(in: base, for: offset)
+            LZ4_loadDict(stream, dictionary.baseAddress, Int32(dictionary.count))
+            let count = LZ4_compress_fast_continue(
+                stream, start + offset, output + used + 2,
+                Int32(min(Self.blockBytes, value.count - offset)), Int32(capacity - used - 2), 1)
+            guard count > 0 else { return nil }
+            output.storeBytes(of: UInt16(count).littleEndian, toByteOffset: used, as: UInt16.self)
+            used += 2 + Int(count)
+        }
+        return used
+    }
+
+    /// The opposite of `delta`; false unless the result has exactly `size` bytes.
+    static func apply(
+        _ delta: UnsafeRawBufferPointer, to base: UnsafeRawBufferPointer,
+        output: UnsafeMutableRawPointer, size: Int
+    ) -> Bool {
+        guard let start = delta.baseAddress else { return false }
+        var reader = ByteReader(start, count: delta.count)
+        for offset in stride(from: 0, to: size, by: blockBytes) {
+            guard let count = reader.integer(UInt16.self), let block = reader.bytes(Int(count))
+            else { return false }
+            let dictionary = dictionary(in: base, for: offset)
+            let expected = Int32(min(blockBytes, size - offset))
+            let decoded = LZ4_decompress_safe_usingDict(
+                block, output + offset, Int32(count), expected, dictionary.baseAddress,
+                Int32(dictionary.count))
+            guard decoded == expected else { return false }
+        }
+        return reader.remaining == 0
+    }
+
+    private static func dictionary(
+        in base: UnsafeRawBufferPointer, for offset: Int
+    ) -> UnsafeRawBufferPointer {
+        let end = min(base.count, offset + blockBytes + shiftBytesMax)
+        let start = max(0, end - blockBytes - 2 * shiftBytesMax)
+        return UnsafeRawBufferPointer(rebasing: base[start..<end])
+    }
+
+    /// Whether a sample of the value is as varied as encrypted or compressed data.
+    ///
+    /// 256 random bytes have 162 different values, with a standard deviation of 5. Text and protobuf have under 110.
+    static func looksRandom(_ value: UnsafeRawBufferPointer) -> Bool {
+        let samples = 256
+        guard value.count >= samples else { return false }
+        var seen = SIMD4<UInt64>.zero
+        let distance = value.count / samples
+        for sample in 0..<samples {
+            let byte = value[sample * distance]
+            seen[Int(byte >> 6)] |= 1 << UInt64(byte & 63)
+        }
+        return seen.nonzeroBitCount.wrappedSum() > 135
+    }
+}

@@ -1,0 +1,81 @@
+// ValueEncoder.swift: decides how a value is stored: plain, as a new base, or as a delta against its key's base.
+// Belongs here: that choice. Never here: compression (ValueCodec.swift), the row in `log` (KeyWriter.swift).
+// Source: Docs.docc/Values.md. Only the leader encodes, and followers receive pages, so any LZ4 version will do.
+
+internal import CChecksum
+internal import Glibc
+
+/// Encodes values inside the writer's open transaction.
+final class ValueEncoder {
+    let bases: BaseTable
+    let decoder: ValueDecoder
+    /// Smaller values stay plain.
+    let bytesMin: Int
+    /// Whether the store's format has encoded values.
+    var isEnabled: Bool
+    private var codec = ValueCodec()
+    private var buffer = ValueBuffer()
+
+    init(connection: Connection, bytesMin: Int) throws(StorageError) {
+        precondition(bytesMin > 0, "an empty value cannot be encoded")
+        bases = BaseTable(connection: connection)
+        decoder = ValueDecoder(connection: connection)
+        self.bytesMin = bytesMin
+        isEnabled = try FormatTable(connection: connection).state().target >= .encodedValues
+    }
+
+    /// Whether a value is to be encoded.
+    @inline(__always)
+    func accepts(_ value: UnsafeRawBufferPointer) -> Bool {
+        isEnabled && value.count >= bytesMin && !ValueCodec.looksRandom(value)
+    }
+
+    /// Returns the text for `log.val`, valid until the next call; stores a base if the value becomes one.
+    ///
+    /// - Parameters:
+    ///   - revision: the packed revision of the change.
+    ///   - former: the header of the key's previous version, if that is encoded.
+    func encode(
+        _ value: UnsafeRawBufferPointer, at revision: Int64, after former: ValueReference?
+    ) throws(StorageError) -> UnsafeRawBufferPointer {
+        let output = buffer.reserve(ValueReference.bytes + value.count)
+        let body = output + ValueReference.bytes
+        var reference = ValueReference(
+            base: revision, size: value.count,
+            checksum: martlet_crc32c(0, value.baseAddress, value.count), deltaCount: 0)
+        var count = ValueReference.bytes
+        if let former, let delta = try delta(of: value, after: former, to: body) {
+            reference.base = former.base
+            reference.deltaCount = min(former.deltaCount, .max - 1) + 1
+            count += delta
+        } else {
+            // Less than an eighth saved is not worth decompressing on every read.
+            let capacity = value.count - 1 - value.count / 8
+            let compressed = ValueCodec.compress(value, to: body, capacity: capacity)
+            let data = compressed.map { UnsafeRawBufferPointer(start: body, count: $0) } ?? value
+            try bases.insert(revision, size: value.count, data: data)
+        }
+        reference.write(to: output)
+        return UnsafeRawBufferPointer(start: output, count: count)
+    }
+
+    /// Writes the delta against the former version's base; returns its length, or nil if a new base is cheaper.
+    private func delta(
+        of value: UnsafeRawBufferPointer, after former: ValueReference,
+        to output: UnsafeMutableRawPointer
+    ) throws(StorageError) -> Int? {
+        // Each read decodes the base too, so that must not be much larger than the value.
+        guard former.size <= 2 * value.count else { return nil }
+        let base = try decoder.base(former.base)
+        guard base.bytes.count <= 2 * value.count else { return nil }
+        if let old = base.bytes.baseAddress, let new = value.baseAddress,
+            base.bytes.count == value.count, memcmp(old, new, value.count) == 0
+        {
+            return 0
+        }
+        // The more versions a base has served, the more are likely to follow and to gain from a new one.
+        let share = min(max((Int(former.deltaCount) + 1) / 2, 2), 16)
+        return codec.delta(
+            of: value, against: base.bytes, to: output, capacity: base.storedCount / share)
+    }
+}

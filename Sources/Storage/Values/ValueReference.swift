@@ -1,0 +1,63 @@
+// ValueReference.swift: the header of an encoded value in `log.val`.
+// Belongs here: its bytes, and telling it from a plain value. Never here: compression (ValueCodec.swift).
+// Source: Docs.docc/Values.md. A plain value is a BLOB and an encoded one is TEXT, so both formats have the same
+// columns, and SQLite tells them apart without reading the value.
+
+/// What an encoded value records ahead of its delta.
+struct ValueReference: Equatable {
+    static let bytes = 26
+    /// "encoded" and a NUL, which is all that the `sqlite3` shell prints of such a value.
+    private static let tag: UInt64 = 0x0064_6564_6f63_6e65
+
+    /// The row of `value_base`: the packed revision of the version that became the base.
+    var base: Int64
+    /// The length of the plain value.
+    var size: Int
+    /// The CRC-32C of the plain value.
+    var checksum: UInt32
+    /// How many versions have followed the base, this one included; it saturates.
+    var deltaCount: UInt16
+
+    func write(to output: UnsafeMutableRawPointer) {
+        output.storeBytes(of: Self.tag.littleEndian, as: UInt64.self)
+        output.storeBytes(of: base.littleEndian, toByteOffset: 8, as: Int64.self)
+        output.storeBytes(of: UInt32(size).littleEndian, toByteOffset: 16, as: UInt32.self)
+        output.storeBytes(of: checksum.littleEndian, toByteOffset: 20, as: UInt32.self)
+        output.storeBytes(of: deltaCount.littleEndian, toByteOffset: 24, as: UInt16.self)
+    }
+}
+
+extension ValueReference {
+    /// Reads the header of an encoded value; nil if it is malformed.
+    init?(_ encoded: UnsafeRawBufferPointer) {
+        guard let start = encoded.baseAddress else { return nil }
+        var reader = ByteReader(start, count: encoded.count)
+        guard reader.integer(UInt64.self) == Self.tag, let base = reader.integer(Int64.self),
+            let size = reader.integer(UInt32.self), size > 0, size <= ValueCodec.bytesMax,
+            let checksum = reader.integer(UInt32.self), let deltaCount = reader.integer(UInt16.self)
+        else { return nil }
+        self.init(base: base, size: Int(size), checksum: checksum, deltaCount: deltaCount)
+    }
+
+    /// The error for an encoded value that cannot be decoded.
+    static func corruption(_ reason: String) -> StorageError {
+        .corrupt(file: "db", offset: 0, reason: "an encoded value \(reason)")
+    }
+
+    /// An SQL expression for `Statement.valueCount`, which does not read a plain value.
+    static func sizeColumn(_ column: String) -> String {
+        "CASE typeof(\(column)) WHEN 'text' THEN \(column) ELSE length(\(column)) END"
+    }
+}
+
+extension Statement {
+    /// The length of the plain value, from a column that has the stored value or its `ValueReference.sizeColumn`.
+    @inline(__always)
+    func valueCount(_ column: Int32) -> Int {
+        switch storageClass(column) {
+        case .text: ValueReference(bytes(column))?.size ?? 0
+        case .blob: count(column)
+        case .other: Int(integer(column))
+        }
+    }
+}
