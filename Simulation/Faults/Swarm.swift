@@ -77,10 +77,11 @@ enum Swarm {
         return setup
     }
 
-    /// From which length values are encoded: in most worlds even the smallest are.
+    /// From which length values are encoded and batches are split: in many worlds even the smallest are.
     private static func drawEncoding(_ setup: inout WorldSetup) {
         var dice = RandomStream(seed: setup.seed, .swarm, number: 9)
         if dice.chance(percent: 75) { setup.encodedBytesMin = Int(dice.within(1...12)) }
+        if dice.chance(percent: 30) { setup.partBytesMax = Int(dice.within(1...500)) }
         // A backup is checked by the hash of its pages, which decoding values changes.
         if setup.workloads.contains(where: { $0.kind == .backup }) { setup.encodedBytesMin = .max }
     }

@@ -359,6 +359,7 @@ extension ReplicaSettings {
         }
         executor.minimumLeaseTTL = 1
         executor.acceptedFormat = .newest
+        partBytesMax = setup.partBytesMax
         executor.encodedBytesMin = setup.encodedBytesMin
         leaseCheckpointTTLMin = setup.leaseCheckpointTTLMin
         leaseCheckpointMilliseconds = setup.leaseCheckpointMilliseconds

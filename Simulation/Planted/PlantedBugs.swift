@@ -100,7 +100,10 @@ public struct PlantedBug: Sendable {
             ),
             (["futureWatchTold"], ["behind"]),
             (
-                ["compactionDropsSharedBase", "compactionKeepsBase", "rewriteDropsSharedBase"],
+                [
+                    "compactionDropsSharedBase", "compactionKeepsBase", "rewriteDropsSharedBase",
+                    "partPublished", "abandonedPartsApplied",
+                ],
                 ["values"]
             ),
             (["formatIgnoresOldMember", "formatIgnoresDownMember"], ["rolling"]),
@@ -256,6 +259,11 @@ public struct PlantedBug: Sendable {
                 "All heartbeat rounds share one ID, so old responses confirm later reads."
             ),
             ("parentNotSynced", "The parent of a new data directory is not synced."),
+            ("partPublished", "A part of a split batch is published before the last is committed."),
+            (
+                "abandonedPartsApplied",
+                "The parts of a batch that its leader did not finish are applied."
+            ),
             ("stopsForNothing", "A member occasionally exits with a spurious error."),
             (
                 "compactionDropsSharedBase",

@@ -17,6 +17,8 @@ struct WorldSetup {
     var compactionBatch = 1000
     /// Smaller values stay plain.
     var encodedBytesMin = 2048
+    /// Bytes at which a batch is split into several entries.
+    var partBytesMax = Int.max
     var progressMilliseconds: UInt64 = 1000
     /// A response of a watch that is larger comes in parts.
     var fragmentBytesMax = 1 << 20

@@ -105,6 +105,10 @@
         case formatIgnoresOldMember
         /// The format is raised although the release of a member is unknown.
         case formatIgnoresDownMember
+        /// Each part of a split batch is published as soon as it is committed.
+        case partPublished
+        /// The committed parts of a batch that its leader did not finish are applied.
+        case abandonedPartsApplied
         /// HashKV counts what a compaction removes.
         case hashCountsReplaced
         /// A member that leads again goes on with the connection, and the cache of pages, of its leadership before.

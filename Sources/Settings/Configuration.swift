@@ -62,6 +62,8 @@ package struct Configuration: Sendable, Equatable {
     package var snapshotFormat = SnapshotFormat.etcd
     /// Whether this member keeps the cluster from a format with encoded values.
     package var keepsPlainValues = false
+    /// The memory within which the member keeps its caches and buffers; 0 for the limit of its control group alone.
+    package var memoryLimitBytes: Int64 = 0
 
     // TLS of the client listeners.
     package var certFile = ""

@@ -64,20 +64,35 @@ import Testing
         let meta = MetaTable(connection: store.connection)
         let compactor = Compactor(connection: store.connection, hasher: Self.addKey)
         try compactor.begin(at: 8)
-        #expect(try compactor.step(limit: 2))
+        #expect(try compactor.step(limit: 1))
         // As a leader of a release that knows no such hash
-        #expect(try store.compactor.step(limit: 2))
+        #expect(try store.compactor.step(limit: 1))
         while try compactor.step(limit: 2) {}
         #expect(try meta.compactionHash(at: 8) == nil)
         #expect(!(try compactor.isPending()))
+    }
+
+    @Test(
+        "compaction: a new leader repeats the unfinished window, and hashes no change twice",
+        arguments: 1...4)
+    func repeatedWindow(steps: Int) throws {
+        let store = try Self.store("abcabcabcde")
+        let first = Compactor(connection: store.connection, hasher: Self.addKey)
+        try first.begin(at: 12)
+        for _ in 0..<steps { #expect(try first.step(limit: 1)) }
+        let second = Compactor(connection: store.connection, hasher: Self.addKey)
+        while try second.step(limit: 1) {}
+        let hash = try MetaTable(connection: store.connection).compactionHash(at: 12)
+        #expect(hash?.checksum == Self.checksum("abcabcabcde"))
+        #expect(try store.count("log") == 5)
     }
 
     @Test("compaction: one that begins before the last has ended has no hash")
     func overlapping() throws {
         let store = try Self.store("abcabcde")
         let compactor = Compactor(connection: store.connection, hasher: Self.addKey)
-        try compactor.begin(at: 5)
-        #expect(try compactor.step(limit: 2))
+        try compactor.begin(at: 6)
+        #expect(try compactor.step(limit: 1))
         try compactor.begin(at: 8)
         while try compactor.step(limit: 2) {}
         #expect(try MetaTable(connection: store.connection).compactionHash(at: 8) == nil)

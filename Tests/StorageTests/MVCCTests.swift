@@ -145,25 +145,25 @@ import Testing
     }
 
     @Test(
-        "compaction: bug SU6: a tombstone that a running one has passed goes with the next"
+        "compaction: bug SU6: a tombstone that a running one has passed goes with the next",
+        arguments: [1, 60, 80, 119, 130, 170]
     )
-    func tombstonePassed() throws {
-        // Given a compaction that stops between two tombstones of its last revision
+    func tombstonePassed(steps: Int) throws {
+        // Given a compaction that stops among the tombstones of its last revision: as it walks them, as it removes what
+        // they replaced, and between two windows
         let store = try MVCCStore()
-        try store.put([1], [])
-        try store.put([2], [])
+        for key in 10..<210 as Range<UInt8> { try store.put([key], []) }
         store.writer.finishRequest()
-        try store.delete([1])
-        try store.delete([2])
+        for key in 10..<210 as Range<UInt8> { try store.delete([key]) }
         store.writer.finishRequest()
         try store.put([3], [])
         store.writer.finishRequest()
         try store.compactor.begin(at: 3)
-        #expect(try store.compactor.step(limit: 3))
+        for _ in 0..<steps { #expect(try store.compactor.step(limit: 1)) }
         // When the next one begins
         try store.compactor.begin(at: 4)
         while try store.compactor.step(limit: 3) {}
-        // Then both are gone
+        // Then all are gone
         #expect(try Self.rows(store) == 1)
         #expect(try store.connection.integer("SELECT count(*) FROM cur") == 1)
     }
@@ -237,6 +237,27 @@ import Testing
         #expect(mostLoads < 150)
         #expect(stepCount > 3)
         #expect(try Self.rows(store) == 200)
+    }
+
+    @Test("compaction: scattered updates are removed in the order of their pages")
+    func scattered() throws {
+        let warm = try MVCCStore()
+        func key(_ number: Int) -> [UInt8] { Array("k\(number)".utf8) }
+        for number in 0..<4000 {
+            try warm.write(key(number), SampleValue.random(400, seed: number))
+        }
+        for number in 0..<2000 { try warm.write(key(number * 1237 % 4000), [1]) }
+        try warm.compactor.begin(at: warm.writer.revision)
+        var oldest: [Int64] = []
+        // The oldest change that has been replaced and is still there
+        let sql = "SELECT min(rev) FROM log WHERE rev NOT IN (SELECT rev FROM cur)"
+        while try warm.compactor.step(limit: 500) {
+            if warm.compactor.removedCount > 0 {
+                oldest.append(try warm.connection.integer(sql) ?? .max)
+            }
+        }
+        #expect(oldest.count >= 3 && oldest[0] > PackedRevision(main: 900).rawValue)
+        #expect(try Self.rows(warm) == 4000)
     }
 
     private static func rows(_ store: MVCCStore) throws -> Int64? {

@@ -55,7 +55,7 @@ struct BackgroundWork {
     private var nextCompactionStep: Tick?
     /// Waits for compaction, which makes the holes.
     private var packing = Defragmentation()
-    private var nextGiveBack: Tick?
+    private var reclamation = SpaceReclamation()
     private var rewriting: ValueRewriting
     /// The beginning of the turn with the last step, until that turn has ended.
     private var stepBegan: Tick?
@@ -71,6 +71,8 @@ struct BackgroundWork {
     private let checkpointTTLMin: Int64
     private let checkpointMilliseconds: UInt64
     private var isLeading = false
+    /// An expiry was too large for the log or the disk: until none is left, each lease expires in several revisions.
+    private var expiresInSteps = false
     private var diskAlarm: Bool?
     private var corruptAlarm = CorruptAlarm.none
     /// Nothing is due before this.
@@ -106,7 +108,7 @@ struct BackgroundWork {
     mutating func leading(isCompacting: Bool, now: Tick) {
         nextCompactionStep = isCompacting ? now : nil
         packing.nextStep = now
-        nextGiveBack = now
+        reclamation.nextStep = now
         guard !isLeading else { return }
         isLeading = true
         nextLeaseCheckpoint = now.advanced(milliseconds: checkpointMilliseconds)
@@ -119,7 +121,7 @@ struct BackgroundWork {
         urgentCheckpoints = []
         nextCompactionStep = nil
         packing = Defragmentation()
-        nextGiveBack = nil
+        reclamation = SpaceReclamation()
         return renewalWaiters + lateWaiters.map(\.answer)
     }
 
@@ -147,7 +149,7 @@ struct BackgroundWork {
     mutating func diskChanged(isFull: Bool) {
         diskAlarm = isFull
         // It needs the free pages that were kept.
-        if isFull, isLeading { nextGiveBack = pausedUntil }
+        if isFull, isLeading { reclamation.nextStep = pausedUntil }
     }
 
     /// This member's data is damaged and there is no healthy copy.
@@ -167,7 +169,7 @@ struct BackgroundWork {
         nextCompactionStep = nextCompactionStep?.advanced(milliseconds: length)
         // All of the store is read: clients have half of the time at least.
         packing.nextStep = packing.nextStep?.advanced(milliseconds: 2 * length)
-        nextGiveBack = nextGiveBack?.advanced(milliseconds: length)
+        reclamation.nextStep = reclamation.nextStep?.advanced(milliseconds: length)
         rewriting.delay(by: 2 * length)
     }
 
@@ -182,7 +184,7 @@ struct BackgroundWork {
         guard isLeading else { return nil }
         var wake = Earliest()
         wake.add(nextCompactionStep ?? packing.nextStep)
-        wake.add(nextGiveBack)
+        wake.add(reclamation.nextStep)
         wake.add(autoCompactor.nextLook)
         wake.add(renewalWaiters.isEmpty ? nextLeaseCheckpoint : pausedUntil)
         if !lateWaiters.isEmpty { wake.add(nextLeaseCheck) }
@@ -203,7 +205,7 @@ struct BackgroundWork {
         if isCorrupt { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
         if isCorrupt || isLogScarce {
             holdPacking(now: now)
-            nextGiveBack = nextGiveBack.map { max($0, later) }
+            reclamation.nextStep = reclamation.nextStep.map { max($0, later) }
         }
         if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
         due.rewritesValues = nextRewrite(on: executor).map { $0 <= now } ?? false
@@ -235,9 +237,9 @@ struct BackgroundWork {
             due.packs = true
             packing.nextStep = nil
         }
-        if let tick = nextGiveBack, tick <= now {
+        if let tick = reclamation.nextStep, tick <= now {
             due.givesBack = true
-            nextGiveBack = nil
+            reclamation.nextStep = nil
         }
         if corruptAlarm == .due {
             due.raisesCorrupt = true
@@ -277,6 +279,7 @@ struct BackgroundWork {
         if !due.late.isEmpty { lateWaiters = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         nextLeaseCheck = max(nextLeaseCheck, pausedUntil)
+        if !due.expired.isEmpty { expiresInSteps = true }
         if due.rewritesValues { rewriting.failed(now: now) }
         guard due.compacts else { return }
         let least = min(stepLimit, ReplicaLimits.revisionsPerReducedStepMin)
@@ -332,7 +335,7 @@ struct BackgroundWork {
         if due.rewritesValues { try rewriteValues(on: executor) }
         // A step that fails does not count: its batch is void, and `putBack` takes back all that was noted.
         stepLoads += connection.pageLoads - loadsBefore
-        if due.givesBack { try giveBack(on: executor) }
+        if due.givesBack { try reclaimSpace(on: executor) }
         guard executor.takeNewCompaction() else { return }
         nextCompactionStep = executor.now
         output.note(.compacting)
@@ -345,11 +348,16 @@ struct BackgroundWork {
         guard !expired.isEmpty else { return }
         let limit = executor.workInBatch + ReplicaLimits.changesPerBatchMax
         var rest = expired[...]
-        while let id = rest.first, executor.workInBatch < limit, try executor.expire(id) {
+        while let id = rest.first, executor.workInBatch < limit,
+            try executor.expire(id, fitsOneEntry: expiresInSteps)
+        {
             rest = rest.dropFirst()
         }
         output.note(.expiredLeases(expired.count - rest.count))
-        guard !rest.isEmpty else { return }
+        guard !rest.isEmpty else {
+            expiresInSteps = false
+            return
+        }
         executor.leases.retry(Array(rest), at: executor.now)
         nextLeaseCheck = executor.now
     }
@@ -396,7 +404,7 @@ struct BackgroundWork {
         }
         stepLimit = stepLimitMax
         packing.nextStep = executor.now
-        nextGiveBack = executor.now
+        reclamation.nextStep = executor.now
         output.report(.compacted(revision: executor.compacted))
     }
 
@@ -416,7 +424,7 @@ struct BackgroundWork {
             packing.nextStep = executor.now.advanced(milliseconds: sleepMilliseconds)
         case .finished:
             packing.nextStep = executor.now
-            nextGiveBack = executor.now
+            reclamation.nextStep = executor.now
         }
         stepBegan = executor.now
     }
@@ -429,38 +437,16 @@ struct BackgroundWork {
         }
         rewriting.hold(until: executor.now.advanced(milliseconds: sleepMilliseconds))
         stepBegan = executor.now
-        if isDone { nextGiveBack = executor.now }
+        if isDone { reclamation.nextStep = executor.now }
     }
 
-    private mutating func giveBack(on executor: Executor) throws(RequestFailure) {
-        let free = try storing { () throws(StorageError) -> Int64 in
-            let pages = try executor.compactor.space.pages()
-            // Alert rules hold the whole file against the quota, whatever of it is free.
-            let bytesMax = executor.settings.quotaBytes.map(QuotaMarks.low) ?? .max
-            let isTooLarge =
-                executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
-            let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor
-            let free = try executor.compactor.space.freePages()
-            guard free > max(ReplicaLimits.freePagesKept, spare) else { return 0 }
-            try executor.compactor.space.reclaim(pages: Self.pagesPerStep(free: free))
-            return free
+    private mutating func reclaimSpace(on executor: Executor) throws(RequestFailure) {
+        let isMore = try storing { () throws(StorageError) in
+            try reclamation.step(on: executor, pauseMilliseconds: sleepMilliseconds)
         }
-        guard free > 0 else { return }
-        // On a full disk writes wait for this.
-        let pauses = executor.batch.isDiskFull ? 1 : Self.pausesPerStep(free: free)
-        nextGiveBack = executor.now.advanced(milliseconds: sleepMilliseconds * pauses)
-        stepBegan = executor.now
+        if isMore { stepBegan = executor.now }
     }
 
-    /// How many pages one step gives back: the fewer the more are free, so that each takes as long.
-    static func pagesPerStep(free: Int64) -> Int {
-        let range = ReplicaLimits.pagesGivenBackPerStep
-        let found = ReplicaLimits.freePagesSearchedPerStep / max(free, 1)
-        return Int(min(max(found, range.lowerBound), range.upperBound))
-    }
-
-    /// How many pauses follow a step that gives pages back: the more, the less such a step achieves.
-    static func pausesPerStep(free: Int64) -> UInt64 {
-        UInt64(max(1, free / ReplicaLimits.freePagesPerPause))
-    }
+    /// Whether the open batch has to order the freelist, once its transaction has ended.
+    mutating func takeFreelistOrder() -> Bool { reclamation.takeOrder() }
 }

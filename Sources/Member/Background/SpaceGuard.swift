@@ -39,16 +39,20 @@ package struct SpaceGuard {
         room.hasGivenUp || !room.takes(logBytesMin)
     }
 
+    /// What the file system has free now.
+    func freeBytes() throws(StorageError) -> UInt64 {
+        do throws(DiskError) {
+            return try disk.freeBytes(directory)
+        } catch {
+            throw .disk(error)
+        }
+    }
+
     /// Looks again if it is time.
     mutating func look(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
         guard nextLook <= now else { return }
         nextLook = now.advanced(milliseconds: Self.lookMilliseconds)
-        let free: UInt64
-        do throws(DiskError) {
-            free = try disk.freeBytes(directory)
-        } catch {
-            throw .disk(error)
-        }
+        let free = try freeBytes()
         let tip = UInt64(pages.tipState.pageCount)
         let inFile = UInt64(pages.checkpointState.pageCount)
         let growth = tip > inFile ? (tip - inFile) * UInt64(PageLimits.pageBytes) : 0

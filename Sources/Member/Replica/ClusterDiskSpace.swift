@@ -31,6 +31,17 @@ struct ClusterDiskSpace {
         try space.look(now: now, pages: pages, log: log)
     }
 
+    /// Whether there is space for a batch; one that fits into an entry may use the log's reserve.
+    ///
+    /// A larger one that stopped halfway for lack of space would block the smaller deletions that could free some.
+    func takesBatch(of byteCount: Int, entryBytesMax: Int) throws(StorageError) -> Bool {
+        guard byteCount > entryBytesMax else { return true }
+        // The log, and the pages that the next checkpoint adds.
+        let needed = UInt64(4 * byteCount) + SpaceGuard.reserveBytes
+        let free = try space.freeBytes()
+        return !isFull && free >= needed
+    }
+
     /// The log has found no space since the last look.
     mutating func noteLogFull() { space.noteLogFull() }
 

@@ -56,16 +56,20 @@ struct PageMemory {
 
     /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
     ///
-    /// - Parameter waited: how long ago the last one was begun, in milliseconds.
-    func delaysBatch(after waited: UInt64) -> Bool {
-        let excess = usage.overlayBytes - ReplicaLimits.overlayBytesMax
+    /// - Parameters:
+    ///   - waited: how long ago the last one was begun, in milliseconds.
+    ///   - throttleBytes: the page versions above which it may have to.
+    func delaysBatch(after waited: UInt64, throttleBytes: Int = ReplicaLimits.overlayBytesMax)
+        -> Bool
+    {
+        let excess = usage.overlayBytes - throttleBytes
         guard excess > 0 else { return false }
         let doublings = min(excess >> ReplicaLimits.overlayShift, ReplicaLimits.overlayDoublingsMax)
         guard waited < ReplicaLimits.overlayPauseMilliseconds << doublings else { return false }
         guard usage.servesOldReader else { return true }
         // Where the reader of an old state is what holds pages, to write less would not make it faster.
         return waited < ReplicaLimits.overlayPauseMilliseconds
-            && usage.dirtyBytes > ReplicaLimits.overlayBytesMax
+            && usage.dirtyBytes > throttleBytes
     }
 
     /// Whether somebody copies an old state, for whom a version of each page that changes is kept.

@@ -11,8 +11,8 @@ internal import Storage
 
 extension Replica {
     /// Makes committed entries visible.
-    func publish(_ range: Range<LogIndex>) throws(StorageError) {
-        guard !repair.isStalled else { return }
+    func publish(_ committed: Range<LogIndex>) throws(StorageError) {
+        guard !repair.isStalled, let range = takeWholeBatches(committed) else { return }
         var ownStart = range.upperBound
         if isLeading, let start = part.leadership?.termStart {
             ownStart = max(range.lowerBound, min(start, range.upperBound))
@@ -27,6 +27,24 @@ extension Replica {
         try perform(node.step(.applied(through: range.upperBound.previous)))
     }
 
+    /// The entries that can be published: the parts of a batch wait, in the core's memory, for the entry that ends it.
+    private func takeWholeBatches(_ committed: Range<LogIndex>) -> Range<LogIndex>? {
+        let start = firstHeldPart ?? committed.lowerBound
+        var end = committed.upperBound
+        while end > start, node.entry(at: end.previous).isContinued { end = end.previous }
+        firstHeldPart = end < committed.upperBound ? end : nil
+        return end > start ? start..<end : nil
+    }
+
+    /// Patches the tip with the entries of one batch; false if a corrupt page is in the way.
+    func apply(batch entries: [Entry]) throws(StorageError) -> Bool {
+        for entry in entries {
+            guard try applyUnlessDamaged(entry) else { return false }
+            if entries.count > 1 { showLife() }
+        }
+        return true
+    }
+
     /// Patches the tip with an entry, unless it has it.
     func apply(_ entry: Entry) throws(StorageError) {
         if entry.id.index.rawValue > pages.tipState.index { try pages.apply(entry) }
@@ -36,14 +54,16 @@ extension Replica {
         var changesMembers = !memberBook.isKnown
         var last = EntryID.zero
         let isWatched = publication.isWatched
+        var parts = BatchParts()
         for entry in node.entries(in: range) {
-            guard try applyUnlessDamaged(entry) else { return }
+            guard try apply(batch: parts.add(entry)) else { return }
+            if entry.isContinued { continue }
             last = entry.id
             changesMembers = changesMembers || entry.kind == .membership
             // One by one where somebody watches: the next entry may compact what this one wrote.
             if isWatched { try publishOther(through: last) }
         }
-        if !isWatched { try publishOther(through: last) }
+        if !isWatched, last != .zero { try publishOther(through: last) }
         concludeOrphans(in: range)
         if changesMembers { try noteMembers() }
     }

@@ -15,7 +15,10 @@ extension Replica {
     var isPaced: Bool {
         let isHeldUp = pageMemory.isHeldUp
         part.leadership?.note(isHeldUp: isHeldUp, now: now)
-        return isHeldUp || pageMemory.delaysBatch(after: now.since(inFlight.lastBegun))
+        let throttleBytes = settings.memory.throttleBytes(databaseBytes: pages.tipState.byteCount)
+        return isHeldUp
+            || pageMemory.delaysBatch(
+                after: now.since(inFlight.lastBegun), throttleBytes: throttleBytes)
     }
 
     /// Carries out what waits, as far as the window of uncommitted batches allows.
@@ -109,7 +112,7 @@ extension Replica {
         var answers: [ProposedBatch.Answer] = []
         answers.reserveCapacity(chunk.count)
         var rest = chunk
-        let payload: [UInt8]?
+        let payloads: [[UInt8]]?
         do throws(RequestFailure) {
             try storing { () throws(StorageError) in try tip.begin.run() }
             while executor.workInBatch < ReplicaLimits.changesPerBatchMax,
@@ -118,29 +121,14 @@ extension Replica {
                 try run(request, on: executor, answers: &answers)
             }
             try background.run(due, on: executor, answers: &answers, output: output)
-            payload = try storing { () throws(StorageError) -> [UInt8]? in
-                try tip.commit.run()
-                if status.readsLocally, !pages.hasPendingChanges { return nil }
-                // To compare and pack what many changes have left takes long, too.
-                if executor.workInBatch >= ReplicaLimits.changesPerBatchMax { executor.showLife() }
-                let payload = try pages.encode(header: executor.stateHeader)
-                guard payload.count <= log.payloadBytesMax else {
-                    throw .busy(what: "a batch of \(payload.count) bytes, too large for the log")
-                }
-                // On a full disk the log would refuse it later, when it can't be taken back any more.
-                let needed = payload.count + ReplicaLimits.preparedBytesBehindBatch
-                guard log.space.takes(needed) else {
-                    throw .disk(.full(path: "log"))
-                }
-                return payload
-            }
+            payloads = try storing { () throws(StorageError) in try commit(tip) }
         } catch {
             return try abandonBatch(
                 chunk, begun: chunk.count - rest.count, due, answers, after: error)
         }
         backlog.putBack(rest)
-        if let payload {
-            let isTaken = try propose(payload, answers, from: executor)
+        if let payloads {
+            let isTaken = try propose(payloads, answers, from: executor)
             if !isTaken {
                 failBatch(chunk.dropLast(rest.count), answers, EtcdError.leaderChanged.status)
             }
@@ -148,6 +136,34 @@ extension Replica {
             status.counts.add(executor.takeOperations())
             answer(answers)
         }
+    }
+
+    /// Ends the open batch's transaction; returns its entries, or nil if it needs none.
+    private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
+        let executor = tip.executor
+        try tip.commit.run()
+        if background.takeFreelistOrder() {
+            try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)
+        }
+        if status.readsLocally, !pages.hasPendingChanges { return nil }
+        // To compare and pack what many changes have left takes long, too.
+        if executor.workInBatch >= ReplicaLimits.changesPerBatchMax { executor.showLife() }
+        let header = executor.stateHeader
+        let maySplit =
+            min(header.format, pages.tipState.header.format) > .plain && !executor.roll.hasChanged
+        let split = PageStore.Split(
+            partBytes: min(log.payloadBytesMax / 2, settings.partBytesMax),
+            bytesMax: ReplicaLimits.splitBatchBytesMax)
+        let payloads = try pages.encode(header: header, split: maySplit ? split : nil)
+        let byteCount = payloads.reduce(0) { $0 + $1.count }
+        guard payloads.allSatisfy({ $0.count <= log.payloadBytesMax }) else {
+            throw .busy(what: "a batch of \(byteCount) bytes, too large for the log")
+        }
+        // On a full disk the log would refuse it later, when it can't be taken back any more.
+        guard log.space.takes(byteCount + ReplicaLimits.preparedBytesBehindBatch),
+            try diskRoom.takesBatch(of: byteCount, entryBytesMax: log.payloadBytesMax)
+        else { throw .disk(.full(path: "log")) }
+        return payloads
     }
 
     /// Carries out one request.
@@ -186,21 +202,23 @@ extension Replica {
     ///
     /// - Returns: false if Raft did not take it: leadership is being handed over, or too much is under way.
     private func propose(
-        _ payload: [UInt8], _ answers: [ProposedBatch.Answer], from executor: Executor
+        _ payloads: [[UInt8]], _ answers: [ProposedBatch.Answer], from executor: Executor
     ) throws(StorageError) -> Bool {
         let effects =
             executor.roll.hasChanged
-            ? proposeMembers(payload, executor.members) : node.step(.propose([payload]))
+            ? proposeMembers(payloads[0], executor.members) : node.step(.propose(payloads))
         guard case .accepted(let first) = effects.proposal else {
             try renewTip()
             try perform(effects)
             return false
         }
-        pages.seal(index: first.index.rawValue, term: first.term.rawValue)
+        let last = first.index.rawValue + UInt64(payloads.count - 1)
+        pages.seal(index: last, term: first.term.rawValue)
         inFlight.add(
             ProposedBatch(
-                index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
-                answers: answers, events: executor.takeEvents(), header: executor.stateHeader,
+                index: last, term: first.term.rawValue,
+                byteCount: payloads.reduce(0) { $0 + $1.count }, answers: answers,
+                events: executor.takeEvents(), header: executor.stateHeader,
                 changesMembers: executor.roll.hasChanged, operations: executor.takeOperations(),
                 expiries: executor.batch.expiries, grants: executor.batch.grants,
                 callCount: answers.count(where: { $0.origin.isCall })))

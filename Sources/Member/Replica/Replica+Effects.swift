@@ -158,8 +158,9 @@ extension Replica {
     private func applyLogToTip() throws(StorageError) -> Bool {
         let first = LogIndex(pages.tipState.index + 1)
         guard first <= node.last.index else { return true }
+        var parts = BatchParts()
         for entry in node.entries(in: first..<node.last.index.next) {
-            guard try applyUnlessDamaged(entry) else { return false }
+            guard try apply(batch: parts.add(entry)) else { return false }
         }
         return true
     }

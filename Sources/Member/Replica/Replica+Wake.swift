@@ -3,6 +3,7 @@
 // Source: Architecture.md, "The write path", 3 and 4: requests that come together leave together.
 
 internal import Raft
+internal import Storage
 
 extension Replica {
     /// Ends a turn; true if it took so long that the other members have to be heard before the next one.
@@ -13,10 +14,20 @@ extension Replica {
         let length = now.since(began)
         background.ended(turn: began, at: now)
         tip?.executor.turnEnded(after: length)
+        releaseCacheIfDue(now: now)
         guard length >= ReplicaLimits.longTurnMilliseconds else { return false }
         tip?.executor.leases.excuse(from: began, to: now)
         saves.excuse(from: began, to: now)
         return true
+    }
+
+    /// Empties the writer's SQLite cache periodically, so that it holds only the pages that are in use.
+    ///
+    /// They are copies of the page store's, and a busy leader refills the cache in a few milliseconds.
+    private func releaseCacheIfDue(now: Tick) {
+        guard now >= nextCacheRelease else { return }
+        nextCacheRelease = now.advanced(milliseconds: ReplicaLimits.cacheReleaseMilliseconds)
+        tip?.connection.releaseCache()
     }
 
     /// When `turn` has to be called next even if nothing comes in; nil for never.

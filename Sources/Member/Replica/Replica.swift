@@ -92,6 +92,8 @@ package final class Replica {
         guard case .leads(let leadership) = part else { return nil }
         return leadership.tip
     }
+    /// When the writer's cache is emptied next.
+    var nextCacheRelease = Tick(milliseconds: 0)
     #if SIMULATION
         /// The writer's connection from the leadership before, where `ServerBug.staleCache` keeps it.
         var keptWriter: Connection?
@@ -100,6 +102,8 @@ package final class Replica {
     var backlog = RequestQueue()
     /// Batches that wait for their commit, and the answers that leave with it.
     var inFlight = BatchesInFlight()
+    /// The first committed entry of a batch whose last part is not committed yet.
+    var firstHeldPart: LogIndex?
     /// Saves that the log was asked for, and the messages that wait for them.
     var saves = PendingSaves() {
         didSet { status.oldestSave = saves.oldestAsked }

@@ -61,7 +61,11 @@ package enum ReplicaLimits {
     /// above which no entries of a leader are taken either.
     static let bytesInFlightMax = 32 << 20
     /// What log and consensus core take on: the above, and one more batch of the largest kind.
-    static let logQueueBytesMax = 128 << 20
+    static let logQueueBytesMax = 256 << 20
+    /// The entries of one batch together, in format 2; they stay in memory until the last is committed.
+    static let splitBatchBytesMax = 208 << 20
+    /// Bytes of the keys that one request may delete: the log has each of them up to twice.
+    static let deletedKeyBytesMax = 96 << 20
 
     /// Bytes of changed pages that no checkpoint has written yet, above which batches are begun only so often.
     ///
@@ -148,6 +152,8 @@ package enum ReplicaLimits {
     static let expiredLeasesPerBatchMax = 500
     /// How often leases are looked at while some are due, in milliseconds (L6).
     static let leaseCheckMilliseconds: UInt64 = 500
+    /// How often a leader empties SQLite's cache.
+    static let cacheReleaseMilliseconds: UInt64 = 5000
     /// A turn that takes so long, in milliseconds, is allowed for: nobody was heard meanwhile (`Replica.end`).
     static let longTurnMilliseconds: UInt64 = 100
     /// The pause after a batch with the leader's own work that failed, in milliseconds: it may be the work.
@@ -156,7 +162,7 @@ package enum ReplicaLimits {
     static let failedWorkPauseMilliseconds: UInt64 = 200
     /// A step of compaction that came to nothing is halved, down to this: so much fits into any entry.
     static let revisionsPerReducedStepMin = 100
-    /// Changes by which an expired lease ends in one revision.
+    /// Changes by which an expired lease ends in one revision, if its batch has to fit into one entry.
     ///
     /// Others that expire with it may have made nearly `changesPerBatchMax` before. An entry has 16 MiB: that is room
     /// for 50,000 changes of 300 bytes, the most that a deletion takes, and for a step of compaction.
@@ -173,16 +179,6 @@ package enum ReplicaLimits {
     /// The part of the file that may be free, unless the file is nearly as large as the quota, or the disk is full: a
     /// store that shrinks and grows in turn would move pages for nothing.
     static let freePagesKeptDivisor: Int64 = 4
-    /// Pages given back in one step.
-    static let pagesGivenBackPerStep: ClosedRange<Int64> = 1...256
-    /// Entries of the list of free pages that one step may look at, in about 10 ms: SQLite searches it from its head
-    /// for each page.
-    static let freePagesSearchedPerStep: Int64 = 1 << 22
-    /// After such a step there is one pause for each of these pages that are free, 1 GiB.
-    ///
-    /// Writes wait for each step, and the more pages are free, the more steps there are: days of them where it is many
-    /// GiB. With 4 GiB they take a fifth of that time, with 16 GiB and more a sixteenth.
-    static let freePagesPerPause: Int64 = 1 << 18
     /// By so much the pause after a step of compaction is shorter that ended early for the pages it had to read.
     static let shortStepPauseDivisor: UInt64 = 10
 }

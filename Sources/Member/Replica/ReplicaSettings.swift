@@ -21,8 +21,12 @@ package struct ReplicaSettings: Sendable {
     package var loopCount: Int
     /// Bytes of page versions in memory above which no entries of a leader are taken; see the default.
     var overlayBytesMax: Int
+    /// What caches and buffers may take; set by `keep(to:)`.
+    package internal(set) var memory = MemoryBudget()
     /// Bytes of entries in one message to a member.
     var appendBytesMax: Int
+    /// Bytes at which a batch is split, if that is less than half of what the log takes; lower in the simulator only.
+    var partBytesMax = Int.max
     /// How long requests that wait for a leader are kept (G8).
     package var requestTimeoutMilliseconds: UInt64
     /// Seeds election jitter and lease ids; differs between starts.

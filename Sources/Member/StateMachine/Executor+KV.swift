@@ -1,6 +1,6 @@
-// Executor+KV.swift: puts and deletions, alone or inside a transaction.
+// Executor+KV.swift: puts, alone or inside a transaction.
 // Belongs here: checks against the store, answers, events. Never here: revisions (KeyWriter).
-// Source: Rules.md P1-P6, D1-D4.
+// Source: Rules.md P1-P6.
 
 internal import Etcd
 internal import Storage
@@ -16,16 +16,6 @@ extension Executor {
         }
         var writer = ProtoWriter(capacity: Executor.answerBytesExpected)
         try put(request, header: header(revision: keys.nextRevision), into: &writer)
-        return writer.take()
-    }
-
-    func deleteRange(_ request: DeleteRangeRequest) throws(RequestFailure) -> [UInt8] {
-        try refuseIfCorrupt()
-        #if SIMULATION
-            if ServerBug.deletionNeedsSpace.isPlanted { try admit(cost: 0) }
-        #endif
-        var writer = ProtoWriter()
-        try deleteRange(request, into: &writer) { header(revision: $0) }
         return writer.take()
     }
 
@@ -82,80 +72,6 @@ extension Executor {
             try keys.reader.withChange(at: live.revision) { _, _, value in Bytes(Array(value)) }
                 ?? Bytes()
         }
-    }
-
-    /// Deletes a range and writes the whole DeleteRangeResponse.
-    func deleteRange(
-        _ request: DeleteRangeRequest, into writer: inout ProtoWriter,
-        header: (_ revision: Int64) -> ResponseHeader
-    ) throws(RequestFailure) {
-        let doomed = try liveKeys(in: request.bounds)
-        let start = writer.count
-        if request.prevKV { try show(doomed, in: &writer) }
-        try storing { () throws(StorageError) in
-            for (key, record) in doomed { try delete(key, record) }
-            batch.countDeletions()
-        }
-        writer.endDeleteRangeResponse(
-            from: start, header(visibleRevision), deleted: Int64(doomed.count))
-    }
-
-    /// Writes what is about to be deleted into the answer.
-    private func show(
-        _ doomed: [(Bytes, KeyRecord)], in writer: inout ProtoWriter
-    ) throws(RequestFailure) {
-        for (_, record) in doomed {
-            showLifeIfDue()
-            try storing { () throws(StorageError) in
-                _ = try keys.reader.withChange(at: record.revision) { key, record, value in
-                    writer.appendDeletedKV(KeyValueView(key, record, value))
-                }
-            }
-            guard writer.count <= RangeLimits.wholeAnswerBytesMax else {
-                throw .refused(.answerTooLarge)
-            }
-        }
-    }
-
-    private func liveKeys(in bounds: KeyBounds) throws(RequestFailure) -> [(Bytes, KeyRecord)] {
-        let found = try storing { () throws(StorageError) -> [(Bytes, KeyRecord)] in
-            let cursor = try RangeCursor.make(
-                reader: keys.reader, bounds: bounds, at: nil, values: .none)
-            defer { cursor.close() }
-            var found: [(Bytes, KeyRecord)] = []
-            let showingLife = { () -> Bool in
-                self.showLifeIfDue()
-                return true
-            }
-            while try cursor.next(while: showingLife) {
-                found.append((Bytes(Array(cursor.key)), cursor.record))
-                if found.count > settings.changesPerRequestMax { break }
-            }
-            return found
-        }
-        guard found.count <= settings.changesPerRequestMax - keys.changeCount else {
-            throw .refused(.requestTooLarge)
-        }
-        return found
-    }
-
-    /// Deletes a live key and notes the event.
-    func delete(_ key: Bytes, _ record: KeyRecord) throws(StorageError) {
-        let place = try key.withUnsafeBytes { (bytes) throws(StorageError) in
-            try keys.delete(bytes, replacing: record)
-        }
-        noteChanges(Self.changes(deleting: key))
-        var tombstone = record
-        tombstone.revision = place
-        tombstone.version = 0
-        tombstone.lease = 0
-        batch.add(
-            ChangeEvent(key: key, value: Bytes(), record: tombstone, previous: record.revision))
-    }
-
-    /// How many changes the deletion of a key counts as.
-    static func changes(deleting key: Bytes) -> Int {
-        1 + key.count / ReplicaLimits.keyBytesPerChange
     }
 
     /// A header and a few numbers.

@@ -100,15 +100,18 @@ extension Executor {
 
     /// Revokes a lease whose time is over; gone already is no error, nor is one granted anew under its id.
     ///
+    /// - Parameter fitsOneEntry: whether the batch must not need several entries, which format 1 never allows.
     /// - Returns: false if it has more keys than go in one revision: some of them are deleted, and the lease stays.
-    func expire(_ id: Int64) throws(RequestFailure) -> Bool {
+    func expire(_ id: Int64, fitsOneEntry: Bool = false) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
         guard let lease = leases[id], lease.deadline <= now else { return true }
-        let attached = try keys(ofLease: id, limit: ReplicaLimits.changesPerExpiryMax + 1)
+        let isSmall = fitsOneEntry || converter.state.current == .plain
+        let limit = isSmall ? ReplicaLimits.changesPerExpiryMax : settings.changesPerRequestMax
+        let attached = try keys(ofLease: id, limit: limit + 1)
         var changes = 0
         let fitting = attached.prefix { key, _ in
             let more = Self.changes(deleting: key)
-            guard changes == 0 || changes + more <= ReplicaLimits.changesPerExpiryMax else {
+            guard changes == 0 || changes + more <= limit else {
                 return false
             }
             changes += more

@@ -8,8 +8,9 @@ internal import Storage
 package struct CheckpointPace {
     /// The time between two looks.
     let lookMilliseconds: UInt64
-    /// Page versions in memory.
-    let overlayBytesMax: Int
+    /// Page versions in memory; nil for what the budget allows.
+    private let overlayBytesMax: Int?
+    private let memory: MemoryBudget
     /// Log that only a checkpoint lets go; entries that change no page take none of the memory above.
     let logBytesMax: Int
     /// The same where there is little space left.
@@ -20,14 +21,20 @@ package struct CheckpointPace {
     let heldLogBytesMax: Int
 
     package init(
-        lookMilliseconds: UInt64 = 1000, overlayBytesMax: Int = 48 << 20,
+        lookMilliseconds: UInt64 = 1000, memory: MemoryBudget = MemoryBudget(),
+        overlayBytesMax: Int? = nil,
         logBytesMax: Int = 128 << 20, looksMax: Int = 300, heldLogBytesMax: Int = 1 << 30
     ) {
         self.lookMilliseconds = lookMilliseconds
-        self.overlayBytesMax = overlayBytesMax
+        (self.memory, self.overlayBytesMax) = (memory, overlayBytesMax)
         self.logBytesMax = logBytesMax
         self.looksMax = looksMax
         self.heldLogBytesMax = heldLogBytesMax
+    }
+
+    /// The page versions at which a checkpoint is due.
+    func overlayBytesMax(of pages: PageStore) -> Int {
+        overlayBytesMax ?? memory.checkpointBytes(databaseBytes: pages.checkpointState.byteCount)
     }
 
     /// Looks at what has gathered: whether to write a checkpoint now.
@@ -42,6 +49,6 @@ package struct CheckpointPace {
         if logBytes > (space.isShort ? logBytesMax : heldLogBytesMax) { pages.resumeCheckpoints() }
         let logMax = space.isScarce ? min(logBytesMax, Self.scarceLogBytesMax) : logBytesMax
         return space.isShort || looks >= looksMax || logBytes > logMax
-            || pages.overlayBytes > overlayBytesMax
+            || pages.overlayBytes > overlayBytesMax(of: pages)
     }
 }

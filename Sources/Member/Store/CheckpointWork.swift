@@ -117,7 +117,7 @@ package final class CheckpointWork: @unchecked Sendable {
         switch sharing({ $0.awaited }) {
         case .nothing: false
         // Pages change with entries: this is soon enough to look, and costs nothing while there are none.
-        case .pages: pages.dirtyBytes > pace.overlayBytesMax
+        case .pages: pages.dirtyBytes > pace.overlayBytesMax(of: pages)
         case .intent: true
         }
     }

@@ -81,9 +81,9 @@ package struct OpenedStore {
         #if SIMULATION
             if ServerBug.redoSkipsEntry.isPlanted, first < committed { first += 1 }
         #endif
-        let redone = try Self.redo(log, pages, from: first, through: committed)
-        if redone == committed { try pages.finishRecovery() }
-        let rest = try Self.read(log, from: redone + 1, through: recovered.lastIndex)
+        if try Self.redo(log, pages, from: first, through: committed) { try pages.finishRecovery() }
+        let rest = try Self.read(
+            log, from: pages.committedState.index + 1, through: recovered.lastIndex)
         entries = try rest.map { (entry) throws(StorageError) in try Entry(entry) }
         base = EntryID(
             term: Term(pages.committedState.term), index: LogIndex(pages.committedState.index))
@@ -112,36 +112,41 @@ package struct OpenedStore {
     ///
     /// Only for commands on a member that is left alone.
     package func applyRest() throws(StorageError) -> Int {
-        for entry in entries {
-            try pages.apply(entry)
-            pages.publish(through: entry.id.index.rawValue, term: entry.id.term.rawValue)
-        }
+        var parts = BatchParts()
+        for entry in entries { try Self.publish(parts.add(entry), on: pages) }
         return entries.count
     }
 
     /// Applies entries again; a damaged database ends that early, for the running member fetches a good copy, or
     /// ends where there is none (`Replica.applyUnlessDamaged`).
     ///
-    /// - Returns: how far it came.
+    /// - Returns: whether it came to the end; the parts of an unfinished batch there are left to the running member.
     private static func redo(
         _ log: LogStore, _ pages: PageStore, from first: UInt64, through last: UInt64
-    ) throws(StorageError) -> UInt64 {
+    ) throws(StorageError) -> Bool {
         var next = first
+        var parts = BatchParts()
         while next <= last {
-            let part = try self.part(of: log, from: next, through: last)
-            for entry in part {
+            for entry in try part(of: log, from: next, through: last) {
                 do throws(StorageError) {
-                    try pages.apply(Entry(entry))
+                    try publish(parts.add(Entry(entry)), on: pages)
                 } catch {
                     // What an interrupted checkpoint has torn must not be seen.
                     guard Corruption(error) != nil, !pages.isRecovering else { throw error }
-                    return next - 1
+                    pages.discard(after: pages.committedState.index)
+                    return false
                 }
-                pages.publish(through: entry.index, term: entry.term)
                 next = entry.index + 1
             }
         }
-        return max(last, first - 1)
+        return true
+    }
+
+    /// Applies the entries of one batch, and publishes it.
+    private static func publish(_ batch: [Entry], on pages: PageStore) throws(StorageError) {
+        guard let last = batch.last?.id else { return }
+        for entry in batch { try pages.apply(entry) }
+        pages.publish(through: last.index.rawValue, term: last.term.rawValue)
     }
 
     private static func read(
@@ -203,6 +208,7 @@ package struct OpenedStore {
             configuration.suspicionTicks = suspicion
         }
         configuration.limits.appendBytesMax = settings.appendBytesMax
+        configuration.limits.retainedBytesMax = settings.memory.retainedEntryBytes
         configuration.limits.uncommittedBytesMax = ReplicaLimits.logQueueBytesMax
         configuration.limits.unappliedBytesMax = ReplicaLimits.logQueueBytesMax
         return RaftNode(configuration: configuration, restoring: restored)

@@ -37,18 +37,25 @@ extension PageRepair {
         guard let due = missingEntries(logBeginsAt: log.firstIndex) else { return }
         do throws(StorageError) {
             var next = due.lowerBound
+            var parts = BatchParts()
             while next <= due.upperBound,
                 let found = try log.entries(
                     from: next, through: due.upperBound, maxBytes: Self.readBytes)
             {
-                for entry in found {
-                    guard let changes = try Entry(entry).pageChanges else { continue }
-                    try replay(index: entry.index, payload: changes)
-                }
+                for entry in found { try replay(parts.add(Entry(entry))) }
                 next += UInt64(found.count)
             }
+            // The last of them changed a page of the file, so their batch was finished.
+            try replay(parts.held)
         } catch {
             return
+        }
+    }
+
+    private func replay(_ entries: [Entry]) throws(StorageError) {
+        for entry in entries {
+            guard let changes = try entry.pageChanges else { continue }
+            try replay(index: entry.id.index.rawValue, payload: changes)
         }
     }
 }

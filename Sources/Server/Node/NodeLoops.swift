@@ -10,7 +10,7 @@ internal import Settings
 /// The loops for clients, and the ports of `--listen-metrics-urls`; one node inherits both.
 final class NodeLoops {
     // One processor is the replica's. A thread more would not serve more, but wake more often for less.
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, Processors.count - 1))
+    let group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, Processors.used - 1))
     let set: LoopSet
     private var probes: ProbePorts?
 

@@ -104,6 +104,16 @@ extension ServerNode {
         }
     }
 
+    static func openStore(
+        in directory: DataDirectory, on disk: TimedDisk, _ settings: ReplicaSettings
+    ) throws(NodeError) -> OpenedStore {
+        try storing(in: directory) { () throws(StorageError) in
+            try OpenedStore(
+                directory: directory, disk: disk, seed: settings.seed, recordsLastSegment: true,
+                options: settings.memory.pageOptions)
+        }
+    }
+
     /// Does something with the data directory, which an error then names.
     static func storing<Result>(
         in directory: DataDirectory, _ body: () throws(StorageError) -> Result

@@ -58,7 +58,7 @@ final class ServerNode {
     private let opening = ClientOpening()
     private let authSettings: AuthSettings
     /// Half of the processors at most: a storm of logins leaves the other half to everybody else.
-    private let pool = ComputePool(threads: max(1, Processors.count / 2))
+    private let pool = ComputePool(threads: max(1, Processors.used / 2))
     /// One thread for each SQL query, which serves its worker process: a slow query delays no other.
     private let queryPool = ComputePool(threads: Query.openMax)
     private lazy var queryWorkers = WorkerLauncher(logger: logger)
@@ -99,10 +99,7 @@ final class ServerNode {
         metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
         let settings = ServerNode.settings(configuration, stored, group)
-        let opened = try ServerNode.storing(in: directory) { () throws(StorageError) in
-            try OpenedStore(
-                directory: directory, disk: disk, seed: settings.seed, recordsLastSegment: true)
-        }
+        let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         (pages, log) = (opened.pages, opened.log)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
         let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
@@ -346,12 +343,17 @@ final class ServerNode {
         _ configuration: Configuration, _ store: OpenedStore, _ inbox: ReplicaInbox,
         _ backups: BackupScheduler?, _ logger: Logger
     ) -> CheckpointWork {
-        CheckpointWork(
+        let memory = MemoryPolicy(configuration.memoryBudget, pages: store.pages)
+        return CheckpointWork(
             pages: store.pages, log: store.log,
+            pace: CheckpointPace(memory: configuration.memoryBudget),
             retainedBytes: Int(clamping: configuration.logRetentionBytes), tell: inbox.add
         ) { report in
-            // Checkpoints go past the pages that a backup needs, which then stay in memory.
-            if case .looking = report { backups?.watch() }
+            if case .looking = report {
+                // Checkpoints go past the pages that a backup needs, which then stay in memory.
+                backups?.watch()
+                memory.look()
+            }
             log(report, logger)
         }
     }
@@ -389,6 +391,7 @@ final class ServerNode {
         settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaMarks.limit)
         settings.executor.strictReconfigCheck = configuration.strictReconfigCheck
         settings.executor.acceptedFormat = configuration.keepsPlainValues ? .plain : .newest
+        settings.keep(to: configuration.memoryBudget)
         settings.executor.maxLearners = configuration.maxLearners
         settings.executor.tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)

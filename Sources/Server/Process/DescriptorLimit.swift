@@ -23,7 +23,7 @@ enum DescriptorLimit {
         // Without a known limit each listener still has its own bound.
         guard getrlimit(resource, &limit) == 0 else { return .max }
         return connectionsMax(
-            descriptors: Int(clamping: limit.rlim_cur), processors: Processors.count)
+            descriptors: Int(clamping: limit.rlim_cur), processors: Processors.used)
     }
 
     /// The same of a limit that is given.

@@ -15,7 +15,12 @@ enum Processors {
             quota: ProcessStatistics.text(of: "/sys/fs/cgroup\(own)/cpu.max"))
     }()
 
-    /// The same of what the kernel says; a text that is empty bounds nothing.
+    /// Those for which threads are made.
+    ///
+    /// One thread executes all writes, so more would only cost memory and wake-ups.
+    static let used = min(count, 16)
+
+    /// The same as `count` of what the kernel says; an empty text bounds nothing.
     ///
     /// - Parameters:
     ///   - status: has the processors that the process may run on, as bits of hexadecimal digits.

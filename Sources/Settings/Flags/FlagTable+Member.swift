@@ -61,6 +61,13 @@ extension FlagTable {
             "Bytes of Raft log to retain for lagging members. A member that lags further receives a snapshot."
         ),
         Flag(
+            "martlet-memory-limit", default: "0", .member,
+            .integer(\.memoryLimitBytes, in: 0...Int64.max),
+            """
+            Memory in bytes to which caches and buffers are sized, at least 64 MiB. The cgroup's limit applies if it \
+            is lower, or if this is 0.
+            """),
+        Flag(
             "martlet-plain-values", default: "false", .member, .boolean(\.keepsPlainValues),
             """
             Keep the cluster on format 1, in which sqlite3 can read all values in the file db. An existing cluster \

@@ -10,9 +10,12 @@ struct EntryHeader: Equatable {
     static let bytes = 48
     static let version: UInt8 = 1
     static let compressedFlag: UInt8 = 1
+    static let continuedFlag: UInt8 = 2
 
     var rawBytes: UInt32 = 0
     var isCompressed = false
+    /// Whether the next entry has more pages of the same batch.
+    var isContinued = false
     var pageCount: UInt32
     var changedPages: UInt32
     var databaseHash: UInt64
@@ -21,7 +24,9 @@ struct EntryHeader: Equatable {
     /// Writes the 48 bytes.
     func write(to output: UnsafeMutableRawPointer) {
         output.storeBytes(of: Self.version, as: UInt8.self)
-        (output + 1).storeBytes(of: isCompressed ? Self.compressedFlag : 0, as: UInt8.self)
+        let flags =
+            (isCompressed ? Self.compressedFlag : 0) | (isContinued ? Self.continuedFlag : 0)
+        (output + 1).storeBytes(of: flags, as: UInt8.self)
         (output + 2).storeBytes(of: 0, as: UInt16.self)
         (output + 4).storeBytes(of: rawBytes.littleEndian, as: UInt32.self)
         (output + 8).storeBytes(of: pageCount.littleEndian, as: UInt32.self)
@@ -35,7 +40,8 @@ struct EntryHeader: Equatable {
     /// Reads and checks the 48 bytes; nil if they are not a header.
     init?(_ reader: inout ByteReader) {
         guard let version = reader.integer(UInt8.self), version == Self.version,
-            let flags = reader.integer(UInt8.self), flags <= Self.compressedFlag,
+            let flags = reader.integer(UInt8.self),
+            flags <= Self.compressedFlag | Self.continuedFlag,
             let reserved = reader.integer(UInt16.self), reserved == 0,
             let rawBytes = reader.integer(UInt32.self), rawBytes <= PageLimits.entryBytesMax,
             let pageCount = reader.integer(UInt32.self), pageCount <= PageLimits.pagesMax,
@@ -47,7 +53,8 @@ struct EntryHeader: Equatable {
             let spare = reader.integer(Int64.self)
         else { return nil }
         self.rawBytes = rawBytes
-        isCompressed = flags == Self.compressedFlag
+        isCompressed = flags & Self.compressedFlag != 0
+        isContinued = flags & Self.continuedFlag != 0
         self.pageCount = pageCount
         self.changedPages = changedPages
         self.databaseHash = databaseHash
@@ -76,6 +83,13 @@ extension StateHeader {
         }
         guard let found else { return nil }
         self = found.header
+    }
+}
+
+extension PageStore {
+    /// Whether an entry is a part of a batch that the next entry continues; its state must never be published.
+    public static func isContinued(entryPayload: [UInt8]) -> Bool {
+        entryPayload.count >= EntryHeader.bytes && entryPayload[1] & EntryHeader.continuedFlag != 0
     }
 }
 

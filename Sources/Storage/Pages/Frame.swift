@@ -1,7 +1,5 @@
-// Frame.swift: a page buffer with its place among the versions of the page, and the pool such
-// buffers live in.
-// Belongs here: layout, allocation. Never here: which version a reader sees (PageStore+Read.swift).
-// Buffers are reused last in, first out: the first touch of fresh memory costs microseconds a page.
+// Frame.swift: a page buffer with its place among the versions of the page.
+// Belongs here: its layout. Never here: which version a reader sees (PageStore+Read.swift).
 
 internal import Synchronization
 
@@ -15,7 +13,7 @@ struct FrameHeader: ~Copyable {
     var hash: UInt64 = 0
     /// Guarded by the gate: the epoch in which it was unlinked.
     var retiredEpoch: UInt64 = 0
-    /// Guarded by the gate: the next in the free list or in the queue of the retired.
+    /// Guarded by the gate: the next in the queue of the retired.
     var next: UnsafeMutableRawPointer?
     /// The page, counting from 1.
     var page: UInt32 = 0
@@ -60,54 +58,6 @@ package struct Frame: Equatable {
     func touch() {
         if header.pointee.referenced.load(ordering: .relaxed) == 0 {
             header.pointee.referenced.store(1, ordering: .relaxed)
-        }
-    }
-}
-
-/// All page buffers of a store; its owner's gate guards it.
-struct FramePool: ~Copyable {
-    private var slabs: [UnsafeMutableRawPointer] = []
-    private var free: UnsafeMutableRawPointer?
-
-    /// Bytes taken from the system.
-    var allocatedBytes: Int { slabs.count * PageLimits.slabFrames * Frame.strideBytes }
-
-    deinit {
-        for slab in slabs { slab.deallocate() }
-    }
-
-    /// A buffer with undefined bytes.
-    mutating func take(page: UInt32, index: UInt64) -> Frame {
-        if free == nil { grow() }
-        guard let raw = free else { preconditionFailure("an empty slab") }
-        let frame = Frame(raw)
-        free = frame.header.pointee.next
-        frame.header.pointee.older.store(nil, ordering: .relaxed)
-        frame.header.pointee.index.store(index, ordering: .relaxed)
-        frame.header.pointee.referenced.store(1, ordering: .relaxed)
-        frame.header.pointee.page = page
-        frame.header.pointee.ringPosition = -1
-        frame.header.pointee.isInBase = false
-        return frame
-    }
-
-    /// Takes back a buffer that no thread can reach.
-    mutating func give(_ frame: Frame) {
-        frame.header.pointee.next = free
-        free = frame.raw
-    }
-
-    private mutating func grow() {
-        precondition(MemoryLayout<FrameHeader>.size <= Frame.headerBytes)
-        let slab = UnsafeMutableRawPointer.allocate(
-            byteCount: PageLimits.slabFrames * Frame.strideBytes, alignment: 64)
-        slabs.append(slab)
-        for position in (0..<PageLimits.slabFrames).reversed() {
-            let frame = Frame(slab + position * Frame.strideBytes)
-            frame.header.initialize(to: FrameHeader())
-            (frame.bytes + PageLimits.pageBytes).initializeMemory(
-                as: UInt8.self, repeating: 0, count: 64)
-            give(frame)
         }
     }
 }

@@ -38,6 +38,10 @@ struct PageBuffers: ~Copyable {
     /// Takes back a buffer that was not linked.
     mutating func give(_ frame: Frame) { pool.give(frame) }
 
+    /// As in `FramePool`.
+    mutating func takeIdle() -> [UnsafeMutableRawPointer] { pool.takeIdle() }
+    mutating func add(released buffers: [UnsafeMutableRawPointer]) { pool.add(released: buffers) }
+
     private mutating func retire(_ frame: Frame) { retired.append(frame, epoch: epoch) }
 
     /// Frees what was unlinked before an epoch in which no reader is left.

@@ -18,6 +18,8 @@ public enum PageLimits {
     public static let entryBytesMax = 1 << 26
     /// The most pages of one entry: 256 MiB of buffers, whatever its bytes claim.
     public static let entryPagesMax = 1 << 16
+    /// The most pages in one part of a split batch, and between two calls of `PageStore.whileLoading`: about 20 ms.
+    static let pagesPerPart = 4096
     /// Below this many bytes LZ4 costs more than it saves.
     static let compressBytesMin = 512
     /// Page buffers that are allocated together: a little over 1 MiB.
@@ -50,8 +52,6 @@ public enum PageLimits {
     static let loadsPerCall = 50
     /// Memory of a reader's own cache, used only for page 1 and when the shared one is full.
     static let readerCacheKiB = 512
-    /// Memory of the writer's cache; a larger one makes commits slower after page splits (trap 8).
-    static let writerCacheKiB = 16_384
     /// Pages that a store looks at after each publication to check itself, on average; in builds for tests alone.
     static let checkedPagesMax: UInt32 = 64
     /// The most pages of one piece of a snapshot: 4 MiB unpacked, however few bytes it claims.

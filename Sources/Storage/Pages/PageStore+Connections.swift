@@ -16,7 +16,7 @@ extension PageStore {
         let connection = try connect(readOnly: false)
         var pragmas = [
             "temp_store = MEMORY", "cache_spill = 0", "secure_delete = 0", "synchronous = OFF",
-            "mmap_size = 0", "cache_size = -\(PageLimits.writerCacheKiB)",
+            "mmap_size = 0", "cache_size = -\(options.writerCacheBytes >> 10)",
             "page_size = \(PageLimits.pageBytes)", "locking_mode = EXCLUSIVE",
             "journal_mode = OFF",
         ]

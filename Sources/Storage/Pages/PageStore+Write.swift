@@ -16,6 +16,7 @@ extension PageStore {
         // Where SQLite notes its own version, and never looks: members with different ones need the same pages.
         if page == 1 { frame.bytes.storeBytes(of: 0, toByteOffset: 96, as: UInt32.self) }
         pending.wrote(page)
+        if pending.pages.count % PageLimits.pagesPerPart == 0 { whileLoading() }
     }
 
     /// The version that is being written of a page, made if there is none.
@@ -51,38 +52,84 @@ extension PageStore {
     ///   if the batch is larger than an entry may be. The caller then discards what is pending:
     ///   `discard(after: tipState.index)`.
     public func encode(header: StateHeader) throws(StorageError) -> [UInt8] {
+        try encode(header: header, split: nil)[0]
+    }
+
+    /// How a large batch is divided among entries, which needs format 2.
+    public struct Split: Sendable {
+        /// A part ends once it has this many bytes before compression.
+        let partBytes: Int
+        /// The most bytes of all entries together.
+        let bytesMax: Int
+
+        /// Limits for a log whose entries take twice `partBytes`.
+        public init(partBytes: Int, bytesMax: Int) {
+            (self.partBytes, self.bytesMax) = (partBytes, bytesMax)
+        }
+    }
+
+    /// The same as `encode(header:)`, as consecutive entries if the batch is large and may be split.
+    ///
+    /// Each part changes other pages and is applied like any entry, but only the last leads to a consistent database.
+    public func encode(header: StateHeader, split: Split?) throws(StorageError) -> [[UInt8]] {
         precondition(pending.encoded == nil, "the last batch was not sealed")
         precondition(recovery == nil, "writing before recovery is complete")
         readers.enter(readers.writer)
         defer { readers.leave(readers.writer) }
         settlePending()
-        guard pending.pages.count <= PageLimits.entryPagesMax else {
+        guard split != nil || pending.pages.count <= PageLimits.entryPagesMax else {
             throw .busy(what: "a batch of \(pending.pages.count) pages")
         }
         var state = batches.tip
-        state.header = header
-        state.pageCount = pending.pageCount
+        var rest = pending.pages[...]
+        var parts: [PageBatch] = []
+        var payloads: [[UInt8]] = []
+        var byteCount = 0
+        while true {
+            let (pages, used) = try encodePart(of: &rest, split, &state.databaseHash)
+            if rest.isEmpty {
+                (state.header, state.pageCount) = (header, pending.pageCount)
+                try removeHashes(after: state.pageCount, &state.databaseHash)
+            } else {
+                state.pageCount = max(state.pageCount, pages.last ?? 0)
+            }
+            var entry = EntryHeader(
+                pageCount: state.pageCount, changedPages: UInt32(pages.count),
+                databaseHash: state.databaseHash, header: state.header)
+            entry.isContinued = !rest.isEmpty
+            let payload = buffer.payload(entry, count: used)
+            byteCount += payload.count
+            guard byteCount <= split?.bytesMax ?? .max else {
+                throw .busy(what: "a batch this large")
+            }
+            payloads.append(payload)
+            guard entry.isContinued else {
+                pending.encode(PageBatch(state: state, pages: pages), after: parts)
+                return payloads
+            }
+            parts.append(PageBatch(state: state, pages: pages))
+            whileLoading()
+        }
+    }
+
+    /// Writes the next pages into `buffer`; returns those that changed, and the bytes written.
+    private func encodePart(
+        of rest: inout ArraySlice<UInt32>, _ split: Split?, _ databaseHash: inout UInt64
+    ) throws(StorageError) -> (pages: [UInt32], used: Int) {
+        let pagesMax = split == nil ? .max : PageLimits.pagesPerPart
         var pages: [UInt32] = []
-        pages.reserveCapacity(pending.pages.count)
+        pages.reserveCapacity(min(rest.count, pagesMax))
         var used = 0
-        var last: UInt32 = 0
-        for page in pending.pages {
-            guard used < PageLimits.entryBytesMax else { throw .busy(what: "a batch this large") }
+        while used < split?.partBytes ?? .max, pages.count < pagesMax, let page = rest.popFirst() {
             buffer.reserve(used + PageDiff.bytesMax + VarInt.bytesMax, keeping: used)
             let start = buffer.start + used
-            let output = VarInt.write(page - last, to: start)
-            guard let end = try encodePage(page, to: output, &state.databaseHash) else { continue }
+            let output = VarInt.write(page - (pages.last ?? 0), to: start)
+            guard let end = try encodePage(page, to: output, &databaseHash) else { continue }
             used += end - start
-            last = page
+            guard used <= PageLimits.entryBytesMax else { throw .busy(what: "a batch this large") }
             pages.append(page)
         }
-        try removeHashes(after: state.pageCount, &state.databaseHash)
-        let entry = EntryHeader(
-            pageCount: state.pageCount, changedPages: UInt32(pages.count),
-            databaseHash: state.databaseHash, header: header)
-        guard used <= PageLimits.entryBytesMax else { throw .busy(what: "a batch this large") }
-        pending.encode(PageBatch(state: state, pages: pages))
-        return buffer.payload(entry, count: used)
+        return (pages, used)
     }
 
     /// Writes the ranges of one page; nil if the page is what it was, and is dropped from the
@@ -172,12 +219,17 @@ extension PageStore {
     /// Gives the encoded batch its place in the log; the tip moves on to it.
     ///
     /// Writer.
+    ///
+    /// - Parameter index: of its last entry.
     public func seal(index: UInt64, term: UInt64) {
-        let batch = pending.sealed(index: index, term: term)
-        for page in batch.pages {
-            table[page].pointee.newest?.header.pointee.index.store(index, ordering: .releasing)
+        let parts = pending.earlierParts + [pending.sealed(index: index, term: term)]
+        for (number, var part) in zip(index - UInt64(parts.count - 1)...index, parts) {
+            (part.state.index, part.state.term) = (number, term)
+            for page in part.pages {
+                table[page].pointee.newest?.header.pointee.index.store(number, ordering: .releasing)
+            }
+            append(part)
         }
-        append(batch)
     }
 
     /// Makes a batch whose versions are in place the tip.

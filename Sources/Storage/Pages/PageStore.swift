@@ -13,6 +13,7 @@ public final class PageStore: @unchecked Sendable {
     // @unchecked Sendable: fields say who guards them: the gate, the writer's thread, or that they
     // never change.
     let files: PageFiles
+    let options: PageStoreOptions
     /// Set once while opening.
     private var vfs: RegisteredVFS?
 
@@ -32,8 +33,8 @@ public final class PageStore: @unchecked Sendable {
     var batches: PageBatches
     /// Writer: what SQLite wrote since the last seal.
     var pending: PendingPages
-    /// Writer: called from time to time while pages are read from the file for it, in the midst of what needs them; it
-    /// must leave the store alone.
+    /// Writer: called from time to time while many pages are read from the file or written, in the midst of that work;
+    /// it must leave the store alone.
     ///
     /// After a start one statement or one entry may need thousands, at a millisecond or two each.
     public var whileLoading: () -> Void = {}
@@ -48,7 +49,7 @@ public final class PageStore: @unchecked Sendable {
         files: PageFiles, options: PageStoreOptions, state: StoreState,
         recovery: CheckpointIntent?
     ) {
-        self.files = files
+        (self.files, self.options) = (files, options)
         self.recovery = recovery
         shared = SharedPages(state: state, options: options)
         batches = PageBatches(from: state)

@@ -11,6 +11,8 @@ struct PendingPages {
     private(set) var hasChanges = false
     /// An encoded batch that waits for its index.
     private(set) var encoded: PageBatch?
+    /// The parts before it, if it takes several entries.
+    private(set) var earlierParts: [PageBatch] = []
     /// Which connection may write: one that was opened in an earlier generation is refused (trap 11).
     private(set) var generation: UInt64 = 0
 
@@ -50,7 +52,9 @@ struct PendingPages {
     }
 
     /// They are one batch now, which `seal` gives its index.
-    mutating func encode(_ batch: PageBatch) { encoded = batch }
+    mutating func encode(_ batch: PageBatch, after parts: [PageBatch] = []) {
+        (encoded, earlierParts) = (batch, parts)
+    }
 
     /// The encoded batch, as that of an entry.
     func sealed(index: UInt64, term: UInt64) -> PageBatch {
@@ -65,6 +69,6 @@ struct PendingPages {
     /// Nothing is pending on a tip of so many pages.
     mutating func clear(pageCount: UInt32) {
         pages.removeAll(keepingCapacity: true)
-        (self.pageCount, hasChanges, encoded) = (pageCount, false, nil)
+        (self.pageCount, hasChanges, encoded, earlierParts) = (pageCount, false, nil, [])
     }
 }

@@ -63,11 +63,14 @@ public struct StoreState: Equatable, Sendable {
 public struct PageStoreOptions: Equatable, Sendable {
     /// Bytes of clean pages that are kept in memory.
     public var cacheBytes: Int
+    /// Bytes of SQLite's own cache for the writer; a larger one makes commits slower after page splits (trap 8).
+    public var writerCacheBytes: Int
 
     /// Creates options; the default cache holds 64 MiB.
-    public init(cacheBytes: Int = 64 << 20) {
+    public init(cacheBytes: Int = 64 << 20, writerCacheBytes: Int = 16 << 20) {
         precondition(cacheBytes >= 16 * PageLimits.pageBytes, "cache of \(cacheBytes) bytes")
         self.cacheBytes = cacheBytes
+        self.writerCacheBytes = writerCacheBytes
     }
 }
 

@@ -76,6 +76,11 @@ public final class Connection {
         guard code == SQLITE_OK else { throw failure(code, during: sql) }
     }
 
+    /// Frees the pages in SQLite's cache that no statement or transaction is using.
+    public func releaseCache() {
+        sqlite3_db_release_memory(handle)
+    }
+
     /// A statement that will be used many times; it is prepared at its first use.
     public func statement(_ sql: String) -> Statement {
         Statement(sql, on: self)

@@ -80,7 +80,8 @@ import Testing
         "martlet-backup-from", "martlet-backup-interval", "martlet-backup-keep",
         "martlet-backup-s3",
         "martlet-discovery-service", "martlet-join-token-file", "martlet-log-retention-bytes",
-        "martlet-members", "martlet-snapshot-bytes-per-second", "martlet-snapshot-format",
+        "martlet-members", "martlet-memory-limit", "martlet-plain-values",
+        "martlet-snapshot-bytes-per-second", "martlet-snapshot-format",
     ]
 
     @Test("table: no flag is there that etcd does not have, but those whose name says so")

@@ -189,7 +189,7 @@ final class ReplicaRig {
     /// Opens the directory; `start` begins.
     ///
     /// - Parameters:
-    ///   - initial members: the members of a new cluster; this member alone if none are given.
+    ///   - initialMembers: the members of a new cluster; this member alone if none are given.
     ///   - retainedBytes: about as much of the log stays behind checkpoints.
     ///   - options: of the page store.
     init(

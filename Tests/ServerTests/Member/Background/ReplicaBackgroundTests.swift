@@ -154,13 +154,14 @@ import Transport
 
     @Test("compaction: rows of a later one keep nobody who waits for an earlier one")
     func overtaken() throws {
-        let rig = try ReplicaRig.started { $0.compactionBatchLimit = 4 }
-        for number in 0..<40 { _ = rig.ask(.put("k", "\(number)")) }
+        let rig = try ReplicaRig.started { $0.compactionBatchLimit = 1 }
+        for number in 0..<800 { _ = rig.ask(.put("k", "\(number)")) }
         _ = rig.ask(.compact(CompactionRequest(revision: 5)))
-        _ = rig.ask(.compact(CompactionRequest(revision: 40)))
-        for _ in 0..<2 { rig.settle(after: 10) }
+        _ = rig.ask(.compact(CompactionRequest(revision: 800)))
+        // The wait is at most two windows of 256 changes.
+        for _ in 0..<1000 where try !Self.hasRemovedRows(rig, through: 5) { rig.settle(after: 10) }
         #expect(try Self.hasRemovedRows(rig, through: 5))
-        #expect(try !Self.hasRemovedRows(rig, through: 40))
+        #expect(try !Self.hasRemovedRows(rig, through: 520))
     }
 
     @Test("compaction: one that a crash interrupted goes on after the restart")
@@ -196,18 +197,6 @@ import Transport
         let outcome = rig.ask(.compact(CompactionRequest(revision: 20)), after: 300_000)
         #expect(isTaken(outcome))
         #expect(try rig.content().compacted == 20)
-    }
-
-    // SQLite searches the list of free pages for each: without this, a step takes 0.3 s where a gigabyte is free.
-    @Test("space: the more pages are free, the fewer are given back in one step")
-    func pagesPerStep() {
-        #expect(BackgroundWork.pagesPerStep(free: 1_025) == 256)
-        #expect(BackgroundWork.pagesPerStep(free: 16_384) == 256)
-        #expect(BackgroundWork.pagesPerStep(free: 300_000) == 13)
-        #expect(BackgroundWork.pagesPerStep(free: 12_000_000) == 1)
-        // One page takes 30 ms then: with one pause of 10 ms for each, writes stall for days.
-        #expect(BackgroundWork.pausesPerStep(free: 300_000) == 1)
-        #expect(BackgroundWork.pausesPerStep(free: 12_000_000) == 45)
     }
 
     // MARK: alarms

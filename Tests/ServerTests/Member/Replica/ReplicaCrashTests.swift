@@ -268,7 +268,7 @@ extension ReplicaEvent {
         case .requestFailed, .stopped, .diskFull: true
         case .becameLeader, .leaderChanged, .membersChanged, .damaged, .mended, .logDamaged,
             .otherIncarnation, .logWentBackwards, .removed,
-            .handingOver, .readable, .compacted, .quotaNear, .quotaReached:
+            .handingOver, .readable, .compacted, .quotaNear, .quotaReached, .format:
             false
         }
     }

@@ -1,0 +1,57 @@
+// SpaceReclamation.swift: schedules the leader's return of free pages to the file system.
+// Belongs here: how many pages stay free, the pace, and when the freelist is ordered. Never here: moving pages
+// (Storage's FreeSpace), what triggers a look (BackgroundWork).
+
+internal import Storage
+
+/// Part of `BackgroundWork`.
+struct SpaceReclamation {
+    /// When the next step is due; nil for never.
+    var nextStep: Tick?
+    /// The freelist is ordered well enough while it has so many pages.
+    private var orderedRange: ClosedRange<Int64>?
+    /// Whether the open batch has to order the freelist once it is committed.
+    private var needsOrder = false
+
+    /// Pages that one step reclaims, 1 MiB.
+    private static let pagesPerStep = 256
+    /// With up to this many free pages, SQLite's search of the freelist takes under 10 ms for each step.
+    static let unorderedPagesMax: Int64 = 1 << 14
+    /// Pages that are ordered at a time: about 1 MB of log.
+    static let orderedPages = 1 << 16
+    /// Pauses after a step, which keep the work below a tenth of a core.
+    private static let pausesPerStep: UInt64 = 5
+
+    /// Reclaims some pages if too many are free; returns whether more steps follow.
+    mutating func step(on executor: Executor, pauseMilliseconds: UInt64) throws(StorageError)
+        -> Bool
+    {
+        let space = executor.compactor.space
+        let (pages, free) = (try space.pages(), try space.freePages())
+        // Alert rules hold the whole file against the quota, whatever of it is free.
+        let bytesMax = executor.settings.quotaBytes.map(QuotaMarks.low) ?? .max
+        let isTooLarge = executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
+        let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor
+        guard free > max(ReplicaLimits.freePagesKept, spare) else {
+            orderedRange = nil
+            return false
+        }
+        if free > Self.unorderedPagesMax, orderedRange?.contains(free) != true {
+            // Writes take pages from the head and add others there, so the order does not last to its end.
+            orderedRange = free - Int64(Self.orderedPages) * 3 / 4...free + Self.unorderedPagesMax
+            needsOrder = true
+        } else {
+            try space.reclaim(pages: Self.pagesPerStep)
+        }
+        // On a full disk writes wait for this.
+        let pauses = executor.batch.isDiskFull ? 1 : Self.pausesPerStep
+        nextStep = executor.now.advanced(milliseconds: pauseMilliseconds * pauses)
+        return true
+    }
+
+    /// Whether the freelist is to be ordered now.
+    mutating func takeOrder() -> Bool {
+        defer { needsOrder = false }
+        return needsOrder
+    }
+}

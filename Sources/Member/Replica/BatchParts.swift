@@ -1,0 +1,37 @@
+// BatchParts.swift: a batch that is too large for one log entry takes several, and counts only with the last.
+// Belongs here: which entries are applied, and when. Never here: splitting (PageStore+Write.swift).
+// Source: Replication.md, "Large batches". The parts are proposed together, so they are consecutive and of one term. If
+// their leader fails, a prefix of them may be committed; the next term's first entry then voids it on every member.
+
+internal import Etcd
+package import Raft
+internal import Storage
+
+/// Takes the entries of a log in order, and holds back the parts of a batch until it is whole.
+struct BatchParts {
+    /// The parts of a batch whose last entry has not come.
+    private(set) var held: [Entry] = []
+
+    /// The entries to apply now, ending with `entry`; none if the batch continues.
+    mutating func add(_ entry: Entry) -> [Entry] {
+        var isAbandoned = held.last.map { $0.id.term != entry.id.term } ?? false
+        #if SIMULATION
+            if ServerBug.abandonedPartsApplied.isPlanted { isAbandoned = false }
+        #endif
+        if isAbandoned { held = [] }
+        held.append(entry)
+        guard !entry.isContinued else { return [] }
+        defer { held = [] }
+        return held
+    }
+}
+
+extension Entry {
+    /// Whether it is a part of a batch, and not the last.
+    package var isContinued: Bool {
+        #if SIMULATION
+            if ServerBug.partPublished.isPlanted { return false }
+        #endif
+        return kind == .normal && PageStore.isContinued(entryPayload: payload)
+    }
+}

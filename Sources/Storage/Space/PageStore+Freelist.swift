@@ -1,0 +1,65 @@
+// PageStore+Freelist.swift: reorders SQLite's list of free pages beneath the writer's connection.
+// Belongs here: reading and writing those pages. Never here: the order (Freelist.swift), when it is needed (Member).
+
+internal import CSQLite
+
+extension PageStore {
+    /// Orders the freelist so that reclaiming the next `count` pages needs no search.
+    ///
+    /// Writer, between COMMIT and `encode`: the changes join the batch. Nothing that SQL can see changes.
+    ///
+    /// - Parameter writer: its cache is emptied, so that it reads the new list.
+    /// - Throws: as `encode`, and `busy` if a statement of the writer is under way.
+    public func orderFreelist(count: Int, beneath writer: Connection) throws(StorageError) {
+        try writer.emptyCache()
+        readers.enter(readers.writer)
+        defer { readers.leave(readers.writer) }
+        var list = Freelist(pageCount: pending.pageCount)
+        var next = UInt32(
+            bigEndian: try bytes(of: 1, at: Frame.unsealed).load(
+                fromByteOffset: 32, as: UInt32.self))
+        while next != 0 {
+            next = try list.add(next, bytes: try bytes(of: next, at: Frame.unsealed))
+        }
+        var old: [UInt32: (leaves: [UInt32], next: UInt32)] = [:]
+        for (index, trunk) in list.trunks.enumerated() {
+            old[trunk.page] = (trunk.leaves, list.trunks.dropFirst(index + 1).first?.page ?? 0)
+        }
+        for trunk in list.ordered(count: count).reversed() {
+            defer { next = trunk.page }
+            if let same = old[trunk.page], same == (trunk.leaves, next) { continue }
+            try store([next, UInt32(trunk.leaves.count)] + trunk.leaves, at: 0, of: trunk.page)
+        }
+        try store([next], at: 32, of: 1)
+    }
+
+    private func store(_ words: [UInt32], at offset: Int, of page: UInt32) throws(StorageError) {
+        var content = [UInt8](repeating: 0, count: PageLimits.pageBytes)
+        // SQLite does not write a page that this batch has added and freed again.
+        if page <= batches.tip.pageCount {
+            content = Array(
+                UnsafeRawBufferPointer(
+                    start: try bytes(of: page, at: Frame.unsealed), count: content.count))
+        }
+        content.withUnsafeMutableBytes { bytes in
+            for (index, word) in words.enumerated() {
+                bytes.storeBytes(
+                    of: word.bigEndian, toByteOffset: offset + 4 * index, as: UInt32.self)
+            }
+            if let start = bytes.baseAddress { write(page, start) }
+        }
+    }
+}
+
+extension Connection {
+    /// Makes SQLite forget every page that it has cached.
+    fileprivate func emptyCache() throws(StorageError) {
+        sqlite3_db_release_memory(handle)
+        var (bytes, highest): (Int32, Int32) = (0, 0)
+        let code = sqlite3_db_status(handle, SQLITE_DBSTATUS_CACHE_USED, &bytes, &highest, 0)
+        // Without any page, SQLite reports one scratch buffer and the pager itself.
+        guard code == SQLITE_OK, bytes < 2 * PageLimits.pageBytes else {
+            throw .busy(what: "SQLite keeps \(bytes) bytes of cached pages")
+        }
+    }
+}
