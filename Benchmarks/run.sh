@@ -60,7 +60,12 @@ named() { tr , '\n' <<<"$ONLY" | grep "$@" -e '^v2-' | paste -sd, || true; }
 measure "$(named -v)"
 case $CONFIG in
   *tls*) ;; # its load speaks plain HTTP
-  *) measure "$(named)" -f --enable-v2 ;;
+  *)
+    case $("$ETCD" --version) in
+      'etcd Version: 3.'[6-9]*) [ -z "$(named)" ] || say 'skipping the v2 workloads: etcd 3.6 removed the v2 API' ;;
+      *) measure "$(named)" -f --enable-v2 ;;
+    esac
+    ;;
 esac
 
 if [ "$KEYS" != 0 ] && [ "$CONFIG" = 1n ]; then
