@@ -54,7 +54,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni v2 \
-        fuzz bench bench-cluster failover steady sim sim-build sim-figures \
+        fuzz bench bench-cluster bench-kubernetes failover steady sim sim-build sim-figures \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
 help:
@@ -92,8 +92,11 @@ help:
 	@echo '  make harness         run the simulator with your own clients and invariant; start from Simulation/Example'
 	@echo '  make lab             run a failover experiment (EXPERIMENT=Lab/Experiments/figure16.txt, FLAGS="--trials 50")'
 	@echo 'Benchmarks:'
-	@echo '  make bench           compare throughput and latency with etcd (BENCH="-r 1 -s 0.2 -k 0" for a quick run)'
-	@echo '  make bench-cluster   the same with three members and TLS'
+	@echo '  make bench           compare throughput and latency with etcd (BENCH="-r 1 -s 0.2 -k 0" for a quick run);'
+	@echo '                       PEER=BINARY names the etcd; as root and without BENCH, also runs bench-kubernetes'
+	@echo '  make bench-cluster   compare throughput and latency with three members and TLS'
+	@echo '  make bench-kubernetes compare bytes, CPU and memory with etcd on Kubernetes-sized objects (needs root);'
+	@echo '                       KUBE_BIN=DIR adds a real API server; KUBE_BENCH=--help lists the options'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
 	@echo '                       (STEADY="-t 60" for one minute)'
@@ -252,11 +255,23 @@ lab:
 	swift build -c release --product martlet-lab --scratch-path .build-lab
 	.build-lab/release/martlet-lab $(EXPERIMENT) $(FLAGS)
 
+# The benchmarks build Martlet unless MARTLET names a binary, and install etcd 3.5 unless PEER names one.
+SERVERS = $(if $(PEER),-e '$(PEER)') $(if $(filter command line,$(origin MARTLET)),-m '$(MARTLET)')
+
+# BENCH selects or shortens the workloads of run.sh, so such a run includes the Kubernetes ones only on request.
 bench: setup
-	Benchmarks/run.sh $(BENCH)
+	Benchmarks/run.sh $(SERVERS) $(BENCH)
+	@if [ -n '$(if $(KUBE_BENCH)$(KUBE_BIN),,$(if $(BENCH),skip))' ]; then \
+	    echo 'Skipping the Kubernetes workloads, because BENCH is set: run `make bench-kubernetes`.'; \
+	elif [ "$$(id -u)" != 0 ]; then \
+	    echo 'Skipping the Kubernetes workloads, which need root.'; \
+	else $(MAKE) --no-print-directory bench-kubernetes; fi
 
 bench-cluster: setup
-	Benchmarks/run.sh -c 3ntls-split $(BENCH)
+	Benchmarks/run.sh -c 3ntls-split $(SERVERS) $(BENCH)
+
+bench-kubernetes:
+	Benchmarks/kubebench.py $(SERVERS) $(if $(KUBE_BIN),--kube-bin '$(KUBE_BIN)') $(KUBE_BENCH)
 
 failover: setup
 	Benchmarks/failover.sh $(FAILOVER)
