@@ -37,6 +37,7 @@ extension Configuration {
         peerTLS.dropIneffective()
         fastFailover = (given.setting("election-timeout")?.text ?? "").isEmpty
         try checkTimes()
+        try checkMemoryLimit()
         try checkBackups(given)
         warnOfLimits(in: &given)
     }
@@ -232,6 +233,15 @@ extension Configuration {
                     "--election-timeout[\(electionTimeoutMilliseconds)ms] is too long, and should "
                     + "be set less than \(Self.electionTimeoutMillisecondsMax)ms")
         }
+    }
+
+    /// A small number is most likely meant as megabytes.
+    private func checkMemoryLimit() throws(ConfigurationError) {
+        guard memoryLimitBytes > 0, memoryLimitBytes < MemoryBudget.limitBytesMin else { return }
+        throw .conflict(
+            text:
+                "--martlet-memory-limit=\(memoryLimitBytes) is too low: it is in bytes, and the minimum is "
+                + "\(MemoryBudget.limitBytesMin) (64 MiB)")
     }
 
     /// A schedule without a place for its backups would look like one that is kept.

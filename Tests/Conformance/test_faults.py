@@ -23,6 +23,7 @@ import pytest
 
 from client import NO_SPACE, Client, rejected
 from cluster import wait_until
+from migration import martlet, refused
 from server import Server, ServerFailed, binary, is_etcd
 
 DISK_MIB = 512
@@ -145,6 +146,24 @@ def test_a_full_disk_refuses_writes_and_serves_the_rest(small_disk: Path) -> Non
         server.restart()
         client.wait_ready()
         check_all(client, acknowledged)
+
+
+@pytest.mark.martlet
+def test_lowering_the_format_pauses_before_the_disk_is_full(small_disk: Path) -> None:
+    values = {b"k%d" % number: b"%08d" % number * 125_000 for number in range(120)}
+    with Server(data_dir=small_disk / "data") as server, Client(server.endpoint) as client:
+        for key, value in values.items():
+            client.put(key, value)
+        ballast = fill(small_disk, 64 << 20)
+        refused("format", 1, f"--endpoints={server.endpoint}", saying="It is paused")
+        paused = client.status().dbSize
+        time.sleep(1)  # the leader tries again five times a second
+        assert client.status().dbSize == paused < 56 << 20
+        client.put(b"small", b"v")
+        ballast.unlink()
+        wait_until(lambda: martlet("format", f"--endpoints={server.endpoint}").stdout.startswith("format 1"),
+                   "the conversion ends", 60)
+        assert all(client.get(key).value == value for key, value in values.items())
 
 
 @pytest.mark.martlet

@@ -118,6 +118,29 @@ def test_the_format_goes_down_and_up_under_load_with_kills_in_between():
         assert all(isinstance(value, bytes) for value in stored_values(cluster.members[1].data_dir / "db"))
 
 
+@pytest.mark.cluster
+def test_lowering_warns_of_a_member_that_is_down():
+    with Cluster(3) as cluster:
+        first, _, last = cluster.members
+        wait_until(lambda: format_of(first.endpoint) == "format 2", "the new cluster has chosen its format")
+        last.stop()
+        cluster.wait_agreed(cluster.running)
+        done = martlet("format", 1, f"--endpoints={first.endpoint}")
+        assert done.stdout == "format 1\n" and f"{last.name} is not connected" in done.stderr
+
+
+def test_lowering_gives_up_on_a_corrupt_page():
+    with Server() as server:
+        with Client(server.endpoint) as client:
+            fill(client, 40, 1)
+        server.stop()
+        with open(server.data_dir / "db", "r+b") as file:
+            file.seek(-40_000, 2)
+            file.write(b"corrupt")
+        server.start()
+        refused("format", 1, f"--endpoints={server.endpoint}", saying="corrupt")
+
+
 def test_a_downgrade_needs_format_1():
     with Server() as server:
         with Client(server.endpoint) as client:

@@ -14,7 +14,7 @@ import pytest
 from client import Client, op_put, prefix_end, rejected
 from cluster import Cluster, wait_until
 from objects import format_of
-from server import Server
+from server import Server, ServerFailed
 
 pytestmark = pytest.mark.martlet
 
@@ -57,6 +57,12 @@ def test_a_deletion_that_memory_does_not_allow_is_refused():
         with rejected("INVALID_ARGUMENT", "etcdserver: request is too large"):
             client.delete(EVENTS, prefix_end(EVENTS))
         assert client.delete(EVENTS, EVENTS + b"40").deleted == 40_000
+
+
+def test_a_memory_limit_in_megabytes_is_refused():
+    with pytest.raises(ServerFailed, match="--martlet-memory-limit=256 is too low"), Server(start=False) as server:
+        server.flags.append("--martlet-memory-limit=256")
+        server.start()
 
 
 def test_the_file_shrinks_while_writes_go_on():

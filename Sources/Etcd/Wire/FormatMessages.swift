@@ -32,6 +32,8 @@ package struct FormatResponse: FieldMessage, Hashable {
     package var refusing: [String] = []
     /// Members from which the leader has not heard, so that their release is unknown.
     package var unreachable: [String] = []
+    /// Whether the CORRUPT alarm is active, so that a conversion cannot be expected to finish.
+    package var isCorrupt = false
 
     package static var empty: Self { Self() }
 
@@ -44,5 +46,6 @@ package struct FormatResponse: FieldMessage, Hashable {
         try fields.field(5, &lacksSpace)
         try fields.field(6, &refusing)
         try fields.field(7, &unreachable)
+        try fields.field(8, &isCorrupt)
     }
 }

@@ -14,6 +14,8 @@ package struct SpaceGuard {
     package static let reserveBytes: UInt64 = 8 << 20
     /// A disk that was full counts as having space again only when this much more is free.
     static let hysteresisBytes: UInt64 = 4 << 20
+    /// Optional work that grows the database stops this far from a full disk: several looks at its full speed.
+    static let marginBytes: UInt64 = 32 << 20
     /// Room prepared in the log below which, once no more can be had, nothing that grows is taken.
     static let logBytesMin = 24 << 20
     /// How often the file system is asked, in milliseconds.
@@ -23,6 +25,8 @@ package struct SpaceGuard {
     private let directory: String
     private var nextLook = Tick(milliseconds: 0)
     private(set) var isShort = false
+    /// Whether the disk is full or within `marginBytes` of it.
+    private(set) var isNearlyFull = false
     /// The log waits for space: only `look` has it try again.
     private(set) var isLogFull = false
 
@@ -59,6 +63,7 @@ package struct SpaceGuard {
         let needed = growth + Self.reserveBytes + (isShort ? Self.hysteresisBytes : 0)
         let room = log.space
         isShort = free < needed || Self.isScarce(room)
+        isNearlyFull = isShort || free < needed + Self.marginBytes
         isLogFull = room.isFull
         if room.isFull { log.retry() }
     }

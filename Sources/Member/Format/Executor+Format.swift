@@ -25,9 +25,8 @@ extension Executor {
             $0.target = UInt64(state.target.version)
             $0.newest = UInt64(StoreFormat.newest.version)
             $0.convertingRevision = state.cursor?.main ?? 0
-            $0.lacksSpace =
-                state.cursor != nil
-                && (batch.isDiskFull || isTooFullToConvert(bytesInUse: batch.bytesInUse))
+            $0.lacksSpace = state.cursor != nil && isTooFullToConvert(bytesInUse: batch.bytesInUse)
+            $0.isCorrupt = isCorrupt
             $0.refusing = support.refusing.map(name)
             $0.unreachable = support.unreachable.map(name)
         }.encoded()
@@ -41,12 +40,11 @@ extension Executor {
         return support.isUnanimous ? .newest : nil
     }
 
-    /// Whether decoding more values would bring the store near its quota, where puts would be refused.
+    /// Whether decoding more values would fill a disk or the quota, so that puts would be refused.
     func isTooFullToConvert(bytesInUse: Int64) -> Bool {
-        guard converter.state.target == .plain, let quota = settings.quotaBytes else {
-            return false
-        }
-        return bytesInUse > QuotaMarks.low(quota)
+        guard converter.state.target == .plain else { return false }
+        return isAnyDiskNearlyFull
+            || settings.quotaBytes.map { bytesInUse > QuotaMarks.low($0) } ?? false
     }
 
     private func support(for format: StoreFormat) -> FormatSupport {

@@ -60,6 +60,12 @@ struct ClusterDiskSpace {
         member == own ? space.isShort : fullMembers.contains(member)
     }
 
+    /// Whether this disk is nearly full, or that of any of these members is full.
+    func isAnyNearlyFull(of members: [MemberRow]) -> Bool {
+        space.isNearlyFull
+            || fullMembers.contains { full in members.contains { $0.id == full.rawValue } }
+    }
+
     /// Decides whether what grows the store is refused; true if that is news.
     ///
     /// Also for the disks of others: entries that no quorum has room for would be committed no more, and then

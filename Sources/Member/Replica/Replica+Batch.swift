@@ -42,6 +42,7 @@ extension Replica {
                 // It is ended once there are four times as many versions (`ReplicaLimits.followedOverlayBytesMax`).
                 background.holdPacking(now: now)
             }
+            tip.executor.isAnyDiskNearlyFull = diskRoom.isAnyNearlyFull(of: tip.executor.members)
             let due =
                 isSingle
                 ? DueWork()
@@ -315,6 +316,7 @@ extension Replica {
         try renewTip()
         // The leader's own work goes first: behind the requests it could meet as many again each time.
         guard !due.isEmpty, let tip else { return }
+        tip.executor.isAnyDiskNearlyFull = diskRoom.isAnyNearlyFull(of: tip.executor.members)
         let due = background.takeDue(
             now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
             isLogScarce: SpaceGuard.isScarce(log.space))

@@ -86,6 +86,8 @@ package final class Executor {
     var clusterView: () -> ClusterView = { ClusterView() }
     /// The compacted revision.
     var compaction: CompactionMark
+    /// Set before each batch; a lowering of the format pauses while it is true.
+    var isAnyDiskNearlyFull = false
     /// What the open batch goes by, and what it has done.
     var batch = OpenBatch.none
     /// How long it has taken.

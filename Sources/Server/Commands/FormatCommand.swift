@@ -51,7 +51,7 @@ enum FormatCommand {
         }
         var polls = 0
         while wanted > 0, response.current > response.target {
-            guard !response.lacksSpace else { throw .refused(describe(response)) }
+            if response.lacksSpace || response.isCorrupt { throw .refused(describe(response)) }
             if polls % pollsPerReport == 1 { Console.warn(describe(response)) }
             polls += 1
             usleep(pauseMicroseconds)
@@ -60,7 +60,13 @@ enum FormatCommand {
             }
             response = next
         }
-        Console.say(describe(response))
+        guard wanted == 1 else { return Console.say(describe(response)) }
+        Console.say("format 1")
+        for member in response.unreachable {
+            Console.warn(
+                "\(RowText.line(member)) is not connected to the leader and may still have format 2: start it with "
+                    + "this release, and let it catch up before you downgrade any member")
+        }
     }
 
     /// The version that was typed; 0 for none.
@@ -114,6 +120,9 @@ enum FormatCommand {
         guard response.current == response.target else {
             let text =
                 "format \(response.current), changing to \(response.target): \(progress), and proceeds to the oldest"
+            if response.isCorrupt {
+                return text + ". The database is corrupt: see \"Corruption\" in Operations.md"
+            }
             guard response.lacksSpace else { return text }
             return text
                 + ". It is paused, because plain values need more space: compact, raise --quota-backend-bytes or "
