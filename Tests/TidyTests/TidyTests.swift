@@ -67,7 +67,7 @@ import Testing
         "Sources/Transport/TLS/TLSContext.swift",
         "Sources/Transport/TLS/TLSHandler.swift",
         "Tests/StorageTests/PageConcurrencyTests.swift",
-        "Tests/StorageTests/WALWriterTests.swift",
+        "Tests/StorageTests/WAL/WALWriterTests.swift",
         "Tests/Support/FaultyDisk.swift",
         "Tests/Support/FaultyFile.swift",
     ]
