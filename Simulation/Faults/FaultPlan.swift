@@ -34,6 +34,8 @@ final class FaultPlan {
     private var awaitsWinner: UInt64?
     /// The same for the next member that writes a checkpoint.
     private var awaitsCheckpoint: UInt64?
+    /// The same for the next leader that sends an incomplete batch.
+    private var awaitsSplit: UInt64?
     /// What may be damaged for ever.
     var atlas = FaultAtlas()
     /// Machines whose turn it was in `roll`.
@@ -120,6 +122,7 @@ final class FaultPlan {
         case .voter: awaitsVoter = duration
         case .winner: awaitsWinner = duration
         case .checkpoint: awaitsCheckpoint = duration
+        case .split: awaitsSplit = duration
         case .restart: restart(duration)
         case .roll: roll(duration)
         case .loop: restartLoop(duration)
@@ -313,6 +316,19 @@ final class FaultPlan {
         guard let duration = awaitsWinner, !isOver else { return }
         awaitsWinner = nil
         crashSoon(node, duration)
+    }
+
+    /// A leader has sent a part of a batch that is not the last; returns until when its Raft messages are lost.
+    ///
+    /// Its power fails at that moment, when the part has arrived: a crash drops what is in flight.
+    func sentPart(_ node: SimulatedNode) -> Moment? {
+        guard let duration = awaitsSplit, !isOver else { return nil }
+        awaitsSplit = nil
+        let end = world.now.after(microseconds: .milliseconds(20))
+        world.schedule(at: end) { [self] in
+            if node.process != nil, !isOver { losePower(node, duration) }
+        }
+        return end
     }
 
     /// A member has begun a checkpoint: the log has yet to save what it is about to do.

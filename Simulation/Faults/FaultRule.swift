@@ -26,6 +26,8 @@ enum FaultKeyword: String, CaseIterable {
     case voter, winner
     /// A member that has begun to write a checkpoint loses its power in the midst of it, and is back at once.
     case checkpoint
+    /// A leader that has sent only some parts of a split batch loses its power.
+    case split
     /// All processes at once.
     case blackout
     /// A process stops in good order and starts again.
@@ -71,7 +73,8 @@ enum FaultKeyword: String, CaseIterable {
     var takesTime: Bool {
         switch self {
         case .partition, .isolate, .oneway, .deaf, .flap, .clog, .filter, .relocate, .crash,
-            .power, .voter, .winner, .checkpoint, .blackout, .restart, .roll, .loop, .pause, .slow,
+            .power, .voter, .winner, .checkpoint, .split, .blackout, .restart, .roll, .loop, .pause,
+            .slow,
             .jump, .freeze, .slowdisk, .fulldisk, .baddisk, .misdirect, .clientcut, .clientslow,
             .clientpause:
             true

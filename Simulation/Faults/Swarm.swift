@@ -82,6 +82,10 @@ enum Swarm {
         var dice = RandomStream(seed: setup.seed, .swarm, number: 9)
         if dice.chance(percent: 75) { setup.encodedBytesMin = Int(dice.within(1...12)) }
         if dice.chance(percent: 30) { setup.partBytesMax = Int(dice.within(1...500)) }
+        // This fault needs batches that take several messages.
+        if setup.rules.contains(where: { $0.word == .split }), dice.chance(percent: 50) {
+            (setup.partBytesMax, setup.appendBytesMax) = (Int(dice.within(1...500)), 1)
+        }
         // A backup is checked by the hash of its pages, which decoding values changes.
         if setup.workloads.contains(where: { $0.kind == .backup }) { setup.encodedBytesMin = .max }
     }

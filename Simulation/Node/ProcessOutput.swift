@@ -15,6 +15,8 @@ final class ProcessOutput: ReplicaOutput {
     private var posted: [[LoopMessage]]
     private var traffic: [PeerTraffic] = []
     private var isLeading = false
+    /// The fault `split` drops Raft messages until then.
+    private var mutedUntil: Moment?
 
     init(loopCount: Int) {
         posted = Array(repeating: [], count: loopCount)
@@ -167,12 +169,16 @@ final class ProcessOutput: ReplicaOutput {
             // Taken out: the lists keep their space, and nothing is copied.
             var part = PeerTraffic(member: traffic[place].member)
             swap(&part, &traffic[place])
-            for message in part.messages {
+            for message in part.messages where world.now >= mutedUntil ?? world.now {
                 world.invariants.look(at: message, of: process.node)
                 if case .voteAnswer(granted: true) = message.body {
                     world.plan.voted(process.node)
                 }
                 network.send(message, from: process)
+                if case .append(_, let entries, _) = message.body, entries.last?.isContinued == true
+                {
+                    mutedUntil = world.plan.sentPart(process.node)
+                }
             }
             if !part.requests.isEmpty {
                 network.forward(part.requests, from: process, to: part.member)

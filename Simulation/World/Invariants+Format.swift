@@ -5,10 +5,10 @@
 @testable import Storage
 
 extension Invariants {
-    /// While a member that knows only format 1 runs, no member has a later one.
+    /// Until every member has restarted with the new release, none has a format after 1.
     func checkFormat(_ process: MemberProcess) {
         guard world.setup.isUpgraded, process.status.format > .plain else { return }
-        for node in world.nodes where node.process?.status.acceptedFormat == .plain {
+        for node in world.nodes where node.starts == 1 {
             world.fail(
                 "format of all members",
                 "\(process.node.name) has format \(process.status.format), which \(node.name) cannot read"
