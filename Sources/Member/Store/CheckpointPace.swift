@@ -15,6 +15,8 @@ package struct CheckpointPace {
     let logBytesMax: Int
     /// The same where there is little space left.
     private static let scarceLogBytesMax = 16 << 20
+    /// Changed pages that may stay in memory after a burst of writes has ended.
+    private static let idleBytesMax = 16 << 20
     /// Looks after which one is written if there is anything to write at all.
     let looksMax: Int
     /// Log for which checkpoints that are held for a snapshot go on.
@@ -42,13 +44,18 @@ package struct CheckpointPace {
     /// Also ends a hold (`PageStore.holdCheckpoints`) before the log fills the disk: the snapshot may take long, or lie
     /// ready while the certificate that a start needs can't be read. The start drops one that the database has passed.
     /// - Parameters:
-    ///   - looks: how many there were since the last checkpoint, this one among them.
+    ///   - trend: the looks since the last checkpoint, to which this one is added.
     ///   - space: what is known of the disk.
-    func look(at pages: PageStore, _ log: LogStore, looks: Int, space: CheckpointSpace) -> Bool {
+    func look(
+        at pages: PageStore, _ log: LogStore, trend: inout LoadTrend, space: CheckpointSpace
+    ) -> Bool {
         let logBytes = log.bytes(after: pages.checkpointState.index)
+        let dirtyBytes = pages.dirtyBytes
+        trend.look(total: logBytes + dirtyBytes)
         if logBytes > (space.isShort ? logBytesMax : heldLogBytesMax) { pages.resumeCheckpoints() }
         let logMax = space.isScarce ? min(logBytesMax, Self.scarceLogBytesMax) : logBytesMax
-        return space.isShort || looks >= looksMax || logBytes > logMax
+        return space.isShort || trend.looks >= looksMax || logBytes > logMax
             || pages.overlayBytes > overlayBytesMax(of: pages)
+            || trend.hasBurstEnded && dirtyBytes > Self.idleBytesMax
     }
 }

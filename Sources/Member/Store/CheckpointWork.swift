@@ -61,8 +61,8 @@ package final class CheckpointWork: @unchecked Sendable {
     private var patienceEnds: Tick?
     /// When the next look is due; nil until the work of the one before is done.
     private var nextLook: Tick?
-    /// Looks since the last checkpoint.
-    private var looks = 0
+    /// The writes since the last checkpoint.
+    private var trend = LoadTrend()
     /// The page that the next scrub begins with.
     private var scrubPage: UInt32 = 1
     /// The last checkpoint of all was tried.
@@ -207,11 +207,10 @@ package final class CheckpointWork: @unchecked Sendable {
 
     /// Looks at the file, the disk and what has gathered; true if a checkpoint is due.
     private func look() -> Bool {
-        looks += 1
         report(.looking)
         scrub()
         lookAtSpace()
-        return pace.look(at: pages, log, looks: looks, space: onSpace { $0 })
+        return pace.look(at: pages, log, trend: &trend, space: onSpace { $0 })
     }
 
     /// Looks at some pages of the file each time, all of them within some hours.
@@ -272,7 +271,7 @@ package final class CheckpointWork: @unchecked Sendable {
     /// A checkpoint whose intent is on its way; nil if there is nothing to write, or no space for it.
     private func announced() throws(StorageError) -> Checkpoint? {
         guard let begun = try pages.beginCheckpoint() else {
-            looks = 0
+            trend = LoadTrend()
             return nil
         }
         guard !isInVain(begun), try mayFindSpace(begun) else { return nil }
@@ -321,7 +320,7 @@ package final class CheckpointWork: @unchecked Sendable {
             return note(error, hasIntent: true)
         }
         isWritingFile = false
-        looks = 0
+        trend = LoadTrend()
         onSpace { $0.succeeded() }
         releaseLog(through: running.target.index)
         report(.written(index: running.target.index, pageCount: running.pageCount))
