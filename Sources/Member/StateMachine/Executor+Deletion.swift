@@ -79,19 +79,9 @@ extension Executor {
     }
 
     private func hasMoreKeys(than limit: Int, in bounds: KeyBounds) throws(StorageError) -> Bool {
-        let rowsPerStep = 10 * ReplicaLimits.changesPerBatchMax
-        var rest = bounds
-        var count = 0
-        while count <= limit {
-            let step = try rest.withBounds { (start, end) throws(StorageError) in
-                try keys.reader.countLive(from: start, to: end, limit: rowsPerStep)
-            }
-            count += step.count
-            guard step.rows == rowsPerStep else { break }
-            rest = KeyBounds(start: Bytes(step.lastKey + [0]), end: bounds.end)
-            showLifeIfDue()
+        try bounds.withBounds { (start, end) throws(StorageError) in
+            try keys.reader.hasMoreKeys(than: limit, from: start, to: end) { showLifeIfDue() }
         }
-        return count > limit
     }
 
     /// Deletes a live key and notes the event.
