@@ -43,7 +43,7 @@ extension Executor {
     /// Whether decoding more values would fill a disk or the quota, so that puts would be refused.
     func isTooFullToConvert(bytesInUse: Int64) -> Bool {
         guard converter.state.target == .plain else { return false }
-        return isAnyDiskNearlyFull
+        return isAnyDiskNearlyFull(members)
             || settings.quotaBytes.map { bytesInUse > QuotaMarks.low($0) } ?? false
     }
 

@@ -42,7 +42,6 @@ extension Replica {
                 // It is ended once there are four times as many versions (`ReplicaLimits.followedOverlayBytesMax`).
                 background.holdPacking(now: now)
             }
-            tip.executor.isAnyDiskNearlyFull = diskRoom.isAnyNearlyFull(of: tip.executor.members)
             let due =
                 isSingle
                 ? DueWork()
@@ -316,7 +315,6 @@ extension Replica {
         try renewTip()
         // The leader's own work goes first: behind the requests it could meet as many again each time.
         guard !due.isEmpty, let tip else { return }
-        tip.executor.isAnyDiskNearlyFull = diskRoom.isAnyNearlyFull(of: tip.executor.members)
         let due = background.takeDue(
             now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
             isLogScarce: SpaceGuard.isScarce(log.space))
@@ -356,6 +354,7 @@ extension Replica {
         if let memory { executor.goOn(with: memory) }
         executor.leases.agreed = status.applied
         executor.clusterView = { [unowned self] in clusterView }
+        executor.isAnyDiskNearlyFull = { [unowned self] in diskRoom.isAnyNearlyFull(of: $0) }
         executor.leases.use(status.leaseBoard)
         part.leadership?.tip = Tip(connection: connection, executor: executor)
         status.alarmKinds = executor.alarmBook.kinds

@@ -86,8 +86,8 @@ package final class Executor {
     var clusterView: () -> ClusterView = { ClusterView() }
     /// The compacted revision.
     var compaction: CompactionMark
-    /// Set before each batch; a lowering of the format pauses while it is true.
-    var isAnyDiskNearlyFull = false
+    /// Whether one of these members is short of disk space; a lowering of the format pauses then.
+    var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
     /// What the open batch goes by, and what it has done.
     var batch = OpenBatch.none
     /// How long it has taken.
