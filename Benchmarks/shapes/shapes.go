@@ -7,7 +7,8 @@
 //
 // cpu_us, disk_bytes and peer_bytes are summed over the members and divided by n, the number of operations or keys.
 // Memory and database size are those of the largest member at the end of the phase. bystander_ms is the maximum
-// latency of a small put that a separate client sends during the phase.
+// latency of a small put that a separate client sends during the phase. With -device, the counters of a phase that
+// writes are read once the device is quiet, so that deferred writes count for the phase that caused them.
 package main
 
 import (
@@ -102,11 +103,25 @@ func field(path, name string) float64 {
 type usage struct{ cpu, disk, peer, resident, anonymous, database float64 }
 
 // Bytes to disk come from the block device. A process's write_bytes counts whole folios, which overstates them.
-func measure() (u usage) {
-	if stat, err := os.ReadFile("/sys/block/" + *device + "/stat"); err == nil {
-		sectors, _ := strconv.ParseFloat(strings.Fields(string(stat))[6], 64)
-		u.disk = sectors * 512
+func diskBytes() float64 {
+	stat, err := os.ReadFile("/sys/block/" + *device + "/stat")
+	if err != nil {
+		return 0
 	}
+	sectors, _ := strconv.ParseFloat(strings.Fields(string(stat))[6], 64)
+	return sectors * 512
+}
+
+// settle waits until less than 1 MB was written in six seconds, or for two minutes.
+func settle() {
+	for round, before := 0, 0.0; round < 20 && diskBytes()-before > 1e6; round++ {
+		before = diskBytes()
+		time.Sleep(6 * time.Second)
+	}
+}
+
+func measure() (u usage) {
+	u.disk = diskBytes()
 	for _, pid := range strings.Split(*pids, ",") {
 		stat, err := os.ReadFile("/proc/" + pid + "/stat")
 		must(err)
@@ -279,6 +294,9 @@ func main() {
 		seconds := time.Since(begin).Seconds()
 		close(stop)
 		wait := <-longest
+		if strings.Contains("load update watch compact", phase) {
+			settle()
+		}
 		after, per := measure(), float64(max(n, 1))
 		line := map[string]any{"label": *label, "phase": phase, "n": n, "seconds": round(seconds),
 			"cpu_us": round((after.cpu - before.cpu) * 1e6 / per), "disk_bytes": round((after.disk - before.disk) / per),
