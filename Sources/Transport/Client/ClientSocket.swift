@@ -43,6 +43,20 @@ public struct ClientTarget: Sendable {
         }
     }
 
+    /// The certificate that the server presents, unverified; nil if it does not speak TLS.
+    ///
+    /// - Parameter name: what is to be spoken, as ALPN has it.
+    package func servedCertificate(speaking name: String = "h2") -> Certificate? {
+        var unverified = tls ?? ClientTLS()
+        unverified.skipsVerification = true
+        do throws(ClientError) {
+            let target = ClientTarget(host: host, port: port, tls: unverified)
+            return try ClientSocket(to: target, speaking: name).serverCertificate
+        } catch {
+            return nil
+        }
+    }
+
     /// Host and port as HTTP names them.
     var authority: String {
         guard let port else { return "localhost" }
@@ -118,6 +132,11 @@ final class ClientSocket {
         if let ssl { SSL_free(ssl) }
         if let context { SSL_CTX_free(context) }
         close(descriptor)
+    }
+
+    /// What the server presented; nil without TLS.
+    var serverCertificate: Certificate? {
+        ssl.flatMap { SSL_get1_peer_certificate($0) }.map(Certificate.init(owning:))
     }
 
     // MARK: connecting

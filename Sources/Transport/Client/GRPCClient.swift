@@ -60,6 +60,9 @@ public final class GRPCClient {
         buffer.deallocate()
     }
 
+    /// What the server presented; nil without TLS.
+    package var serverCertificate: Certificate? { socket.serverCertificate }
+
     /// Begins a call with its only message; the one before it has to be at its end.
     ///
     /// - Parameters:

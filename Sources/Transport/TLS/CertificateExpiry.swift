@@ -27,12 +27,13 @@ public enum CertificateExpiry {
         else { return nil }
         let isOver = left <= 0
         guard isOver || left < min(noticeSeconds, lifetime / 4) else { return nil }
-        let subject = text {
+        let subject = OpenSSLText.of {
             X509_NAME_print_ex(
                 $0, X509_get_subject_name(certificate), 0, OpenSSLConstants.nameOnOneLine)
         }
-        let date = text { ASN1_TIME_print_ex($0, end, UInt(ASN1_DTFLGS_ISO8601)) }
-        return "the certificate from \(file) (\(subject.isEmpty ? "no subject" : subject)) "
+        let date = OpenSSLText.of { ASN1_TIME_print_ex($0, end, UInt(ASN1_DTFLGS_ISO8601)) }
+        return
+            "the certificate from \(file) (\(subject.isEmpty ? "no subject" : subject.prefix(500))) "
             + (isOver ? "expired on \(date): others reject it" : "expires on \(date)")
             + ". Put a new one and its key into the same files: no restart is needed"
     }
@@ -53,15 +54,5 @@ public enum CertificateExpiry {
         var seconds: Int32 = 0
         guard difference(&days, &seconds) == 1 else { return nil }
         return Int(days) * 86_400 + Int(seconds)
-    }
-
-    /// What OpenSSL writes, at most 500 bytes of it.
-    private static func text(_ write: (OpaquePointer) -> Int32) -> String {
-        guard let memory = BIO_new(BIO_s_mem()) else { return "" }
-        defer { BIO_free(memory) }
-        guard write(memory) >= 0 else { return "" }
-        var bytes = [UInt8](repeating: 0, count: 500)
-        let count = BIO_read(memory, &bytes, Int32(bytes.count))
-        return String(decoding: bytes.prefix(Int(max(count, 0))), as: UTF8.self)
     }
 }

@@ -1,0 +1,100 @@
+// Certificate.swift: an X.509 certificate in memory, and what it says.
+// Belongs here: reading names and dates. Never here: signing (CertificateRequest.swift), verifying chains (TLS/).
+
+import COpenSSL
+
+/// A certificate; reading one verifies nothing.
+package final class Certificate: Sendable {
+    // OpenSSL counts references to certificates atomically; nothing here changes one.
+    nonisolated(unsafe) let handle: OpaquePointer
+
+    /// Takes over one reference.
+    init(owning handle: OpaquePointer) { self.handle = handle }
+
+    deinit { X509_free(handle) }
+
+    /// All certificates in a PEM file, at least one.
+    package static func all(in path: String) throws(TransportError) -> [Certificate] {
+        ERR_clear_error()
+        var found: [Certificate] = []
+        if let file = BIO_new_file(path, "r") {
+            while let next = PEM_read_bio_X509(file, nil, nil, nil) {
+                found.append(Certificate(owning: next))
+            }
+            BIO_free(file)
+        }
+        guard !found.isEmpty else {
+            throw .tlsFile(path: path, reason: PEMFault.reason(of: path, wanted: .certificate))
+        }
+        ERR_clear_error()
+        return found
+    }
+
+    /// The first certificate in a PEM file.
+    package static func first(in path: String) throws(TransportError) -> Certificate {
+        try all(in: path)[0]
+    }
+
+    /// The certificate in PEM form.
+    package var pem: String { OpenSSLText.of { PEM_write_bio_X509($0, handle) } }
+
+    /// The subject's common name; empty if it has none.
+    package var commonName: String {
+        var bytes = [CChar](repeating: 0, count: 256)
+        let count = X509_NAME_get_text_by_NID(
+            X509_get_subject_name(handle), NID_commonName, &bytes, Int32(bytes.count))
+        return String(
+            decoding: bytes.prefix(Int(max(0, count))).map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
+    /// The host names and IP addresses among the subject's alternative names.
+    package var hosts: [String] {
+        let position = X509_get_ext_by_NID(handle, NID_subject_alt_name, -1)
+        guard position >= 0, let names = X509_get_ext(handle, position) else { return [] }
+        return OpenSSLText.of { X509V3_EXT_print($0, names, 0, 0) }.split(separator: ", ")
+            .filter { $0.hasPrefix("DNS:") || $0.hasPrefix("IP Address:") }
+            .map { $0.drop { $0 != ":" }.dropFirst().lowercased() }
+    }
+
+    /// The start of its validity, in seconds since 1970.
+    package var notBefore: Int64 { Self.seconds(X509_get0_notBefore(handle)) }
+
+    /// The end of its validity, in seconds since 1970.
+    package var notAfter: Int64 { Self.seconds(X509_get0_notAfter(handle)) }
+
+    /// Whether it is for this host name or IP address.
+    package func isFor(_ host: String) -> Bool { CertificateRules.matches(host, handle) }
+
+    /// Whether this is the certificate of a key.
+    package func belongs(to key: PrivateKey) -> Bool {
+        defer { ERR_clear_error() }
+        return X509_check_private_key(handle, key.handle) == 1
+    }
+
+    /// Whether the key of another certificate has signed this one.
+    package func isSigned(by issuer: Certificate) -> Bool {
+        defer { ERR_clear_error() }
+        return X509_verify(handle, X509_get0_pubkey(issuer.handle)) == 1
+    }
+
+    private static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64 {
+        let epoch = ASN1_TIME_set(nil, 0)
+        defer { ASN1_TIME_free(epoch) }
+        var (days, seconds): (Int32, Int32) = (0, 0)
+        guard ASN1_TIME_diff(&days, &seconds, epoch, time) == 1 else { return 0 }
+        return Int64(days) * 86_400 + Int64(seconds)
+    }
+}
+
+/// Text that OpenSSL prints.
+enum OpenSSLText {
+    /// What a function writes to a BIO; empty if it fails.
+    static func of(_ write: (OpaquePointer) -> Int32) -> String {
+        guard let memory = BIO_new(BIO_s_mem()) else { return "" }
+        defer { BIO_free(memory) }
+        guard write(memory) >= 0 else { return "" }
+        var bytes = [UInt8](repeating: 0, count: BIO_ctrl_pending(memory))
+        let count = BIO_read(memory, &bytes, Int32(clamping: bytes.count))
+        return String(decoding: bytes.prefix(Int(max(count, 0))), as: UTF8.self)
+    }
+}

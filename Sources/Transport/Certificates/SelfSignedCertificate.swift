@@ -1,0 +1,81 @@
+// SelfSignedCertificate.swift: a key and a certificate that a member makes for itself.
+// Belongs here: making, writing, keeping while valid. Never here: who trusts it (nobody can check it:
+// it encrypts, and proves nothing). Source: etcd's --auto-tls and --peer-auto-tls, which also keep
+// cert.pem and key.pem in a directory fixtures/client or fixtures/peer of the data directory.
+
+import COpenSSL
+
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#endif
+
+/// A certificate that is signed by its own key.
+public struct SelfSignedCertificate: Sendable {
+    /// The PEM file of the certificate.
+    public let certificateFile: String
+    /// The PEM file of its key, which only its owner may read.
+    public let keyFile: String
+    /// Whether there was none, or none that was still valid.
+    public let isNew: Bool
+
+    /// Takes the certificate of a directory, or makes one there.
+    ///
+    /// - Parameters:
+    ///   - directory: an existing directory, which only its owner may read.
+    ///   - hosts: names and IP addresses that the certificate is for.
+    ///   - days: how long a new one is valid.
+    public init(in directory: String, hosts: [String], days: Int) throws(TransportError) {
+        certificateFile = "\(directory)/cert.pem"
+        keyFile = "\(directory)/key.pem"
+        isNew = !Self.isValid(certificateFile, with: keyFile)
+        guard isNew else { return }
+        let key = try PrivateKey()
+        let request = CertificateRequest(
+            commonName: "", purpose: .member(hosts: hosts), days: days,
+            backdatedSeconds: Self.clockSkewSeconds)
+        let certificate = try request.issue(for: key)
+        // The key first: a certificate without its key would be taken for a whole pair.
+        try Self.write(to: keyFile) {
+            PEM_write_bio_PrivateKey($0, key.handle, nil, nil, 0, nil, nil)
+        }
+        try Self.write(to: certificateFile) { PEM_write_bio_X509($0, certificate.handle) }
+    }
+
+    /// Clocks of clients may be behind by so many seconds.
+    private static let clockSkewSeconds = 300
+
+    /// Whether there is a certificate that has not expired, and its key.
+    private static func isValid(_ file: String, with keyFile: String) -> Bool {
+        do throws(TransportError) {
+            let certificate = try Certificate.first(in: file)
+            guard certificate.notAfter > time(nil) else { return false }
+            return certificate.belongs(to: try PrivateKey(in: keyFile))
+        } catch {
+            return false
+        }
+    }
+
+    /// Writes a whole file, and only then gives it its name.
+    private static func write(
+        to path: String, _ encode: (OpaquePointer) -> Int32
+    ) throws(TransportError) {
+        let scratch = "\(path).new"
+        unlink(scratch)
+        let descriptor = open(scratch, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else {
+            throw .tlsFile(path: scratch, reason: String(cString: strerror(errno)))
+        }
+        guard let bio = BIO_new_fd(descriptor, BIO_CLOSE) else {
+            close(descriptor)
+            throw .tlsFile(path: scratch, reason: OpenSSLErrors.take())
+        }
+        let isWritten = encode(bio) == 1 && fsync(descriptor) == 0
+        let reason = isWritten ? "" : OpenSSLErrors.take()
+        BIO_free(bio)
+        guard isWritten, rename(scratch, path) == 0 else {
+            throw .tlsFile(path: path, reason: reason.isEmpty ? "cannot be written" : reason)
+        }
+    }
+}
