@@ -112,7 +112,8 @@ final class PeerAcceptingGreeter: PeerGreeter {
             return .refuse(
                 .wrongMember,
                 "this is member \(PeerEvent.hex(own.memberID)), not \(PeerEvent.hex(hello.to)); "
-                    + "correct the peer URL of one of them")
+                    + "unless it has just replaced that member, correct the peer URL of one of them"
+            )
         }
         guard hello.from == 0 || hello.from != own.memberID else {
             return .refuse(.wrongMember, "this member has the same id as the one that connects")
@@ -125,11 +126,12 @@ final class PeerAcceptingGreeter: PeerGreeter {
     ) -> PeerGreeting {
         greeted()
         // Refused members keep trying: the log hears of each no more often than of other failures.
-        let key = "\(host) \(hello.from) \(hello.channel.rawValue)"
-        if registry.refusals.count(key, at: registry.now) != nil {
+        let key = "\(host) \(hello.from) \(hello.channel.rawValue) \(refusal)"
+        if let count = registry.refusals.count(key, at: registry.now) {
+            let counted = count == 1 ? text : "\(text) (\(count) times)"
             settings.report(
                 .refused(
-                    member: hello.from, channel: hello.channel, address: address, refusal, text))
+                    member: hello.from, channel: hello.channel, address: address, refusal, counted))
         }
         return .close(reply: answer(refusal, version: PeerHello.versions.upperBound, text))
     }
@@ -156,7 +158,9 @@ final class PeerAcceptingGreeter: PeerGreeter {
         // What comes after the first failure follows from it.
         guard !hasFailed else { return }
         hasFailed = true
-        guard let count = registry.failures.count(host, at: registry.now) else { return }
+        // By reason too, so that a port scanner does not hide a member on the same host.
+        let key = "\(host) \(reason.filter { !$0.isNumber }.prefix(80))"
+        guard let count = registry.failures.count(key, at: registry.now) else { return }
         settings.report(.handshakeFailed(address: address, reason: reason, count: count))
     }
 

@@ -4,7 +4,8 @@
 
 import Synchronization
 
-final class PeerFailures: Sendable {
+/// Counts failures by a key, and says when one is to be reported.
+package final class PeerFailures: Sendable {
     private struct Entry {
         var key: String
         /// When the present interval began, and how many failures of it were reported.
@@ -19,13 +20,13 @@ final class PeerFailures: Sendable {
     private let entries = Mutex<[Entry]>([])
 
     /// - Parameter reportsMax: so many failures of one key are reported in an interval.
-    init(intervalNanoseconds: Int64, reportsMax: Int = 1) {
+    package init(intervalNanoseconds: Int64, reportsMax: Int = 1) {
         self.intervalNanoseconds = intervalNanoseconds
         self.reportsMax = reportsMax
     }
 
     /// Counts a failure; the failures since the last report when one is due now, else nil.
-    func count(_ key: String, at now: Int64) -> Int? {
+    package func count(_ key: String, at now: Int64) -> Int? {
         entries.withLock { entries in
             guard let place = entries.firstIndex(where: { $0.key == key }) else {
                 if entries.count == PeerBounds.failureAddressesMax {

@@ -48,9 +48,9 @@ public struct PeerLimits: Sendable {
     /// at once.
     public var steadyNanoseconds: Int64 = 1_000_000_000
     /// The interval in which failed handshakes of one remote address are counted.
-    public var failureReportNanoseconds: Int64 = 1_000_000_000
+    public var failureReportNanoseconds: Int64 = 30_000_000_000
     /// As many of them are reported in an interval; the rest is counted in the next report.
-    public var failureReportsMax = 32
+    public var failureReportsMax = 3
     /// Failed attempts of one link for one reason are reported no more often than this.
     public var linkReportNanoseconds: Int64 = 30_000_000_000
 

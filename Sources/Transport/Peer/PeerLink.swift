@@ -21,8 +21,8 @@ public final class PeerLink: Sendable {
         var addresses: EventLoopPromise<[SocketAddress]>?
         var backoff: PeerBackoff
         var retry: Scheduled<Void>?
-        /// Whether the last attempt came to nothing.
-        var hasFailed = false
+        /// Why the last attempt came to nothing, if it did.
+        var failure: PeerError?
         var connection: PeerConnection?
         var openedNanoseconds: Int64 = 0
         let failures: PeerFailures
@@ -92,6 +92,9 @@ public final class PeerLink: Sendable {
     /// Whether the connection stands; only on the link's loop.
     public var isConnected: Bool { connection?.isOpen ?? false }
 
+    /// Why the last attempt to connect failed; nil if it did not (only on the link's loop).
+    package var failure: PeerError? { state.value.failure }
+
     /// The present connection; only on the link's loop.
     public var connection: PeerConnection? { state.value.connection }
 
@@ -117,7 +120,9 @@ public final class PeerLink: Sendable {
     /// each other's would else dial without a pause.
     public func dialNow() {
         onLoop {
-            guard self.state.value.hasFailed, let retry = self.state.value.retry else { return }
+            guard self.state.value.failure != nil, let retry = self.state.value.retry else {
+                return
+            }
             retry.cancel()
             self.state.value.retry = nil
             self.dial()
@@ -146,7 +151,7 @@ public final class PeerLink: Sendable {
 
     private func opened(_ connection: PeerConnection) {
         state.value.isDialing = false
-        state.value.hasFailed = false
+        state.value.failure = nil
         state.value.openedNanoseconds = now
         // The next attempt after a loss begins with the URL that worked.
         let count = state.value.urls.count
@@ -157,7 +162,7 @@ public final class PeerLink: Sendable {
 
     private func failed(_ error: PeerError) {
         state.value.isDialing = false
-        state.value.hasFailed = true
+        state.value.failure = error
         guard !state.value.isStopped else { return }
         if let count = state.value.failures.count(error.description, at: now) {
             settings.report(
