@@ -53,7 +53,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
 .PHONY: help setup setup-python build run cluster demo-kubernetes format lint \
-        unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni v2 \
+        unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
         fuzz bench bench-cluster bench-kubernetes failover steady sim sim-build sim-figures \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
@@ -80,6 +80,7 @@ help:
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both from Debian)'
+	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
 	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
 	@echo '  make try-packages    test install, upgrade, removal, migration from etcd and rollback on clean systems'
@@ -218,6 +219,11 @@ upgrade: build
 patroni: build
 	Tests/Conformance/tools.sh --patroni
 	cd Tests/Conformance && $(PYTHON) -m pytest -q -m slow test_patroni.py
+
+# The screenshots are kept, so that somebody can look at them.
+browser: build
+	Tests/Conformance/tools.sh --browser
+	cd Tests/Conformance && MARTLET_SCREENSHOTS='$(CURDIR)/.build/screenshots' $(PYTEST) -q -m slow test_status_page.py
 
 v2: build
 	Tests/Conformance/tools.sh --etcd

@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format
+    case query, format, report
 
     /// The `:path` of its calls.
     package var path: String {
@@ -78,6 +78,7 @@ package enum Method: Int, CaseIterable, Sendable {
         // Martlet's own.
         case .query: "/martletpb.SQL/Query"
         case .format: "/martletpb.Storage/Format"
+        case .report: "/martletpb.Status/Report"
         }
     }
 

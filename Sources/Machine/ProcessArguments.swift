@@ -3,6 +3,7 @@
 // Swift's own list of arguments needs /proc, and is silently empty without it. glibc passes argc, argv and envp to
 // every function in the section .init_array before `main` runs, whatever is mounted.
 
+internal import Glibc
 internal import Synchronization
 
 /// The address of argv; 0 until the C library has passed it.
@@ -32,4 +33,18 @@ package enum ProcessArguments {
 
     /// The name that the program was called by; empty if its parent gave none.
     package static var program: String { all.first ?? "" }
+
+    /// The variables of this process.
+    package static var environment: [String: String] {
+        var result: [String: String] = [:]
+        var next = environ
+        while let entry = next.pointee {
+            let text = String(cString: entry)
+            if let equals = text.firstIndex(of: "=") {
+                result[String(text[..<equals])] = String(text[text.index(after: equals)...])
+            }
+            next += 1
+        }
+        return result
+    }
 }

@@ -8,14 +8,16 @@ package struct Command: Sendable {
     /// Other one-word names, which the list of commands does not show.
     package let aliases: [String]
     package let form: CommandForm
+    /// The exit status of any error, for a command whose other statuses have meanings of their own.
+    private let failureStatus: Int32?
     let run: @Sendable (CommandFlags) throws(OfflineError) -> Void
 
     package init(
-        words: [String], aliases: [String] = [], form: CommandForm,
+        words: [String], aliases: [String] = [], form: CommandForm, failureStatus: Int32? = nil,
         run: @escaping @Sendable (CommandFlags) throws(OfflineError) -> Void
     ) {
         (self.words, self.form, self.run) = (words, form, run)
-        self.aliases = aliases
+        (self.aliases, self.failureStatus) = (aliases, failureStatus)
     }
 
     /// Runs it; returns the process's exit status.
@@ -30,7 +32,7 @@ package struct Command: Sendable {
             return 0
         } catch {
             Console.warn("martlet: \(error)")
-            return error.exitStatus
+            return failureStatus ?? error.exitStatus
         }
     }
 }

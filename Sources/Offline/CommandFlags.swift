@@ -3,7 +3,8 @@
 // Source: the documentation of Go's flag package: -f v, --f v, --f=v, booleans without value.
 
 internal import Etcd
-package import Settings
+internal import Machine
+internal import Settings
 
 /// One flag of a command.
 package struct CommandFlag: Sendable {
@@ -29,6 +30,8 @@ package struct CommandFlag: Sendable {
 package struct CommandForm: Sendable {
     /// "snapshot restore FILE".
     package let usage: String
+    /// A few words for the list of commands.
+    package let purpose: String
     let summary: String
     /// How many words it takes that are no flags.
     let fileCount: Int
@@ -39,15 +42,21 @@ package struct CommandForm: Sendable {
     let shared: [String]
 
     package init(
-        usage: String, summary: String, fileCount: Int, takesMoreFiles: Bool = false,
-        flags: [CommandFlag], shared: [String]
+        usage: String, purpose: String, summary: String, fileCount: Int,
+        takesMoreFiles: Bool = false, flags: [CommandFlag], shared: [String]
     ) {
         self.usage = usage
+        self.purpose = purpose
         self.summary = summary
         self.fileCount = fileCount
         self.takesMoreFiles = takesMoreFiles
         self.flags = flags
         self.shared = shared
+    }
+
+    /// The words that call the command.
+    var name: String {
+        usage.split(separator: " ").prefix { $0.first?.isLowercase == true }.joined(separator: " ")
     }
 
     /// The flags that say which cluster a new store is of.
@@ -57,7 +66,7 @@ package struct CommandForm: Sendable {
     ]
 
     /// The text of `--help`.
-    var help: String {
+    package var help: String {
         var lines = ["usage: martlet \(usage) [flags]", "", summary, "", "flags:"]
         for flag in flags {
             let value = flag.isBoolean ? "" : " VALUE"
@@ -67,8 +76,9 @@ package struct CommandForm: Sendable {
         }
         if !shared.isEmpty {
             lines.append("")
-            lines.append(
-                "the same as for the server: " + shared.map { "--\($0)" }.joined(separator: " "))
+            let names = shared.map { "--\($0)" }.joined(separator: " ")
+            let isAll = shared.count == FlagTable.all.count
+            lines.append("the same as for the server: \(isAll ? "all of its flags" : names)")
         }
         return lines.joined(separator: "\n")
     }
@@ -80,7 +90,8 @@ package struct CommandFlags {
     let wantsHelp: Bool
     private let form: CommandForm
     private var texts: [String: String] = [:]
-    private var sharedArguments: [String] = []
+    /// The flags of the server that were given, each as --name=value.
+    package private(set) var sharedArguments: [String] = []
 
     init(_ arguments: [String], form: CommandForm) throws(OfflineError) {
         self.form = form
@@ -99,14 +110,18 @@ package struct CommandFlags {
             }
             let own = form.flags.first { $0.name == name || $0.short == name }
             let full = own?.name ?? name
-            let isShared = form.shared.contains(full)
+            let server = own == nil ? FlagTable.flag(named: name) : nil
+            let isShared = server.map { form.shared.contains($0.name) } ?? false
             guard own != nil || isShared else {
-                throw .usage("unknown flag --\(name); see martlet \(form.usage) --help")
+                throw .usage("unknown flag --\(name); see martlet \(form.name) --help")
             }
             let text: String
             if let given {
                 text = given
             } else if own?.isBoolean == true {
+                text = "true"
+            } else if server?.value.isBoolean == true, rest.first.flatMap(FlagValue.boolean) == nil
+            {
                 text = "true"
             } else {
                 guard let next = rest.popFirst() else { throw .usage("--\(name) needs a value") }
@@ -182,20 +197,25 @@ package struct CommandFlags {
         return value
     }
 
-    /// The server's settings as far as the command shares them; files have no say, and variables only these.
-    package func configuration(
-        environment: [String: String] = [:]
-    ) throws(OfflineError) -> Configuration {
+    /// The server's settings as far as the command shares them: by its flags, or else by the server's variables.
+    ///
+    /// Says which variables it uses, because they decide which files are changed.
+    /// - Returns: also the names of the settings that were given in either way.
+    func settings() throws(OfflineError) -> (configuration: Configuration, given: [String]) {
         do throws(ConfigurationError) {
-            guard
-                case .run(let configuration, _) = try Configuration.load(
-                    arguments: sharedArguments, environment: environment, opensPorts: false)
-            else { preconditionFailure("no command shares --version or --help") }
-            return configuration
+            let (configuration, inherited) = try Configuration.load(
+                shared: sharedArguments, environment: ProcessArguments.environment,
+                only: form.shared)
+            let labels = form.shared.compactMap { inherited[$0] }
+            if !labels.isEmpty { Console.warn("martlet: using \(labels.joined(separator: ", "))") }
+            return (configuration, form.shared.filter { isGiven($0) || inherited[$0] != nil })
         } catch {
             throw .usage("\(error)")
         }
     }
+
+    /// The same without the names.
+    func configuration() throws(OfflineError) -> Configuration { try settings().configuration }
 
     /// What --bump-revision and --mark-compacted ask for.
     func bump() throws(OfflineError) -> RevisionBump {

@@ -67,7 +67,7 @@ extension OutputRow.Value {
     fileprivate var text: String {
         switch self {
         case .number(let value): "\(value)"
-        case .size(let bytes): Self.readable(bytes)
+        case .size(let bytes): readableSize(bytes)
         case .hash(let value): String(value, radix: 16)
         case .text(let text): text
         }
@@ -82,20 +82,20 @@ extension OutputRow.Value {
             "\"\(text.filter { $0 != "\"" && $0 != "\\" && !$0.isNewline })\""
         }
     }
+}
 
-    /// A size in powers of 1000, with one decimal below ten: "20 kB", "2.1 MB".
-    static func readable(_ bytes: UInt64) -> String {
-        var value = Double(bytes)
-        var unit = 0
-        let units = ["B", "kB", "MB", "GB", "TB"]
-        while value >= 1000, unit < units.count - 1 {
-            value /= 1000
-            unit += 1
-        }
-        guard unit > 0, value < 10 else { return "\(Int(value.rounded())) \(units[unit])" }
-        let tenths = Int((value * 10).rounded())
-        return "\(tenths / 10).\(tenths % 10) \(units[unit])"
+/// A size in powers of 1000, with one decimal below ten: "20 kB", "2.1 MB".
+package func readableSize(_ bytes: UInt64) -> String {
+    var value = Double(bytes)
+    var unit = 0
+    let units = ["B", "kB", "MB", "GB", "TB"]
+    while value >= 1000, unit < units.count - 1 {
+        value /= 1000
+        unit += 1
     }
+    guard unit > 0, value < 10 else { return "\(Int(value.rounded())) \(units[unit])" }
+    let tenths = Int((value * 10).rounded())
+    return "\(tenths / 10).\(tenths % 10) \(units[unit])"
 }
 
 /// Writes lines to standard output or standard error.

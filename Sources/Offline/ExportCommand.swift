@@ -11,6 +11,7 @@ package enum ExportCommand {
         words: ["export"],
         form: CommandForm(
             usage: "export SOURCE... --output FILE",
+            purpose: "write a snapshot for etcd",
             summary: """
                 Writes an etcd snapshot, which "etcdutl snapshot restore FILE" turns into a data directory.
                 SOURCE is the data directory of a stopped member, or a scheduled backup. For a running member,

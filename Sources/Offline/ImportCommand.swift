@@ -10,6 +10,7 @@ package enum ImportCommand {
         words: ["import"],
         form: CommandForm(
             usage: "import SOURCE...",
+            purpose: "create a data directory from the data of etcd or kine",
             summary: """
                 Creates the data directory of a new cluster from the data of etcd 3.4 to 3.7. SOURCE is a snapshot
                 (optionally gzipped), a db file, or the data directory of the member that was stopped last. For a

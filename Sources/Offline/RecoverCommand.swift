@@ -13,6 +13,7 @@ package enum RecoverCommand {
         words: ["recover"],
         form: CommandForm(
             usage: "recover",
+            purpose: "recover from the permanent loss of a quorum",
             summary: """
                 Recovers from permanent quorum loss: turns the data directory of a surviving member into a new
                 single-node cluster with all of that member's data. Members of the old cluster can no longer
@@ -31,7 +32,7 @@ package enum RecoverCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
-        let configuration = try flags.configuration()
+        let (configuration, given) = try flags.settings()
         let bump = try flags.bump()
         let isDry = try flags.boolean("dry-run")
         var isConfirmed = try flags.boolean("yes")
@@ -47,8 +48,8 @@ package enum RecoverCommand {
         }
         let recovery = try Recovery(
             StoppedStore(path, writes: !isDry, logFolder: configuration.logFolder),
-            name: flags.isGiven("name") ? configuration.name : nil,
-            peerURLs: flags.isGiven("initial-advertise-peer-urls")
+            name: given.contains("name") ? configuration.name : nil,
+            peerURLs: given.contains("initial-advertise-peer-urls")
                 ? configuration.initialAdvertisePeerURLs.map(\.description) : nil)
         if recovery.isInterrupted, !isDry {
             Console.say("an earlier recovery was interrupted: finishing it")

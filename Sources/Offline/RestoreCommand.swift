@@ -14,6 +14,7 @@ package enum RestoreCommand {
         words: ["snapshot", "restore"],
         form: CommandForm(
             usage: "snapshot restore FILE",
+            purpose: "create a new cluster from a snapshot or backup",
             summary: """
                 Creates the data directory of a new cluster from a snapshot. FILE is the output of "etcdctl snapshot
                 save" (from Martlet or etcd 3.4 to 3.7) or "martlet snapshot save", or a scheduled backup, and may

@@ -8,6 +8,7 @@ package enum SnapshotStatusCommand {
         words: ["snapshot", "status"],
         form: CommandForm(
             usage: "snapshot status FILE",
+            purpose: "describe and verify a snapshot",
             summary: """
                 Shows the checksum, revision, live keys, size and version of a Martlet or etcd snapshot.
                 Verifies the whole file: its pages, their order, and the trailing checksum if there is one.

@@ -135,4 +135,7 @@ extension Query {
 
     /// Whether a text ends where a statement does, and not within a name, a text or a comment.
     package static func isWhole(_ sql: String) -> Bool { sqlite3_complete(sql + ";") != 0 }
+
+    /// Whether a text ends with the semicolon of a statement.
+    package static func isComplete(_ sql: String) -> Bool { sqlite3_complete(sql) != 0 }
 }

@@ -33,6 +33,11 @@ struct GivenSettings {
         return text(flag)
     }
 
+    /// Drops all settings but those of these flags.
+    mutating func keep(only names: [String]) {
+        byName = byName.filter { names.contains($0.key) }
+    }
+
     /// Takes over one setting; `name` may be a former name.
     mutating func give(_ flag: Flag, as name: String, text: String, label: String) {
         byName[flag.name] = Setting(text: text, label: label)
@@ -89,6 +94,39 @@ extension Configuration {
         try configuration.apply(FlagTable.all, &given)
         try configuration.complete(with: &given, opensPorts: opensPorts)
         return .run(configuration, warnings: given.warnings)
+    }
+
+    /// Reads the settings that a command shares with the server.
+    ///
+    /// Unlike for the server, a flag also overrides the configuration file.
+    /// - Parameter names: the flags whose variables or keys count; nil for all.
+    /// - Returns: also the label of each of these flags that a variable or key has set, by the flag's name.
+    package static func load(
+        shared arguments: [String], environment: [String: String], only names: [String]?
+    ) throws(ConfigurationError) -> (Configuration, inherited: [String: String]) {
+        let flags = try CommandLineFlags(arguments) { FlagTable.flag(named: $0) }
+        let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
+        var given = GivenSettings()
+        if let path = variables["ETCD_CONFIG_FILE"] {
+            try give(fileAt: path, ConfigurationFile.read, to: &given)
+        } else {
+            give(variables, try CommandLineFlags([]) { _ in nil }, to: &given)
+        }
+        var kept = (names ?? FlagTable.all.map(\.name)).filter { flags.text(of: $0) == nil }
+        // The WAL of the configured member does not belong to a copy of its data directory.
+        if let directory = flags.text(of: "data-dir"), let own = given.setting("data-dir"),
+            directory != own.text
+        {
+            kept.removeAll { $0 == "wal-dir" }
+        }
+        given.keep(only: kept)
+        var inherited: [String: String] = [:]
+        for name in kept { inherited[name] = given.setting(name)?.label }
+        give([:], flags, to: &given)
+        var configuration = Configuration()
+        try configuration.apply(FlagTable.all, &given)
+        try configuration.complete(with: &given, opensPorts: false)
+        return (configuration, inherited)
     }
 
     private static func wantsVersion(_ text: String) throws(ConfigurationError) -> Bool {

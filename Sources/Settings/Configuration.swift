@@ -118,6 +118,8 @@ package struct Configuration: Sendable, Equatable {
     package var hostWhitelist: [String] = []
     package var enableGRPCGateway = true
     package var enableV2 = false
+    /// Whether anybody may read the status page, and the report behind it.
+    package var servesStatusPage = true
     package var metricsLevel = MetricsLevel.basic
 
     // Logs.
@@ -137,6 +139,8 @@ package struct Configuration: Sendable, Equatable {
     package var authToken = AuthTokenSetting.simple
     package var bcryptCost = 0
     package var authTokenTTLSeconds = 0
+    /// Whether Status and MemberList need no user.
+    package var allowsAnonymousStatus = false
 
     /// What k8s-dqlite was told, if this is a start in its place.
     package internal(set) var k8sDqlite = K8sDqliteSettings()

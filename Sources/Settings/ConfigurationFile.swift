@@ -105,7 +105,7 @@ package struct ConfigurationFile {
     }
 
     /// Reads the text of a whole file of at most ``bytesMax`` bytes.
-    static func read(_ path: String) throws(ConfigurationError) -> String {
+    package static func read(_ path: String) throws(ConfigurationError) -> String {
         guard let text = decoded(try readBytes(path)) else {
             throw .file(path: path, problem: "neither UTF-8 text nor UTF-16 with a byte-order mark")
         }

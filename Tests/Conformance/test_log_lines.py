@@ -30,8 +30,8 @@ def output(*words: str) -> str:
 
 def test_bootstrap_is_listed_and_found_is_its_alias() -> None:
     listing = output("--help")
-    assert "martlet bootstrap --members" in listing
-    assert "martlet found --members" not in listing
+    assert "martlet bootstrap [--members" in listing
+    assert "martlet found" not in listing
     own = output("bootstrap", "--help")
     assert '"martlet found" is an alias' in own
     assert output("found", "--help") == own

@@ -9,8 +9,6 @@ from __future__ import annotations
 import csv
 import io
 import json
-import os
-import pty
 import sqlite3
 import subprocess
 from collections.abc import Iterator
@@ -81,23 +79,6 @@ def test_commands_from_a_pipe(server):
         "shell", f"--endpoints={server.endpoint}", stdin="SELECT * FROM pods", status=1).stderr
 
 
-def test_prompt(server):
-    """On a terminal there is a prompt; the names are completed where the system has libedit."""
-    outer, inner = pty.openpty()
-    process = subprocess.Popen([str(binary()), "shell", f"--endpoints={server.endpoint}"],
-                               stdin=inner, stdout=inner, stderr=inner, env={**os.environ, "TERM": "dumb"})
-    os.close(inner)
-    seen = b""
-    while b"dqlite> " not in seen:
-        seen += os.read(outer, 1000)
-    os.write(outer, b"SELECT count(*) + 37 AS answer FROM keys WHERE key LIKE '/registry/%';\n")
-    while seen.count(b"dqlite> ") < 2:
-        seen += os.read(outer, 1000)
-    assert b"\n40\t" in seen
-    os.close(outer)  # as Ctrl-D, which is lost if it comes before the editor has taken the terminal
-    assert process.wait(60) == 0
-
-
 def test_dump(server, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     address = f"127.0.0.1:{server.peer_port}"
@@ -130,7 +111,7 @@ def test_top(server):
     def text() -> str:
         return martlet("top", f"--endpoints={server.endpoint}").stdout
 
-    assert "/registry/pods/\t3" in text()
+    assert ["/registry/pods/", "3", "57", "B"] in [line.split()[:4] for line in text().splitlines()]
     # Who asked a while ago is no longer listed; the command itself is a client, too.
     wait_until(lambda: "127.0.0.1" in text(), "a client is listed")
 

@@ -5,14 +5,16 @@
 #   tools.sh --etcd    also the etcd 3.4 and 3.5 servers and etcdutl 3.5: for the tests of import and
 #                      export, and for those that validate themselves on etcd (ETCD_BIN)
 #   tools.sh --patroni also Patroni and PostgreSQL of this machine's own suite: for test_patroni.py
+#   tools.sh --browser also Chromium of this machine's own suite: for test_status_page.py
 # Binaries come from Debian packages (3.4: bookworm, 3.5: trixie), Python packages from PyPI; the
 # machine's apt configuration is not touched. MARTLET_TOOLS names the place, default below.
 set -euo pipefail
 HERE=$(cd "$(dirname "$0")" && pwd)
 TOOLS=${MARTLET_TOOLS:-$HOME/.cache/martlet-tools}
-WITH_ETCD=0 WITH_PATRONI=0
+WITH_ETCD=0 WITH_PATRONI=0 WITH_BROWSER=0
 case ${1:-} in
-  '') ;; --etcd) WITH_ETCD=1 ;; --patroni) WITH_PATRONI=1 ;; *) sed -n '2,8p' "$0" >&2; exit 2 ;;
+  '') ;; --etcd) WITH_ETCD=1 ;; --patroni) WITH_PATRONI=1 ;; --browser) WITH_BROWSER=1 ;;
+  *) sed -n '2,9p' "$0" >&2; exit 2 ;;
 esac
 mkdir -p "$TOOLS/bin"
 TOOLS=$(cd "$TOOLS" && pwd)
@@ -29,6 +31,7 @@ for pair in ip:iproute2 h2load:nghttp2-client curl:curl sqlite3:sqlite3 openssl:
   command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
 done
 python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)
+[ $WITH_BROWSER = 0 ] || command -v chromium >/dev/null || missing+=(chromium fonts-dejavu-core)
 if [ $WITH_PATRONI = 1 ]; then
   command -v patroni >/dev/null || missing+=(patroni)
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)

@@ -105,6 +105,10 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
     package var isCurrent = false
     /// The number of its first pod, plus one; 0 from whoever does not know it.
     package var podsStart: Int64 = 0
+    /// A member to remove instead, because it is down and the size is about to shrink; 0 for none.
+    ///
+    /// The response is then that of MemberRemove. Older releases ignore this field.
+    package var removedID: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -115,6 +119,7 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
         try fields.field(3, &statefulSet)
         try fields.field(4, &isCurrent)
         try fields.field(5, &podsStart)
+        try fields.field(6, &removedID)
     }
 }
 

@@ -59,6 +59,7 @@ extension Method {
             AccessRule(need: .root, place: .onExecution)
         case .alarm: AccessRule(need: .alarm, place: .onExecution)
         case .status: AccessRule(need: .user, place: .onArrivalAndReading)
+        case .report: AccessRule(need: .user, place: .onArrival)
         case .hash, .hashKV, .snapshot, .query: AccessRule(need: .root, place: .onArrivalAndReading)
         case .defragment, .moveLeader, .downgrade: AccessRule(need: .root, place: .onArrival)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,

@@ -96,7 +96,11 @@ package enum BootstrapStep: Equatable, Sendable {
     /// - Parameters:
     ///   - answers: one of each place; nil if there was none.
     ///   - token: `--initial-cluster-token`.
-    package init(_ answers: [(place: String, answer: ParticipantResponse?)], token: String) {
+    ///   - faults: why there was no answer, by place.
+    package init(
+        _ answers: [(place: String, answer: ParticipantResponse?)], token: String,
+        faults: [String: String] = [:]
+    ) {
         let known = answers.compactMap(\.answer)
         if let running = known.first(where: { $0.state == .running }) {
             // Those that wait will join it by themselves.
@@ -122,7 +126,8 @@ package enum BootstrapStep: Equatable, Sendable {
         }
         let silent = answers.filter { $0.answer == nil }.map(\.place)
         guard silent.isEmpty else {
-            self = .wait("no response from \(silent.joined(separator: ", "))")
+            self = .wait(
+                silent.map { faults[$0] ?? "no response from \($0)" }.joined(separator: "; "))
             return
         }
         for (place, answer) in known.enumerated() {

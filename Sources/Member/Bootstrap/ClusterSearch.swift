@@ -79,12 +79,16 @@ package struct ClusterSearch: Sendable {
     }
 
     /// Takes what was found at the places that the settings lead to; nil where nobody answers.
-    package mutating func look(at found: [(place: String, seat: ParticipantResponse?)]) -> Sight {
+    ///
+    /// - Parameter faults: why there was no response, by place.
+    package mutating func look(
+        at found: [(place: String, seat: ParticipantResponse?)], faults: [String: String] = [:]
+    ) -> Sight {
         var sight = Sight()
         var others: [ParticipantResponse] = []
         for (index, (place, answer)) in found.enumerated() {
             guard let answer else {
-                sight.reasons.append("\(place) does not respond")
+                sight.reasons.append(faults[place] ?? "\(place) does not respond")
                 continue
             }
             let isOther = answer.seat != seat.number || answer.state == .running
@@ -132,7 +136,7 @@ package struct ClusterSearch: Sendable {
             guard case .message(let bytes) = outcome else {
                 let reason = outcome.refusal ?? ""
                 let isFull = reason == EtcdError.notCapable.rawValue
-                self = isFull ? .full : .refused("\(member.name): \(reason)")
+                self = isFull ? .full : .refused(member.refusal(reason))
                 return
             }
             guard let response = MemberAddResponse(valid: bytes) else {
@@ -152,5 +156,15 @@ package struct ClusterSearch: Sendable {
     package mutating func end() -> DataDirectory {
         hasJoined = true
         return directory
+    }
+}
+
+extension ParticipantResponse {
+    /// Why this member did not get a request through the log, given the error that it or its connection gave.
+    package func refusal(_ reason: String) -> String {
+        guard hasNoLeader else { return "\(name): \(reason)" }
+        return
+            "\(name) has data but no quorum: start the other members on their data, or, if a majority is lost, "
+            + "run \"martlet recover\" on \(name)"
     }
 }

@@ -24,6 +24,9 @@ package enum PeerFrame: UInt8 {
     /// The version of the protocol from which channel forward takes `compressedRequests`.
     package static let forwardTakesCompressed: UInt16 = 7
 
+    /// The version of the protocol from which channel log takes `reportRequest`.
+    package static let logTakesReports: UInt16 = 8
+
     /// The newest format that a member with a version of the protocol can read.
     package static func newestFormat(ofVersion version: UInt16) -> StoreFormat {
         version >= 7 ? .encodedValues : .plain
@@ -70,4 +73,7 @@ package enum PeerFrame: UInt8 {
     case declareQuestion = 22
     /// Channel forward: the payload of `requests` as a `CompressedBlock`.
     case compressedRequests = 23
+    /// Channel log: asks for a `MemberReport`, which comes back as `report`.
+    case reportRequest = 24
+    case report = 25
 }

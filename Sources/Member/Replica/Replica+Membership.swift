@@ -75,6 +75,7 @@ extension Replica {
         }
         if memberBook.hasMoved(in: rows) { try saveCommit() }
         let isRemoved = memberBook.take(rows, removed: removed, declared: declared)
+        status.desiredSize = declared.count
         output.report(.membersChanged(rows, removed: removed))
         if isRemoved { output.report(.removed) }
     }

@@ -35,6 +35,7 @@ package final class SharedStatus: Sendable {
     private let atomicPending = Atomic<Int>(0)
     private let atomicFailed = Atomic<Int>(0)
     private let atomicLeases = Atomic<Int>(0)
+    private let atomicDesiredSize = Atomic<Int>(0)
     private let atomicAlarms = Atomic<UInt8>(0)
     private let atomicAuthMark = Atomic<UInt64>(0)
     private let atomicPages = Atomic<UInt64>(0)
@@ -178,7 +179,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// Whether this member's disk has no space for what grows the store.
-    var isDiskFull: Bool {
+    package var isDiskFull: Bool {
         get { atomicDiskFull.load(ordering: .relaxed) }
         set { atomicDiskFull.store(newValue, ordering: .relaxed) }
     }
@@ -313,6 +314,12 @@ package final class SharedStatus: Sendable {
     var leases: Int {
         get { atomicLeases.load(ordering: .relaxed) }
         set { atomicLeases.store(newValue, ordering: .relaxed) }
+    }
+
+    /// The desired cluster size; 0 if none is set.
+    package var desiredSize: Int {
+        get { atomicDesiredSize.load(ordering: .relaxed) }
+        set { atomicDesiredSize.store(newValue, ordering: .relaxed) }
     }
 
     /// Which kinds of alarm are raised, one bit each.

@@ -10,6 +10,7 @@ package enum DowngradeCommand {
         words: ["downgrade"],
         form: CommandForm(
             usage: "downgrade",
+            purpose: "prepare a data directory for 0.5.0 or older",
             summary: """
                 Moves the store of a stopped member from DATA/member/martlet back to DATA, where releases with
                 layout 1 look for it. No data is lost. If the command is interrupted, run it again. The next

@@ -85,7 +85,7 @@ enum AuditSubject {
             .roleRevokePermission:
             try account(method, message, &json)
         // Nothing in particular.
-        case .leaseLeases, .memberList, .status, .defragment, .hash, .snapshot, .downgrade,
+        case .report, .leaseLeases, .memberList, .status, .defragment, .hash, .snapshot, .downgrade,
             .authEnable, .authDisable, .authStatus, .userList, .roleList, .healthCheck,
             .healthWatch, .healthList:
             break

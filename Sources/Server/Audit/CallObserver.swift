@@ -6,6 +6,7 @@ internal import Calls
 internal import Etcd
 internal import Logging
 internal import Machine
+internal import Member
 internal import Services
 
 /// What all loops' observers have in common.
@@ -16,6 +17,8 @@ struct ObserverSettings: Sendable {
     var logger: Logger
     /// Logins with a wrong name or password.
     var failedLogins: Counter
+    /// Names the flag that allows Status and MemberList without a login.
+    var anonymousStatus: RateLimitedWarning?
 }
 
 /// Watches the calls of one event loop; confined to it.
@@ -59,6 +62,17 @@ final class CallObserver {
     /// The call's end is decided.
     func finished(_ call: any ClientCall, _ method: Method, _ code: GRPCCode, now: Int64) {
         let nanoseconds = max(0, now - call.began)
+        if method == .status || method == .memberList,
+            call.finalStatus == EtcdError.userNameEmpty.status
+        {
+            settings.anonymousStatus?.log(
+                """
+                refused a Status or MemberList request without a login. If the client cannot log in first, as with \
+                RabbitMQ and Patroni, set --martlet-anonymous-status
+                """,
+                ["remote": "\(call.remoteAddress)"], at: Tick(milliseconds: UInt64(now / 1_000_000))
+            )
+        }
         if let audit = settings.audit, method != .healthCheck, method != .healthList {
             var record = record(of: call, method)
             record.subject = AuditSubject.fields(of: method, call.lastMessage)
@@ -73,7 +87,8 @@ final class CallObserver {
             record.error = call.finalStatus?.message ?? ""
             audit.write(record.line(at: .now()))
         }
-        if method.kind == .unary, settings.slowNanoseconds > 0,
+        // A report waits for unresponsive peers, which it names itself.
+        if method.kind == .unary, method != .report, settings.slowNanoseconds > 0,
             nanoseconds > settings.slowNanoseconds
         {
             reportSlow(call, method, code, nanoseconds, now: now)

@@ -119,7 +119,7 @@ extension BackupSettings {
     func copies(_ metrics: BackupMetrics, _ logger: Logger) throws(NodeError) -> BackupCopies? {
         guard let place = bucket else { return nil }
         do throws(ConfigurationError) {
-            var bucket = S3Bucket(place, try BucketAccess(environment()))
+            var bucket = S3Bucket(place, try BucketAccess(ProcessArguments.environment))
             bucket.bytesPerSecond = bytesPerSecond
             return BackupCopies(to: bucket, from: directory, metrics: metrics, logger: logger)
         } catch {

@@ -128,8 +128,11 @@ final class AutomaticJoin: Sendable {
         let places = configuration.martletMembers.places(
             like: configuration.initialAdvertisePeerURLs.first, names: SystemNames(),
             faults: &reasons)
-        let found = places.map { (place: "\($0)", seat: questions.seat(at: $0)) }
-        let (sight, request) = search.withLock { ($0.look(at: found), $0.request) }
+        var faults: [String: String] = [:]
+        let found = places.map { place in
+            (place: "\(place)", seat: questions.seat(at: place) { faults["\(place)"] = $0 })
+        }
+        let (sight, request) = search.withLock { ($0.look(at: found, faults: faults), $0.request) }
         reasons += sight.reasons
         for index in sight.running {
             guard let member = found[index].seat else { continue }

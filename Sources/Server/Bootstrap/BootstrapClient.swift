@@ -37,8 +37,11 @@ struct BootstrapClient {
     }
 
     /// The same at one address of a host; nil for any.
+    ///
+    /// - Parameter failed: told why there is no answer, with the URL.
     func ask(
-        _ url: EndpointURL, at address: String?, _ kind: PeerFrame, _ bytes: [UInt8]
+        _ url: EndpointURL, at address: String?, _ kind: PeerFrame, _ bytes: [UInt8],
+        failed: (String) -> Void = { _ in }
     ) -> [UInt8]? {
         guard !stopping.wasGiven else { return nil }
         let loop = group.next()
@@ -63,6 +66,7 @@ struct BootstrapClient {
             logger.log(
                 level: failureLevel, "failed to query a member about the cluster",
                 metadata: ["url": "\(url)", "reason": "\(error)"])
+            failed(explain(error, at: url, address: address))
             switch error as? PeerError {
             case .handshake, .distrusted: notGreeted(url)
             case nil: if !question.wasGreeted, !stopping.wasGiven { notGreeted(url) }

@@ -26,6 +26,8 @@ final class InitialMemberCheck: @unchecked Sendable {
     private var noted: BootstrapError?
     /// Where the member that was asked last still runs etcd; belongs to the thread.
     private var etcdURL: EndpointURL?
+    /// Why members could not be asked in this round; belongs to the thread.
+    private var faults: [String] = []
     private var thread: SystemThread?
 
     /// The pause after a round: short while initial members start together, long once somebody has to come first.
@@ -76,6 +78,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         var reported = began
         while true {
             var answers: [BootstrapVerdict] = []
+            faults = []
             for other in others {
                 let answer = ask(other)
                 if let refusal = BootstrapError(answer, to: stored.identity.memberID) {
@@ -102,17 +105,21 @@ final class InitialMemberCheck: @unchecked Sendable {
             )
         }
         let agreeing = answers.count { $0 == .agrees }
+        let reason = Logger.MetadataValue.string(faults.joined(separator: "; "))
         guard !needsAll else {
             return logger.warning(
                 """
                 waiting for the other initial members: all of them must be running; if any was restarted in the \
                 meantime, run "martlet bootstrap" again
                 """,
-                metadata: ["found": "\(agreeing)", "needed": "\(answers.count)"])
+                metadata: ["found": "\(agreeing)", "needed": "\(answers.count)", "reason": reason])
         }
         logger.warning(
             "waiting for the other initial members: a quorum of them must also be running without data",
-            metadata: ["found": "\(agreeing)", "needed": "\(stored.initialMembers.count / 2)"])
+            metadata: [
+                "found": "\(agreeing)", "needed": "\(stored.initialMembers.count / 2)",
+                "reason": reason,
+            ])
     }
 
     private func ask(_ other: MemberRow) -> BootstrapVerdict {
@@ -125,7 +132,8 @@ final class InitialMemberCheck: @unchecked Sendable {
         etcdURL = nil
         for text in other.peerURLs {
             guard let url = EndpointURL(valid: text),
-                let bytes = client.ask(url, .bootstrapQuestion, question),
+                let bytes = client.ask(
+                    url, at: nil, .bootstrapQuestion, question, failed: { faults.append($0) }),
                 let response = BootstrapResponse(valid: bytes)
             else { continue }
             let answer = BootstrapVerdict(response, to: own)

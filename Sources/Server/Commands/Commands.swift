@@ -4,33 +4,53 @@
 internal import Offline
 
 extension Command {
+    /// In the order of `--help`.
     static let all =
         [
+            StatusCommand.command, TopCommand.command, ShellCommand.command,
+        ] + MembersCommand.all + [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command,
-            ImportCommand.command, ExportCommand.command, RecoverCommand.command,
+            RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,
-            ShellCommand.command, TopCommand.command,
-        ] + MembersCommand.all
+        ]
 
-    /// The lines of `--help` that name the commands.
-    static let summary =
-        "Commands (each has its own --help):\n"
-        + all.map { "  martlet \($0.form.usage)" }.joined(separator: "\n")
+    /// The lines of `--help` that name some commands.
+    static func summary(of commands: [Command]) -> String {
+        let rows = commands.map { ["  martlet \($0.form.usage)", $0.form.purpose] }
+        return (["Commands (each has its own --help):"] + TextTable.lines(rows)).joined(
+            separator: "\n")
+    }
 
-    /// The command that the arguments begin with; nil if they are the server's flags.
+    /// What a command line asks for.
+    enum Request {
+        case run(Command, arguments: [String])
+        /// A text for standard output.
+        case help(String)
+        /// The server's flags, or what it refuses.
+        case serve([String])
+    }
+
+    /// Reads the first words of a command line.
     ///
-    /// - Throws: `usage` for a first word that is neither a flag nor a command.
-    static func named(
-        by arguments: [String]
-    ) throws(OfflineError) -> (command: Command, rest: [String])? {
-        guard let first = arguments.first, !first.hasPrefix("-") else { return nil }
+    /// - Throws: `usage` for words that are no command.
+    static func request(_ arguments: [String]) throws(OfflineError) -> Request {
+        guard let first = arguments.first, !first.hasPrefix("-") else { return .serve(arguments) }
+        let rest = Array(arguments.dropFirst())
+        if first == "version", rest.isEmpty { return .serve(["--version"]) }
+        if first == "help" {
+            return try request(rest.drop { ["help", "version"].contains($0) } + ["--help"])
+        }
         for command in all where arguments.starts(with: command.words) {
-            return (command, Array(arguments.dropFirst(command.words.count)))
+            return .run(command, arguments: Array(arguments.dropFirst(command.words.count)))
         }
         for command in all where command.aliases.contains(first) {
-            return (command, Array(arguments.dropFirst()))
+            return .run(command, arguments: rest)
         }
-        guard all.contains(where: { $0.words[0] == first }) else { return nil }
-        throw .usage(summary)
+        let group = all.filter { $0.words[0] == first }
+        guard !group.isEmpty else { return .serve(arguments) }
+        guard ["--help", "-help", "-h"].contains(rest.first) else {
+            throw .usage(summary(of: group))
+        }
+        return .help(summary(of: group))
     }
 }

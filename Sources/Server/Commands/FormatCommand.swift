@@ -14,6 +14,7 @@ enum FormatCommand {
         words: ["format"],
         form: CommandForm(
             usage: "format [VERSION]",
+            purpose: "show or change the storage format",
             summary: """
                 Shows the storage format of a running cluster, or changes it without downtime. Format 2 stores
                 large values compressed, and their updates as deltas. It is refused while a member is down, runs

@@ -6,23 +6,37 @@ internal import Settings
 
 /// Writes what `martlet --help` prints.
 enum HelpText {
+    /// The flags that most members need, which are listed first.
+    private static let common = [
+        "name", "data-dir", "listen-client-urls", "advertise-client-urls", "listen-peer-urls",
+        "initial-advertise-peer-urls", "martlet-members", "initial-cluster", "listen-metrics-urls",
+        "auto-compaction-retention", "quota-backend-bytes", "martlet-backup-dir", "config-file",
+    ]
+
     /// The whole text, with a final newline.
     static func full() -> String {
-        var text = """
+        let head = """
             Usage: martlet [flags]
                    martlet COMMAND [flags]
                    martlet --storage-dir DIR [flags]    replace k8s-dqlite; add --help for its flags
 
-            Runs one member of an etcd-compatible cluster. Each flag can also be set as an environment
-            variable (ETCD_DATA_DIR for --data-dir) or as a key in the YAML file given by --config-file.
-            Write flags as --flag value or --flag=value, and booleans as --flag or --flag=false.
+            \(Command.summary(of: Command.all))
+
+            Without a command, runs one member of an etcd-compatible cluster. Each flag can also be set as an
+            environment variable (ETCD_DATA_DIR for --data-dir) or as a key in the YAML file given by
+            --config-file. Write flags as --flag value or --flag=value, and booleans as --flag or --flag=false.
 
             """
-        for group in Flag.Group.allCases {
-            text += "\n\(group.rawValue):\n"
-            for flag in FlagTable.all where flag.group == group { text += entry(flag) }
+        let rest = FlagTable.all.filter { !common.contains($0.name) }
+        var sections = [("Common flags", common.compactMap(FlagTable.flag(named:)))]
+        sections += Flag.Group.allCases.map { group in
+            (group.rawValue, rest.filter { $0.group == group && $0.standing == .implemented })
         }
-        return text + "\n" + Command.summary + "\n"
+        sections.append(
+            ("Flags of etcd without effect", rest.filter { $0.standing != .implemented }))
+        return head
+            + sections.filter { !$0.1.isEmpty }.map { "\n\($0):\n" + $1.map(entry).joined() }
+            .joined()
     }
 
     /// What it prints where it is called as k8s-dqlite.

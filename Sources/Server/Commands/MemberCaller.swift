@@ -18,9 +18,24 @@ struct MemberCaller {
     private let deadline: UInt64
 
     private static let pauseNanoseconds: UInt64 = 500_000_000
+    /// A member that takes longer to say who it is counts as down.
+    private static let probeNanoseconds: UInt64 = 5_000_000_000
 
     init(_ flags: CommandFlags) throws(OfflineError) {
-        configuration = try flags.configuration(environment: environment())
+        let isConfigured = !flags.sharedArguments.isEmpty || LocalMember.inEnvironment != nil
+        do throws(ConfigurationError) {
+            if !isConfigured, let member = LocalMember.find() {
+                configuration = try member.load().configuration
+                member.enter()
+            } else {
+                configuration = try Configuration.load(
+                    shared: flags.sharedArguments, environment: ProcessArguments.environment,
+                    only: nil
+                ).0
+            }
+        } catch {
+            throw .usage("\(error)")
+        }
         let wait = try flags.duration("wait")
         deadline = MonotonicClock.nanoseconds + UInt64(max(0, wait.milliseconds)) * 1_000_000
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
@@ -36,12 +51,17 @@ struct MemberCaller {
     }
 
     /// The member that a word leads to, and the first address at which it answers; nil if nobody does.
+    ///
+    /// - Parameter fault: gets why an address could not be used.
     func answer(
-        of seeds: MemberSeeds, calledBy word: String
+        of seeds: MemberSeeds, calledBy word: String, fault: inout String?
     ) throws(OfflineError) -> (place: MemberSeeds.Place, seat: ParticipantResponse)? {
         var faults: [String] = []
         let places = seeds.places(like: likeness, names: SystemNames(), faults: &faults)
-        let found = places.compactMap { place in questions.seat(at: place).map { (place, $0) } }
+        let found = places.compactMap { place in
+            questions.seat(at: place) { faults.append($0) }.map { (place, $0) }
+        }
+        fault = faults.first
         // A cluster of whoever happened to answer first would serve at once, and the others join it.
         guard Set(found.map(\.1.name)).count <= 1 else {
             throw .refused(
@@ -69,21 +89,68 @@ struct MemberCaller {
     }
 
     /// Asks the members that run, one after the other, for something that goes through the log.
-    func change(_ kind: PeerFrame, _ request: some WireMessage) -> RequestOutcome {
+    ///
+    /// - Parameter urls: where to ask instead of at the configured members.
+    func change(_ kind: PeerFrame, _ request: some WireMessage, at urls: [EndpointURL]? = nil)
+        -> RequestOutcome
+    {
         var reasons: [String] = []
         let own =
             configuration.martletMembers.isEmpty
             ? MemberSeeds(at: configuration.initialAdvertisePeerURLs) : configuration.martletMembers
-        for place in own.places(like: likeness, names: SystemNames(), faults: &reasons) {
-            guard let seat = questions.seat(at: place), seat.state == .running else {
-                reasons.append("no cluster is running at \(place)")
+        let seeds = urls.map(MemberSeeds.init(at:)) ?? own
+        for place in seeds.places(like: likeness, names: SystemNames(), faults: &reasons) {
+            guard let seat = questions.seat(at: place, failed: { reasons.append($0) }) else {
+                continue
+            }
+            guard seat.state == .running else {
+                reasons.append("\(seat.name) has no data, and is waiting for a cluster")
                 continue
             }
             let outcome = questions.change(kind, request, at: place, seat)
             guard let reason = outcome.refusal else { return outcome }
-            reasons.append("\(seat.name): \(reason)")
+            reasons.append(seat.refusal(reason))
         }
         return .refused(reasons.joined(separator: "; "))
+    }
+
+    /// Tells the cluster its desired size, until that succeeds or the time is over.
+    func declare(_ request: DeclareMembersRequest) throws(OfflineError) -> DeclareMembersAnswer {
+        while true {
+            let outcome = change(.declareQuestion, request)
+            guard case .message(let bytes) = outcome else {
+                try pause(.wait(outcome.refusal ?? ""))
+                continue
+            }
+            guard let answer = DeclareMembersAnswer(valid: bytes) else {
+                throw .refused("cannot decode a member's response")
+            }
+            return answer
+        }
+    }
+
+    /// The members now.
+    func members() throws(OfflineError) -> [MemberRow] {
+        // A negative size only asks.
+        try declare(.with { $0.count = -1 }).members.map(MemberRow.init)
+    }
+
+    /// The members that do not respond, have lost their data, or are cut off from the leader.
+    func down(among members: [MemberRow]) -> [UInt64] {
+        let deadline = MonotonicClock.nanoseconds + Self.probeNanoseconds
+        let results = Parallel.map(members, until: deadline) {
+            [questions, likeness] member -> Bool in
+            var faults: [String] = []
+            let seeds = MemberSeeds(at: member.peerURLs.compactMap(EndpointURL.init(valid:)))
+            return seeds.isEmpty
+                || seeds.places(like: likeness, names: SystemNames(), faults: &faults).contains {
+                    place in
+                    questions.seat(at: place) { _ in }.map {
+                        $0.state == .running && !$0.hasNoLeader
+                    } ?? false
+                }
+        }
+        return zip(members, results).filter { $1 != true }.map(\.0.id)
     }
 
     /// Waits before the next attempt, unless time is over.

@@ -1,4 +1,4 @@
-// MembersCommand.swift: the commands for automatic membership: bootstrap, scale, leave.
+// MembersCommand.swift: the commands for automatic membership: bootstrap and leave.
 // Belongs here: their flags, and asking until it is done. Never here: what members answer (BootstrapParticipant.swift,
 // Executor+Joining.swift), how many a StatefulSet is to have (StatefulSet.swift).
 
@@ -12,18 +12,18 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// `martlet bootstrap`, `martlet scale` and `martlet leave`.
+/// `martlet bootstrap` and `martlet leave`, and the flags that they share with `martlet scale`.
 enum MembersCommand {
-    static let all = [bootstrap, scale, leave]
+    static let all = [bootstrap, ScaleCommand.command, leave]
 
     /// Who asks is known as members know each other; variables count too, as a member's own has them.
-    private static let shared = [
+    static let shared = [
         "name", "initial-advertise-peer-urls", "initial-cluster-token", "martlet-members",
         "martlet-join-token-file", "peer-cert-file", "peer-key-file", "peer-client-cert-file",
         "peer-client-key-file", "peer-trusted-ca-file", "peer-auto-tls",
     ]
 
-    private static func wait(_ text: String) -> CommandFlag {
+    static func wait(_ text: String) -> CommandFlag {
         CommandFlag("wait", default: text, "How long to keep retrying.")
     }
 
@@ -32,26 +32,31 @@ enum MembersCommand {
     private static let bootstrap = Command(
         words: ["bootstrap"], aliases: ["found"],
         form: CommandForm(
-            usage: "bootstrap --members=HOST,HOST,HOST",
+            usage: "bootstrap [--members=HOST,...]",
+            purpose: "create a cluster of the waiting members",
             summary: """
                 Bootstraps a cluster with exactly these initial members, which must have been started with
                 --martlet-members and without data. Waits until all of them respond. If they already have a
                 cluster, does nothing (members without data join it), or fails if that cluster has no quorum.
-                Reads the same environment variables as a member, such as ETCD_PEER_CERT_FILE.
+                On a member's machine it needs no flags, because it reads that member's configuration.
                 "martlet found" is an alias of this command.
                 """,
             fileCount: 0,
             flags: [
                 CommandFlag(
                     "members", default: "",
-                    "HOST[:PORT] or peer URL of each initial member, once each."),
+                    "HOST[:PORT] or peer URL of each initial member, once each. Defaults to --martlet-members."
+                ),
                 wait("5m"),
             ], shared: shared),
         run: bootstrapCluster)
 
     private static func bootstrapCluster(_ flags: CommandFlags) throws(OfflineError) {
         let caller = try MemberCaller(flags)
-        let words = MemberSeeds.words(of: flags.text("members"))
+        let words =
+            flags.isGiven("members")
+            ? MemberSeeds.words(of: flags.text("members"))
+            : caller.configuration.martletMembers.words
         guard !words.isEmpty, words.count <= ClusterLimits.membersMax else {
             throw .usage("--members must list the initial members: HOST:PORT,HOST:PORT,HOST:PORT")
         }
@@ -59,12 +64,13 @@ enum MembersCommand {
         var told = ""
         var isBootstrapping = false
         while true {
+            var faults: [String: String] = [:]
             let round = try zip(words, seeds).map { word, seed throws(OfflineError) in
-                (word, try caller.answer(of: seed, calledBy: word))
+                (word, try caller.answer(of: seed, calledBy: word, fault: &faults[word]))
             }
             let step = BootstrapStep(
                 round.map { (place: $0, answer: $1?.seat) },
-                token: caller.configuration.initialClusterToken)
+                token: caller.configuration.initialClusterToken, faults: faults)
             let seats = round.compactMap { $1?.seat }
             switch step {
             case .done:
@@ -98,54 +104,13 @@ enum MembersCommand {
         told = reason
     }
 
-    // MARK: scale
-
-    private static let scale = Command(
-        words: ["scale"],
-        form: CommandForm(
-            usage: "scale N",
-            summary: """
-                Sets the desired cluster size; 0 clears it. Surplus members leave one at a time, starting with
-                the last by name, and new members may join up to that size. Not needed on Kubernetes: see
-                "martlet leave".
-                """,
-            fileCount: 1, flags: [wait("1m")], shared: shared),
-        run: setNumber)
-
-    private static func setNumber(_ flags: CommandFlags) throws(OfflineError) {
-        guard let count = Int64(flags.files[0]),
-            (0...Int64(ClusterLimits.membersMax)).contains(count)
-        else { throw .usage("N must be a number of members, at most \(ClusterLimits.membersMax)") }
-        let answer = try declare(.with { $0.count = count }, by: try MemberCaller(flags))
-        let leaving =
-            answer.beyond.isEmpty ? "" : "; to leave: \(answer.beyond.joined(separator: ", "))"
-        Console.say(
-            "\(answer.members.count) members, desired size \(count == 0 ? "not set" : "\(count)")\(leaving)"
-        )
-    }
-
-    private static func declare(
-        _ request: DeclareMembersRequest, by caller: MemberCaller
-    ) throws(OfflineError) -> DeclareMembersAnswer {
-        while true {
-            let outcome = caller.change(.declareQuestion, request)
-            guard case .message(let bytes) = outcome else {
-                try caller.pause(.wait(outcome.refusal ?? ""))
-                continue
-            }
-            guard let answer = DeclareMembersAnswer(valid: bytes) else {
-                throw .refused("cannot decode a member's response")
-            }
-            return answer
-        }
-    }
-
     // MARK: leave
 
     private static let leave = Command(
         words: ["leave"],
         form: CommandForm(
             usage: "leave --if-beyond",
+            purpose: "leave a StatefulSet that is scaled down",
             summary: """
                 On scale-down, waits until this member has left the cluster; otherwise does nothing. Meant for
                 the preStop hook of a StatefulSet, whose replica count it reads with the pod's service account.
@@ -181,7 +146,7 @@ enum MembersCommand {
         }
         let name = caller.configuration.name
         while true {
-            let answer = try declare(request, by: caller)
+            let answer = try caller.declare(request)
             switch LeavingStep(answer, to: request, of: name) {
             case .done: return
             case .stays(let reason): return Console.warn("martlet: \(name) stays: \(reason)")

@@ -14,6 +14,7 @@ enum SnapshotSaveCommand {
         words: ["snapshot", "save"],
         form: CommandForm(
             usage: "snapshot save FILE",
+            purpose: "save a running member's database",
             summary: """
                 Saves a running member's database as an SQLite file, for "martlet snapshot restore" and sqlite3.
                 Use "etcdctl snapshot save" for a file in etcd's format. The snapshot contains every write that

@@ -2,6 +2,7 @@
 // Belongs here: from paths to keys. Never here: the flags (Settings), signatures (JWTMethod.swift), noticing
 // changed files (JWTKeySource.swift).
 
+internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
@@ -16,6 +17,8 @@ extension AuthSettings {
         tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         bcryptCost = configuration.bcryptCost
         trustsCertificates = configuration.clientCertAuth
+        if configuration.servesStatusPage { anonymousMethods.append(.report) }
+        if configuration.allowsAnonymousStatus { anonymousMethods += [.status, .memberList] }
         switch configuration.authToken {
         case .simple: tokens = .simple
         case .none: tokens = .none

@@ -40,6 +40,9 @@ extension Configuration {
         for text in files.compactMap({ CertificateExpiry.warning(file: $0) }) {
             logger.warning("\(text)")
         }
+        for text in certificateReports().compactMap(\.unfitText) {
+            logger.warning("others will reject this member: \(text)")
+        }
     }
 
     private func make(

@@ -59,6 +59,7 @@ final class Gateway {
             guard let self, let session else { return }
             self.advanceLater(session)
         }
+        call.traffic = calls.traffic
         call.sent = { [calls] in calls.sent(method) }
         call.finished = { [calls, unowned call] code in calls.finished(call, method, code) }
         calls.start(call, method, metadata: metadata)

@@ -29,6 +29,8 @@ final class GatewayCall: ClientCall {
     let route: GatewayRoute
     /// What the service keeps of the call.
     var work = CallWork.none
+    /// Counts the bytes of its messages, as Transport does for gRPC.
+    var traffic: (received: Counter, sent: Counter)?
     /// Called once, with the code the call ended with.
     var finished: ((GRPCCode) -> Void)?
     /// Called for each message of a stream.
@@ -75,11 +77,19 @@ final class GatewayCall: ClientCall {
     var bufferedBytes: Int { stream.bufferedBytes }
 
     /// Counts a message that is handed to the service.
-    func count(received bytes: Int) { receivedBytes += bytes }
+    func count(received bytes: Int) {
+        receivedBytes += bytes
+        traffic?.received.increment(by: UInt64(bytes))
+    }
+
+    private func count(sent bytes: Int) {
+        sentBytes += bytes
+        traffic?.sent.increment(by: UInt64(bytes))
+    }
 
     func send(_ message: consuming [UInt8]) {
         guard isOpen else { return }
-        sentBytes += message.count
+        count(sent: message.count)
         var text: [UInt8] = []
         text.reserveCapacity(message.count * 3 / 2 + 64)
         if !isUnary { text.append(contentsOf: #"{"result":"#.utf8) }
@@ -108,7 +118,7 @@ final class GatewayCall: ClientCall {
 
     func sendPart(_ bytes: consuming [UInt8]) {
         guard isOpen else { return }
-        sentBytes += bytes.count
+        count(sent: bytes.count)
         var text: [UInt8] = []
         do throws(WireError) {
             try parts?.add(bytes, to: &text)

@@ -4,6 +4,7 @@
 
 internal import Calls
 internal import Etcd
+internal import Logging
 internal import Machine
 internal import Member
 internal import Services
@@ -29,6 +30,10 @@ final class Endpoints {
     private let v2: V2Endpoints?
     /// The discovery service; nil where it is not served.
     private let discovery: DiscoveryEndpoints?
+    /// Nil where it is not served.
+    var page: StatusPage?
+    /// Tells operators that somebody asks for API v2 while it is off.
+    var v2Hint: RateLimitedWarning?
     private let metrics: Metrics
     private let corsOrigins: [String]
     /// What each answer carries where pages of all origins may ask.
@@ -147,6 +152,14 @@ final class Endpoints {
         }
         for probe in Probe.allCases where path == probe.path || path.hasPrefix(probe.path + "/") {
             return run(probe, request, respond)
+        }
+        if let page, StatusPage.owns(path) {
+            return getOnly(request, respond) { page.respond(to: path, respond) }
+        }
+        if set == .client, v2 == nil, path == "/v2" || path.hasPrefix("/v2/") {
+            v2Hint?.log(
+                "refused a request to API v2, which is off: set --enable-v2 on all members to serve it",
+                ["remote": "\(request.peer.address)"], at: MonotonicClock.now)
         }
         respond(Endpoints.text(404, "404 page not found\n"))
     }

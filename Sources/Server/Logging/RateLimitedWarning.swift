@@ -8,13 +8,15 @@ internal import Synchronization
 /// Logs warnings of one kind at a limited rate; thread-safe.
 final class RateLimitedWarning: Sendable {
     private let logger: Logger
-    private let rate = Mutex(LineRate(linesMax: 1, intervalNanoseconds: 60_000_000_000))
+    private let rate: Mutex<LineRate>
 
-    init(_ logger: Logger) {
+    /// - Parameter seconds: another interval than a minute.
+    init(_ logger: Logger, seconds: Int64 = 60) {
         self.logger = logger
+        rate = Mutex(LineRate(linesMax: 1, intervalNanoseconds: seconds * 1_000_000_000))
     }
 
-    /// Logs it, unless this minute has had its line; the next one tells how many were left out.
+    /// Logs it, unless this interval has had its line; the next one tells how many were left out.
     func log(_ message: Logger.Message, _ metadata: Logger.Metadata, at now: Tick) {
         let nanoseconds = Int64(now.milliseconds) * 1_000_000
         guard let suppressed = rate.withLock({ $0.admit(at: nanoseconds) }) else { return }

@@ -42,7 +42,8 @@ struct StructuredLogHandler: LogHandler {
         let line = LogLine.encode(
             format, level: event.level, time: now(), message: event.message.description,
             fields: fields)
-        sink.write(line)
+        sink.write(line, level: event.level)
+        if event.level >= .error { sink.noteError(event.message.description) }
     }
 }
 

@@ -55,6 +55,11 @@ final class CallRunner {
         }
     }
 
+    /// The counters of the bytes that clients send and receive.
+    var traffic: (received: Counter, sent: Counter) {
+        (metrics.network.receivedBytes, metrics.network.sentBytes)
+    }
+
     /// A call arrived.
     func start(_ call: any ClientCall, _ method: Method, metadata: CallMetadata) {
         metrics.methods[method.rawValue].started.increment()

@@ -31,6 +31,9 @@ struct ServiceParts: Sendable {
     let corsOrigins: [String]
     let hostWhitelist: [String]
     let servesGateway: Bool
+    let reporter: ClusterReporter
+    let servesStatusPage: Bool
+    let v2Hint: RateLimitedWarning
     /// What the loops share of API v2; nil where it is not served.
     let v2: V2Statistics?
     /// The same of the discovery service.
@@ -42,6 +45,7 @@ final class LoopServices {
     let front: RequestRouter
     let environment: NIOLoopEnvironment
     let calls: CallRunner
+    let page: StatusPage?
     let gateway: Gateway
     let v2: V2Endpoints?
     let discovery: DiscoveryEndpoints?
@@ -58,6 +62,10 @@ final class LoopServices {
             identity: parts.identity, limits: parts.limits, status: parts.status, store: store,
             environment: environment, loop: Int32(index), pages: parts.pages,
             queries: parts.queries)
+        context.reporter = { [reporter = parts.reporter] done in
+            reporter.gather(on: loop) { done(ClusterReport(reports: $0).encoded()) }
+        }
+        page = parts.servesStatusPage ? StatusPage(reporter: parts.reporter, loop: loop) : nil
         let hub = WatchHub(
             identity: parts.identity, status: parts.status, store: store, environment: environment,
             loop: Int32(index), fragmentBytesMax: parts.fragmentBytesMax,
@@ -113,9 +121,7 @@ final class LoopSet: Sendable {
         try HandlerRegistry(
             group: group, methods: [], rpc: { _, _ in NoRPCHandler() },
             http: { [probes] index, _ in ProbeHandler(probes[index]) },
-            report: { event in
-                logger.log(level: event.level, "\(event)")
-            })
+            report: TransportEvent.logging(to: logger))
     }
 
     /// Has the ports for metrics and probes answer with what the services know.
@@ -145,9 +151,7 @@ final class LoopSet: Sendable {
             http: { [self] index, loop in
                 LoopHTTPHandler(endpoints: endpoints(.client, make(parts, index, loop), parts))
             },
-            report: { event in
-                parts.logger.log(level: event.level, "\(event)")
-            })
+            report: TransportEvent.logging(to: parts.logger))
     }
 
     /// Lets go of the services once nobody calls them any more.
@@ -164,13 +168,15 @@ final class LoopSet: Sendable {
     private func endpoints(
         _ set: EndpointSet, _ services: LoopServices, _ parts: ServiceParts
     ) -> Endpoints {
-        Endpoints(
+        let endpoints = Endpoints(
             set: set, front: services.front,
             gateway: set == .client && parts.servesGateway ? services.gateway : nil,
             v2: set == .client ? services.v2 : nil,
             discovery: set == .client ? services.discovery : nil, metrics: parts.metrics,
             corsOrigins: parts.corsOrigins,
             hostWhitelist: parts.hostWhitelist)
+        (endpoints.page, endpoints.v2Hint) = (services.page, parts.v2Hint)
+        return endpoints
     }
 
     private func make(_ parts: ServiceParts, _ index: Int, _ loop: any EventLoop) -> LoopServices {
@@ -182,6 +188,31 @@ final class LoopSet: Sendable {
 }
 
 extension TransportEvent {
+    /// Logs events; of refusals that one host repeats, three in 30 seconds, and the number of the others.
+    fileprivate static func logging(to logger: Logger) -> @Sendable (TransportEvent) -> Void {
+        let repeats = PeerFailures(intervalNanoseconds: 30_000_000_000, reportsMax: 3)
+        return { event in
+            let key = event.refusalKey
+            guard
+                let count = key.map({ repeats.count($0, at: Int64(MonotonicClock.nanoseconds)) })
+                    ?? 1
+            else { return }
+            logger.log(
+                level: event.level, "\(event)",
+                metadata: count > 1 ? ["lines left out": "\(count - 1)"] : nil)
+        }
+    }
+
+    /// What repetitions of a refused connection have in common; nil for other events.
+    private var refusalKey: String? {
+        switch self {
+        case .handshakeFailed(let peer, _), .plainTextOnTLS(let peer), .tlsOnPlainText(let peer):
+            "\(self)".replacing(
+                peer, with: peer.lastIndex(of: ":").map { peer[..<$0] } ?? peer[...])
+        default: nil
+        }
+    }
+
     // What any client can cause by hanging up is no news; what an operator can mend, or must know, is.
     fileprivate var level: Logger.Level {
         switch self {

@@ -15,6 +15,7 @@ final class Metrics: Sendable {
     let server: ServerMetrics
     let network: NetworkMetrics
     let peers = PeerMetrics()
+    let certificates = CertificateMetrics()
     let requests: RequestTimes
     /// Nil where no backups are scheduled: an alert on their age would ring for ever.
     let backup: BackupMetrics?
@@ -49,6 +50,7 @@ final class Metrics: Sendable {
         server = ServerMetrics(&registry)
         network = NetworkMetrics(&registry)
         peers.register(&registry, ownID: identity.memberID)
+        certificates.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil
         v2 = servesV2 ? V2Statistics() : nil
         v2?.register(&registry)

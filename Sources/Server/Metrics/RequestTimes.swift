@@ -49,6 +49,16 @@ struct RequestTimes: Sendable {
         }
     }
 
+    /// All requests since the start.
+    var total: LoadHistory.Total {
+        (byMethod.compactMap { $0 } + [readOnlyTxn]).flatMap {
+            [$0.failures.total, $0.successes.total]
+        }
+        .reduce(into: LoadHistory.Total()) {
+            ($0.count, $0.seconds) = ($0.count + $1.count, $0.seconds + $1.seconds)
+        }
+    }
+
     /// Notes the end of a call.
     ///
     /// - Parameters:

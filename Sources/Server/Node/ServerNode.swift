@@ -63,6 +63,7 @@ final class ServerNode {
     private let queryPool = ComputePool(threads: Query.openMax)
     private lazy var queryWorkers = WorkerLauncher(logger: logger)
     private let activity = Activity()
+    private let observer: MemberObserver
     private let founderCheck: InitialMemberCheck?
     /// Open until the ports for members are, on a member that begins.
     private var earlyPorts: EarlyPeerPorts?
@@ -108,11 +109,13 @@ final class ServerNode {
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
+        observer = MemberObserver(configuration, identity, status, metrics, activity, sink)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
             metrics: metrics.peers, callers: configuration.callersOfMembers,
-            evidence: PeerEvidence(directory, opening, logger, ended), logger: logger,
+            evidence: PeerEvidence(directory, opening, logger, ended), observer: observer,
+            logger: logger,
             removed: ServerNode.removalHandler(membership, ended))
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
@@ -139,7 +142,7 @@ final class ServerNode {
             loop: peerGroup.next())
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
         ServerNode.log(opened, in: directory, logger)
-        bindMetrics(sink: sink)
+        bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)
     }
 
     /// Starts the threads and the ports for members; those for clients follow once there is something to serve.
@@ -166,6 +169,11 @@ final class ServerNode {
             group.next().scheduleRepeatedTask(
                 initialDelay: .seconds(1), delay: .seconds(Activity.intervalSeconds)
             ) { [activity, status] _ in activity.note(status.revision) }
+            let interval = TimeAmount.seconds(LoadHistory.intervalSeconds)
+            group.next().scheduleRepeatedTask(initialDelay: interval, delay: interval) {
+                [observer] _ in
+                observer.sample()
+            }
         case .checkpoints:
             checkpointer.start()
             backups?.start()
@@ -266,6 +274,7 @@ final class ServerNode {
         { event in
             log(event, logger)
             checkpoints.heed(event)
+            peers.heed(event)
             switch event {
             case .becameLeader: metrics.server.leaderChanges.increment()
             case .leaderChanged(_, let leader) where leader != 0:
@@ -343,10 +352,11 @@ final class ServerNode {
         _ configuration: Configuration, _ store: OpenedStore, _ inbox: ReplicaInbox,
         _ backups: BackupScheduler?, _ logger: Logger
     ) -> CheckpointWork {
-        let memory = MemoryPolicy(configuration.memoryBudget, pages: store.pages)
+        let budget = configuration.memoryBudget
+        let memory = MemoryPolicy(budget, pages: store.pages)
         return CheckpointWork(
             pages: store.pages, log: store.log,
-            pace: CheckpointPace(memory: configuration.memoryBudget),
+            pace: CheckpointPace(memory: budget),
             retainedBytes: Int(clamping: configuration.logRetentionBytes), tell: inbox.add
         ) { report in
             if case .looking = report {
@@ -425,47 +435,18 @@ final class ServerNode {
             observer: ObserverSettings(
                 audit: audit,
                 slowNanoseconds: configuration.warningUnaryRequestDuration.nanosecondsClamped,
-                logger: logger, failedLogins: metrics.server.failedLogins),
+                logger: logger, failedLogins: metrics.server.failedLogins,
+                anonymousStatus: RateLimitedWarning(logger, seconds: 3600)),
             fragmentBytesMax: configuration.receiveMessageBytesMax,
             progressMilliseconds: UInt64(
                 max(100, configuration.watchProgressNotifyInterval.milliseconds)),
             corsOrigins: configuration.corsOrigins, hostWhitelist: configuration.hostWhitelist,
             servesGateway: configuration.enableGRPCGateway,
+            reporter: ClusterReporter(observer, peers: peers),
+            servesStatusPage: configuration.servesStatusPage,
+            v2Hint: RateLimitedWarning(logger, seconds: 3600),
             v2: metrics.v2,
             discovery: configuration.enableDiscoveryService ? V2Statistics() : nil)
-    }
-
-    private func bindMetrics(sink: LogSink) {
-        let status = status
-        let ownID = identity.memberID
-        metrics.mvcc.dbTotalBytes.bind { Double(status.totalBytes) }
-        metrics.mvcc.dbInUseBytes.bind { Double(status.bytesInUse) }
-        metrics.mvcc.currentRevision.bind { Double(status.revision) }
-        metrics.mvcc.compactRevision.bind { Double(max(0, status.compactedRevision)) }
-        metrics.server.hasLeader.bind { status.leader == 0 ? 0 : 1 }
-        metrics.server.isLearner.bind { status.isLearner ? 1 : 0 }
-        metrics.server.isLeader.bind { status.leader == ownID ? 1 : 0 }
-        metrics.server.proposalsCommitted.bind { Double(status.committed) }
-        metrics.server.proposalsApplied.bind { Double(status.applied) }
-        metrics.server.proposalsPending.bind { Double(status.pendingProposals) }
-        metrics.server.proposalsFailed.bind { UInt64(status.failedProposals) }
-        metrics.server.showQuota(configuration.quotaBackendBytes)
-        metrics.server.isDamaged.bind { status.isDamaged ? 1 : 0 }
-        metrics.server.authRevision.bind { Double(status.authMark.revision) }
-        metrics.network.droppedLogLines.bind { sink.droppedLines }
-        metrics.network.droppedAuditLines.bind { [audit] in audit?.droppedLines ?? 0 }
-        bindCounts()
-    }
-
-    private func bindCounts() {
-        let counts = status.counts
-        let mailboxes = loops.mailboxes
-        metrics.mvcc.show(counts)
-        metrics.mvcc.pendingEvents.bind {
-            Double(mailboxes.reduce(0) { $0 + $1.eventsWaiting })
-        }
-        metrics.server.readIndexesFailed.bind { UInt64(counts.failedReadIndexes.now) }
-        metrics.server.slowReadIndexes.bind { UInt64(counts.slowReadIndexes.now) }
     }
 }
 

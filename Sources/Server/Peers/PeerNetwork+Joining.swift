@@ -41,6 +41,11 @@ extension PeerNetwork {
             request.isCurrent = false
             let urls = directory.members.flatMap(\.peerURLs)
             guard isAllowed(question, kind, connection, asOneOf: urls) else { return }
+            guard request.removedID == 0 else {
+                let removal = MemberRemoveRequest.with { $0.id = request.removedID }
+                return ask(
+                    .memberRemove(removal), for: connection, byteCount: bytes.count, by: .member)
+            }
             // A leader of a release without this would end the connection, with all that is under way on it.
             guard !inbox.status.hasMemberWithoutV2Users else {
                 return refuse(
@@ -76,5 +81,63 @@ extension PeerNetwork {
         let answer = ForwardedAnswer(
             sequence: 0, index: 0, content: .failure(RPCStatus(.permissionDenied, reason)))
         tell(connection, ForwardedAnswerFields(answer).encoded())
+    }
+
+    /// Answers a question that needed the log.
+    func answer(_ content: RequestOutcome, toNewcomer number: UInt64) {
+        guard let place = newcomers.firstIndex(where: { $0.number == number }) else { return }
+        let fields = ForwardedAnswerFields(
+            ForwardedAnswer(sequence: 0, index: 0, content: content))
+        _ = newcomers.remove(at: place).connection.send(
+            kind: PeerFrame.bootstrapAnswer.rawValue, fields.encoded())
+    }
+
+    var own: Identity {
+        Identity(clusterID: identity.clusterID, memberID: identity.memberID)
+    }
+
+    /// Answers a member that is about to join; nil ends its connection.
+    func tell(_ connection: PeerConnection, _ answer: [UInt8]?) {
+        guard let answer else { return connection.close() }
+        _ = connection.send(kind: PeerFrame.bootstrapAnswer.rawValue, answer)
+    }
+
+    func replace(_ connection: PeerConnection, _ bytes: [UInt8]) throws(WireError) {
+        let request = try MemberReplaceRequest(decoding: bytes)
+        // Who was no member has to prove that he may be one (`joinQuestion`).
+        guard request.oldID != 0 else { return connection.close() }
+        guard !gate.needsSecret else {
+            return refuse(
+                connection, "no join token was presented: start this member with --martlet-members")
+        }
+        // Whoever takes a member's place has to have its certificate.
+        guard directory.isMember(request.oldID, showing: connection.certificate) else {
+            logger.error(
+                "refused to replace a member: the requester has no certificate for that member's peer URL",
+                metadata: ["member": "\(request.oldID.idText)", "address": "\(connection.address)"])
+            return connection.close()
+        }
+        ask(
+            .memberReplace(request, nonce: UInt64.random(in: .min ... .max)), for: connection,
+            byteCount: bytes.count)
+    }
+
+    /// Has the replica answer a member that is about to join.
+    func ask(
+        _ body: ReplicaRequest.Body, for connection: PeerConnection, byteCount: Int,
+        by authority: Authority = .nobody
+    ) {
+        newcomers.removeAll { !$0.connection.isOpen }
+        newcomerCount += 1
+        let number = newcomerCount
+        newcomers.append((number, connection))
+        var question = [
+            ReplicaRequest(
+                origin: .newcomer(number), body: body, byteCount: byteCount, authority: authority)
+        ]
+        inbox.add(&question)
+        if !question.isEmpty {
+            answer(.failure(EtcdError.tooManyRequests.status), toNewcomer: number)
+        }
     }
 }

@@ -6,6 +6,7 @@
 internal import Calls
 internal import Etcd
 internal import Logging
+internal import Machine
 internal import Member
 internal import NIOCore
 internal import NIOPosix
@@ -21,7 +22,7 @@ final class PeerNetwork: @unchecked Sendable {
     // and stops this; the rest never changes.
     let identity: PeerIdentity
     let group: MultiThreadedEventLoopGroup
-    private let loop: any EventLoop
+    let loop: any EventLoop
     let tls: PeerTLS?
     let inbox: ReplicaInbox
     let directory: PeerDirectory
@@ -33,18 +34,19 @@ final class PeerNetwork: @unchecked Sendable {
     let strangers: RateLimitedWarning
     let olderReleases: RateLimitedWarning
     let logger: Logger
-    private var links: [MemberLinks] = []
+    private(set) var links: [MemberLinks] = []
     /// The connections that members made to this one for log and requests.
     private var accepted: [PeerConnection] = []
     /// Members whose question waits for the log; closed ones go with the next question.
-    private var newcomers: [(number: UInt64, connection: PeerConnection)] = []
-    private var newcomerCount: UInt64 = 0
+    var newcomers: [(number: UInt64, connection: PeerConnection)] = []
+    var newcomerCount: UInt64 = 0
     private var isStopping = false
     private var isRemoved = false
     private var listeners: [PeerListener] = []
     private let snapshots: SnapshotExchange
     let evidence: PeerEvidence?
     let metrics: PeerMetrics
+    var reports: ReportExchange
     private var probing: RepeatedTask?
     private let removed: @Sendable () -> Void
 
@@ -57,7 +59,8 @@ final class PeerNetwork: @unchecked Sendable {
         inbox: ReplicaInbox, directory: PeerDirectory, snapshots: SnapshotExchange,
         gate: JoinGate = JoinGate(.closed, seal: []),
         metrics: PeerMetrics, limits: PeerLimits = PeerLimits(),
-        callers: PeerCallers? = nil, evidence: PeerEvidence? = nil, logger: Logger,
+        callers: PeerCallers? = nil, evidence: PeerEvidence? = nil, observer: MemberObserver? = nil,
+        logger: Logger,
         removed: @escaping @Sendable () -> Void
     ) {
         self.identity = identity
@@ -74,6 +77,7 @@ final class PeerNetwork: @unchecked Sendable {
         strangers = RateLimitedWarning(logger)
         olderReleases = RateLimitedWarning(logger)
         self.metrics = metrics
+        reports = ReportExchange(of: identity.memberID, observer: observer)
         self.limits = limits
         self.callers = callers
         self.logger = logger
@@ -289,66 +293,11 @@ final class PeerNetwork: @unchecked Sendable {
         return loop.scheduleRepeatedTask(
             initialDelay: .milliseconds(PeerProbe.intervalMilliseconds / 10), delay: interval
         ) { [weak self] _ in
+            self?.publishView()
             for link in self?.links ?? [] {
                 link.counts.isActive.set(link.log.isConnected ? 1 : 0)
                 _ = link.log.send([(PeerFrame.echo.rawValue, PeerProbe.question())])
             }
-        }
-    }
-
-    // MARK: members that are about to join
-
-    /// Answers a question that needed the log.
-    func answer(_ content: RequestOutcome, toNewcomer number: UInt64) {
-        guard let place = newcomers.firstIndex(where: { $0.number == number }) else { return }
-        let fields = ForwardedAnswerFields(
-            ForwardedAnswer(sequence: 0, index: 0, content: content))
-        _ = newcomers.remove(at: place).connection.send(
-            kind: PeerFrame.bootstrapAnswer.rawValue, fields.encoded())
-    }
-
-    var own: Identity {
-        Identity(clusterID: identity.clusterID, memberID: identity.memberID)
-    }
-
-    /// Answers a member that is about to join; nil ends its connection.
-    func tell(_ connection: PeerConnection, _ answer: [UInt8]?) {
-        guard let answer else { return connection.close() }
-        _ = connection.send(kind: PeerFrame.bootstrapAnswer.rawValue, answer)
-    }
-
-    private func replace(_ connection: PeerConnection, _ bytes: [UInt8]) throws(WireError) {
-        let request = try MemberReplaceRequest(decoding: bytes)
-        // Who was no member has to prove that he may be one (`joinQuestion`).
-        guard request.oldID != 0 else { return connection.close() }
-        guard !gate.needsSecret else {
-            return refuse(
-                connection, "no join token was presented: start this member with --martlet-members")
-        }
-        // Whoever takes a member's place has to have its certificate.
-        guard directory.isMember(request.oldID, showing: connection.certificate) else {
-            logger.error(
-                "refused to replace a member: the requester has no certificate for that member's peer URL",
-                metadata: ["member": "\(request.oldID.idText)", "address": "\(connection.address)"])
-            return connection.close()
-        }
-        ask(
-            .memberReplace(request, nonce: UInt64.random(in: .min ... .max)), for: connection,
-            byteCount: bytes.count)
-    }
-
-    /// Has the replica answer a member that is about to join.
-    func ask(_ body: ReplicaRequest.Body, for connection: PeerConnection, byteCount: Int) {
-        newcomers.removeAll { !$0.connection.isOpen }
-        newcomerCount += 1
-        let number = newcomerCount
-        newcomers.append((number, connection))
-        var question = [
-            ReplicaRequest(origin: .newcomer(number), body: body, byteCount: byteCount)
-        ]
-        inbox.add(&question)
-        if !question.isEmpty {
-            answer(.failure(EtcdError.tooManyRequests.status), toNewcomer: number)
         }
     }
 }
@@ -377,6 +326,7 @@ extension PeerNetwork: PeerHandler {
                 inbox.add(.introduced(connection.member, lastIndex: history.lastIndex))
             }
             accepted.append(connection)
+            reports.note(connection)
             noteReleases()
             // It is back: the next leader may need it before the next attempt would be due.
             links.first { $0.member == connection.member }?.dialNow()
@@ -392,7 +342,10 @@ extension PeerNetwork: PeerHandler {
             noteReleases()
         }
         switch connection.channel {
-        case .log: inbox.add(.disconnected(connection.member))
+        case .log:
+            reports.leaderChanges.disconnected(
+                connection.member, now: MonotonicClock.now.milliseconds)
+            inbox.add(.disconnected(connection.member))
         case .forward: if connection.isDialed { inbox.add(.forwardLost(connection.member)) }
         case .snapshot: snapshots.closed(connection)
         case .bootstrap: break
@@ -439,6 +392,8 @@ extension PeerNetwork: PeerHandler {
                 break
             }
             links[place].probe.take(bytes)
+        case (.log, .reportRequest): try takeReport(.reportRequest, bytes, connection)
+        case (.log, .report): try takeReport(.report, bytes, connection)
         case (.log, .raft), (.forward, .raft):
             let fields = try RaftMessageFields(decoding: bytes)
             guard let message = fields.message,
@@ -446,6 +401,7 @@ extension PeerNetwork: PeerHandler {
                 message.to.rawValue == identity.memberID
             else { throw .unknownKind(UInt64(PeerFrame.raft.rawValue)) }
             directory.note(message)
+            reports.leaderChanges.received(message, now: MonotonicClock.now.milliseconds)
             inbox.add(message, stamp: fields.stamp, byteCount: bytes.count)
         case (.forward, .requests): try takeRequests(bytes, connection)
         case (.forward, .compressedRequests):

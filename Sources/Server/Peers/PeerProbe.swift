@@ -21,7 +21,9 @@ struct PeerProbe {
     private let counts: PeerCounts
     private let clocksDiffer: RateLimitedWarning
     /// The mean of the round trips, in nanoseconds; nil before the first.
-    private var mean: UInt64?
+    private(set) var mean: UInt64?
+    /// By how many nanoseconds the member's clock is ahead; 0 if it differs by less than a second.
+    private(set) var clockLead: Int64 = 0
 
     init(of member: UInt64, counts: PeerCounts, logger: Logger) {
         self.member = member
@@ -74,13 +76,15 @@ struct PeerProbe {
     }
 
     /// Warns if the clocks differ whenever in the round trip the other member looked at its own.
-    private func compare(_ time: Int64, with own: Int64, roundTrip: UInt64, at now: UInt64) {
+    private mutating func compare(_ time: Int64, with own: Int64, roundTrip: UInt64, at now: UInt64)
+    {
         // Whatever the other one says must not overflow.
         let leadMin = time &- own
         let leadMax = leadMin &+ Int64(clamping: roundTrip)
         let isAhead = leadMin > Self.differenceNanoseconds
-        guard isAhead || leadMax < -Self.differenceNanoseconds else { return }
-        let difference = Int64(clamping: (isAhead ? leadMin : leadMax).magnitude)
+        clockLead = isAhead ? leadMin : leadMax < -Self.differenceNanoseconds ? leadMax : 0
+        guard clockLead != 0 else { return }
+        let difference = Int64(clamping: clockLead.magnitude)
         // Scripts look for etcd's words before the colon.
         clocksDiffer.log(
             "high clock drift: this member's clock differs from a peer's. Synchronize both with NTP",

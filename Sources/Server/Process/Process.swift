@@ -24,11 +24,12 @@ public func runMartlet() -> Never {
     if isK8sDqlite {
         runK8sDqliteCommand(&arguments)
     } else {
-        runCommand(arguments)
+        runCommand(&arguments)
     }
     let outcome: Configuration.Outcome
     do throws(ConfigurationError) {
-        outcome = try Configuration.load(arguments: arguments, environment: environment())
+        outcome = try Configuration.load(
+            arguments: arguments, environment: ProcessArguments.environment)
     } catch {
         say("martlet: \(error)")
         exit(2)
@@ -65,14 +66,19 @@ private func openStandardStreams() {
     close(descriptor)
 }
 
-/// Runs a command that works on files, and ends the process with its status; returns if there is none.
-private func runCommand(_ arguments: [String]) {
-    if ShellCommand.isMeant(by: ProcessArguments.program) {
-        exit(ShellCommand.command.status(arguments))
-    }
+/// Runs a command, and ends the process with its status; returns the server's flags if there is none.
+///
+/// Not by exit(3), which takes libraries apart that a command's threads may still use.
+private func runCommand(_ arguments: inout [String]) {
+    if ShellCommand.isDqlite { _exit(ShellCommand.command.status(arguments)) }
     do throws(OfflineError) {
-        guard let (command, rest) = try Command.named(by: arguments) else { return }
-        exit(command.status(rest))
+        switch try Command.request(arguments) {
+        case .serve(let flags): arguments = flags
+        case .run(let command, let rest): _exit(command.status(rest))
+        case .help(let text):
+            say(text, to: STDOUT_FILENO)
+            exit(0)
+        }
     } catch {
         say("martlet: \(error)")
         exit(error.exitStatus)
@@ -231,20 +237,6 @@ private func end(_ status: Int32, _ audit: AuditLog?, _ sink: LogSink) -> Never 
     sink.stop()
     // Not exit(3), which takes libraries apart that other threads may still use.
     _exit(status)
-}
-
-/// The variables of this process.
-func environment() -> [String: String] {
-    var result: [String: String] = [:]
-    var next = environ
-    while let entry = next.pointee {
-        let text = String(cString: entry)
-        if let equals = text.firstIndex(of: "=") {
-            result[String(text[..<equals])] = String(text[text.index(after: equals)...])
-        }
-        next += 1
-    }
-    return result
 }
 
 private func say(_ text: String, to descriptor: Int32 = STDERR_FILENO) {

@@ -16,13 +16,19 @@ struct RowText {
     private static let tableRowsMax = 10_000
 
     private let format: RowFormat
+    /// The width of the terminal for which a table is aligned; nil for tabs, as dqlite's shell has them.
+    private let width: Int?
+    /// Whether a table leaves out a column X_bytes that repeats the column X.
+    private let hidesBytes: Bool
     private var columns: [String] = []
+    /// The columns that a table shows.
+    private var shown: [Int] = []
     private var isFirst = true
     private var cells: [[String]] = []
     private var text: [UInt8] = []
 
-    init(_ format: RowFormat) {
-        self.format = format
+    init(_ format: RowFormat, width: Int? = nil, hidesBytes: Bool = false) {
+        (self.format, self.width, self.hidesBytes) = (format, width, hidesBytes)
     }
 
     /// Adds a part of an answer.
@@ -39,7 +45,11 @@ struct RowText {
         columns = names
         let values = names.map { QueryValue.text(Bytes($0)) }
         switch format {
-        case .tabular: cells = [values.map(Self.cell)]
+        case .tabular:
+            shown = names.indices.filter { column in
+                !hidesBytes || !names.contains { "\($0)_bytes" == names[column] }
+            }
+            cells = [row(values[...])]
         case .csv: addLine(values.map(Self.csv).joined(separator: ","))
         case .json: text += Array("[".utf8)
         }
@@ -48,7 +58,7 @@ struct RowText {
     private mutating func add(_ values: ArraySlice<QueryValue>) {
         switch format {
         case .tabular:
-            cells.append(values.map(Self.cell))
+            cells.append(row(values))
             if cells.count > Self.tableRowsMax { addTable() }
         case .csv: addLine(values.map(Self.csv).joined(separator: ","))
         case .json:
@@ -58,6 +68,16 @@ struct RowText {
             text += Array("\(isFirst ? "" : ",")\n\t{\(fields.joined(separator: ", "))}".utf8)
         }
         isFirst = false
+    }
+
+    private func row(_ values: ArraySlice<QueryValue>) -> [String] {
+        shown.map { values[values.startIndex + $0] }.map { value in
+            switch value {
+            case .null where width != nil: "NULL"
+            case .blob(let bytes) where width != nil: Self.readable(bytes, keepsLines: false)
+            default: Self.cell(value)
+            }
+        }
     }
 
     /// Writes what is ready; false once nobody takes it any more.
@@ -76,8 +96,16 @@ struct RowText {
 
     /// Columns with tabs between: each as wide as its widest cell, and a place more.
     private mutating func addTable() {
+        defer { cells = [] }
+        if let width {
+            // One column alone is never shortened: that is how a long value is read.
+            for line in TextTable.lines(cells, widthMax: shown.count > 1 ? width : .max) {
+                addLine(line)
+            }
+            return
+        }
         let tabWidth = 8
-        let ends = columns.indices.map { column in
+        let ends = shown.indices.map { column in
             cells.reduce(0) { max($0, $1[column].unicodeScalars.count) } / tabWidth + 1
         }
         for row in cells {
@@ -87,7 +115,6 @@ struct RowText {
                         + String(repeating: "\t", count: end - cell.unicodeScalars.count / tabWidth)
                 }.joined())
         }
-        cells = []
     }
 
     private static func cell(_ value: QueryValue) -> String {

@@ -4,8 +4,8 @@
 
 internal import Etcd
 internal import Glibc
+internal import Machine
 internal import Offline
-internal import Query
 
 /// `martlet shell [DATABASE] [COMMAND]`.
 enum ShellCommand {
@@ -13,10 +13,12 @@ enum ShellCommand {
         words: ["shell"],
         form: CommandForm(
             usage: "shell [DATABASE] [COMMAND]",
+            purpose: "query the store with SQL",
             summary: """
                 Runs a read-only SQL query, or a command such as .cluster, against a running member. Without COMMAND
                 it starts an interactive shell. DATABASE is ignored; it is accepted for scripts written for dqlite.
-                .help lists the commands and tables. Unset flags default to etcdctl's environment variables.
+                .help lists the commands and tables. Flags default to etcdctl's environment variables, or to
+                the member on this machine.
                 """,
             fileCount: 0, takesMoreFiles: true, flags: flags, shared: []),
         run: { flags in
@@ -47,8 +49,8 @@ enum ShellCommand {
             ),
         ] + EndpointFlags.all
 
-    /// Whether a program of this name is to be the shell.
-    static func isMeant(by path: String) -> Bool { path.split(separator: "/").last == "dqlite" }
+    /// Whether this program is called by the name of dqlite's shell, whose behavior it then keeps.
+    static let isDqlite = ProcessArguments.program.split(separator: "/").last == "dqlite"
 
     /// What SQLite and members say may quote what somebody stored or typed.
     private static func complain(_ error: OfflineError) {
@@ -61,22 +63,26 @@ enum ShellCommand {
         // Who types one thing alone means the store that there is.
         if words.count == 2
             || words.first?.contains(where: { $0 == "." || $0.isWhitespace }) == false
+                && (isDqlite || words != ["help"])
         {
             words.removeFirst()
         }
         guard words.count <= 1 else {
             throw .usage("accepts a DATABASE and a COMMAND: put quotes around SQL")
         }
-        guard let text = words.first else { return try converse(session) }
-        for statement in statements(in: text) { try session.run(statement) }
+        guard let text = words.first else { return converse(session) }
+        for statement in StatementReader.statements(in: text) { try session.run(statement) }
     }
 
-    /// Takes commands from a person, or line by line from a file or a pipe.
-    private static func converse(_ session: ShellSession) throws(OfflineError) {
-        let editor = isatty(STDIN_FILENO) == 1 ? LineEditor(words: ShellSession.words) : nil
+    /// Takes commands from a person, or from a file or a pipe.
+    private static func converse(_ session: ShellSession) {
+        let editor =
+            isatty(STDIN_FILENO) == 1
+            ? LineEditor(words: ShellSession.words, clearsOnInterrupt: !isDqlite) : nil
+        var reader = StatementReader()
         var hasFailed = false
-        while let line = editor == nil ? readLine() : editor?.read("dqlite> ") {
-            for statement in statements(in: line) {
+        func run(_ statements: [String]) {
+            for statement in statements where !session.isOver {
                 do throws(OfflineError) {
                     try session.run(statement)
                 } catch {
@@ -85,30 +91,40 @@ enum ShellCommand {
                 }
             }
         }
+        while !session.isOver {
+            let prompt = isDqlite ? "dqlite> " : reader.isContinued ? "    ...> " : "martlet> "
+            switch editor?.read(prompt) ?? ScriptInput.read(waits: !reader.isContinued) {
+            case .line(let line) where isDqlite: run(StatementReader.statements(in: line))
+            case .line(let line): run(editor == nil ? reader.add(scripted: line) : reader.add(line))
+            case .interrupted: reader = StatementReader()
+            case .paused: run(reader.finish())
+            case .end:
+                run(reader.finish())
+                session.isOver = true
+            }
+        }
         // A person has seen it; a script looks at the status.
         if hasFailed, editor == nil { exit(1) }
     }
-
-    /// What stands between semicolons that are no part of a text, a name or a comment; blanks around it go.
-    static func statements(in text: String) -> [String] {
-        var statements: [String] = []
-        var open: String?
-        for piece in text.split(separator: ";", omittingEmptySubsequences: false) {
-            let statement = (open.map { $0 + ";" } ?? "") + piece
-            open = Query.isWhole(statement) ? nil : statement
-            if open == nil { statements.append(statement) }
-        }
-        // A file from Windows may begin with a byte-order mark, and its lines end with a return.
-        return (statements + [open ?? ""]).map {
-            String($0.trimming { $0.isWhitespace || $0 == "\u{feff}" })
-        }
-        .filter { !$0.isEmpty }
-    }
 }
 
-extension String {
-    fileprivate func trimming(_ isBlank: (Character) -> Bool) -> Substring {
-        let start = drop(while: isBlank)
-        return start.lastIndex { !isBlank($0) }.map { start[...$0] } ?? ""
+/// Standard input where it is no terminal.
+private enum ScriptInput {
+    /// A program that has written a statement without a semicolon may be waiting for its rows.
+    private static let pauseMilliseconds: Int32 = 50
+
+    /// - Parameter waits: whether to wait for a line that has not begun to arrive.
+    static func read(waits: Bool) -> ShellInput {
+        var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+        guard waits || poll(&input, 1, pauseMilliseconds) != 0 else { return .paused }
+        // Byte by byte, because poll would not see what a buffer holds.
+        var (bytes, byte) = ([UInt8](), UInt8(0))
+        while Glibc.read(STDIN_FILENO, &byte, 1) == 1 {
+            guard byte != UInt8(ascii: "\n") else {
+                return .line(String(decoding: bytes, as: UTF8.self))
+            }
+            bytes.append(byte)
+        }
+        return bytes.isEmpty ? .end : .line(String(decoding: bytes, as: UTF8.self))
     }
 }

@@ -15,24 +15,34 @@ internal import Transport
 
 /// Runs commands; confined to one thread.
 final class ShellSession {
-    private let endpoints: EndpointFlags
+    let connection: MemberConnection
     let format: RowFormat
-    private let timeout: Int
-    private let isLocal: Bool
-    private var connection: (GRPCClient, token: String)?
+    let timeout: Int
+    let isLocal: Bool
+    /// Whether it was told to exit.
+    var isOver = false
 
-    /// The commands that begin with a dot, and what follows each.
-    private static let commands = [
-        (name: ".cluster", words: "", summary: "the members"),
-        (name: ".leader", words: "", summary: "the address of the leader"),
-        (name: ".describe", words: " ADDRESS", summary: "failure domain and weight of a member"),
-        (name: ".remove", words: " ADDRESS", summary: "removes a member from the cluster"),
-        (
-            name: ".dump", words: " ADDRESS [FILE]",
-            summary: "writes the kine table to an SQLite file"
-        ),
-        (name: ".help", words: "", summary: "this text"),
-    ]
+    /// A command that begins with a dot, and what follows it.
+    private typealias Entry = (name: String, words: String, summary: String)
+
+    private static let commands: [Entry] = {
+        let member = ShellCommand.isDqlite ? " ADDRESS" : " MEMBER"
+        let own: [Entry] = [
+            (".tables", "", "the tables"),
+            (".schema", " [TABLE]", "the columns of one table, or of all"),
+            (".exit", "", "leaves the shell, as do exit, quit and Ctrl-D"),
+        ]
+        let shared: [Entry] = [
+            (".cluster", "", "the members"), (".leader", "", "the address of the leader"),
+            (".describe", member, "failure domain and weight of a member"),
+            (".remove", member, "removes a member from the cluster"),
+            (".dump", "\(member) [FILE]", "writes the kine table to an SQLite file"),
+        ]
+        return shared + (ShellCommand.isDqlite ? [] : own) + [(".help", "", "this text")]
+    }()
+
+    /// The width for which tables are aligned; nil where they have the tabs of dqlite's shell, which scripts may cut.
+    private var width: Int? { ShellCommand.isDqlite || format != .tabular ? nil : Terminal.width }
 
     /// What can be completed at the prompt.
     static let words =
@@ -47,14 +57,15 @@ final class ShellSession {
         self.format = format
         isLocal = try flags.boolean("local")
         timeout = Int(try flags.integer("timeout", in: 1...60_000))
-        endpoints = try EndpointFlags(flags, nodes: Self.nodes(flags))
+        connection = MemberConnection(
+            try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout)
     }
 
     /// The addresses that --servers names; nil if etcdctl's flags say where to ask.
     private static func nodes(_ flags: CommandFlags) throws(OfflineError) -> [String]? {
         let text = flags.text("servers")
         guard !text.isEmpty else {
-            guard ShellCommand.isMeant(by: ProcessArguments.program), !flags.isGiven("endpoints")
+            guard ShellCommand.isDqlite, !flags.isGiven("endpoints")
             else { return nil }
             throw .usage("required flag(s) \"servers\" not set")
         }
@@ -77,6 +88,7 @@ final class ShellSession {
     /// Runs one command, and prints its answer.
     func run(_ line: String) throws(OfflineError) {
         let words = line.split(separator: " ").map(String.init)
+        if !ShellCommand.isDqlite, try runOwn(words) { return }
         switch (words[0], words.count) {
         case (".help", 1): Console.say(Self.help)
         case (".cluster", 1): Console.say(text(of: try members()))
@@ -89,10 +101,10 @@ final class ShellSession {
                     ? "{\n\t\"FailureDomain\": 0,\n\t\"Weight\": 0\n}" : "\(address)|0|0")
         case (".remove", 2):
             let id = try member(at: words[1]).id
-            try call(.memberRemove, MemberRemoveRequest.with { $0.id = id }) { _ in }
+            try connection.call(.memberRemove, MemberRemoveRequest.with { $0.id = id }) { _ in }
         case (".dump", 2), (".dump", 3):
             _ = try member(at: words[1])
-            try KineDump.write(words.count == 3 ? words[2] : "db.bin", from: endpoints)
+            try KineDump.write(words.count == 3 ? words[2] : "db.bin", from: connection.endpoints)
             Console.say("OK")
         default:
             if let command = Self.commands.first(where: { $0.name == words[0] }) {
@@ -100,6 +112,47 @@ final class ShellSession {
             }
             try query(line)
         }
+    }
+
+    /// Runs a command that dqlite's shell does not have; false if it is none of these.
+    private func runOwn(_ words: [String]) throws(OfflineError) -> Bool {
+        switch (words[0].lowercased(), words.count) {
+        case ("exit", 1), ("quit", 1), (".exit", 1), (".quit", 1): isOver = true
+        case ("help", 1): Console.say(Self.help)
+        case (".tables", 1): show(["name", "rows"], Query.tables.map { [$0.name, $0.summary] })
+        case (".schema", 1), (".schema", 2):
+            let tables = Query.tables.filter {
+                words.count == 1 || $0.name == words[1].lowercased()
+            }
+            guard !tables.isEmpty else {
+                throw .refused("no such table: \(words[1]); .tables lists them")
+            }
+            for table in tables {
+                Console.say(
+                    "CREATE TABLE \(table.name)(\(table.columns.joined(separator: ", "))); -- \(table.summary)"
+                )
+            }
+        case (".cluster", 1) where width != nil:
+            let leader = try leaderID()
+            let rows = try members().sorted { $0.name < $1.name }.map { member in
+                let role = member.isLearner ? "learner" : member.id == leader ? "leader" : "voter"
+                return [member.name, member.id.idText, role, member.nodeAddress]
+            }
+            show(["name", "id", "role", "address"], rows)
+        case (let name, _) where name.hasPrefix(".") && !Self.commands.contains { $0.name == name }:
+            throw .refused("unknown command \(words[0]); .help lists the commands")
+        default: return false
+        }
+        return true
+    }
+
+    private func show(_ columns: [String], _ rows: [[String]]) {
+        var text = RowText(format, width: width)
+        text.add(
+            QueryPart.with {
+                ($0.columns, $0.values) = (columns, rows.joined().map { .text(Bytes($0)) })
+            })
+        _ = text.flush(isLast: true)
     }
 
     private static var help: String {
@@ -110,8 +163,11 @@ final class ShellSession {
         let tables = Query.tables.flatMap {
             [line($0.name, $0.summary), line("", $0.columns.joined(separator: ", "))]
         }
+        let ending = ShellCommand.isDqlite ? "" : " that ends with a semicolon"
         return
-            (["Type a read-only SQL query, or one of these commands:"] + commands + ["", "Tables:"]
+            (["Type a read-only SQL query\(ending), or one of these commands:"] + commands + [
+                "", "Tables:",
+            ]
             + tables)
             .joined(separator: "\n")
     }
@@ -120,19 +176,24 @@ final class ShellSession {
 
     private func members() throws(OfflineError) -> [WireMember] {
         // It is the answer to a list of members, with more that is left out.
-        var answer = BootstrapResponse.empty
-        try call(.memberList, MemberListRequest.with { $0.linearizable = true }) {
-            (message) throws(WireError) in
-            answer = try BootstrapResponse(decoding: message)
-        }
-        return answer.members
+        let request = MemberListRequest.with { $0.linearizable = true }
+        return (try connection.call(.memberList, request) as BootstrapResponse).members
     }
 
-    private func member(at address: String) throws(OfflineError) -> WireMember {
-        guard let found = try members().first(where: { $0.addresses.contains(address) }) else {
-            throw .refused("no node has address \"\(address)\"")
+    /// The member with an address, or else with a name or an ID.
+    private func member(at word: String) throws(OfflineError) -> WireMember {
+        let members = try members()
+        if let found = members.first(where: { $0.addresses.contains(word) }) { return found }
+        let named = members.filter { $0.name == word || $0.id.idText == word }
+        guard !ShellCommand.isDqlite, !word.contains(":") || !named.isEmpty else {
+            throw .refused("no node has address \"\(word)\"")
         }
-        return found
+        guard named.count == 1 else {
+            throw .refused(
+                "\(named.isEmpty ? "no member is" : "several members are") named \"\(word)\"; see .cluster"
+            )
+        }
+        return named[0]
     }
 
     private func text(of members: [WireMember]) -> String {
@@ -153,50 +214,29 @@ final class ShellSession {
         return "[\n" + objects.joined(separator: ",\n") + "\n]"
     }
 
-    private func showLeader() throws(OfflineError) {
-        var status = LeaderAnswer.empty
-        try call(.status, StatusRequest.empty) { (message) throws(WireError) in
-            status = try LeaderAnswer(decoding: message)
-        }
-        guard let member = try members().first(where: { $0.id == status.leader }) else {
-            throw .refused("no available dqlite leader server found")
-        }
-        Console.say(member.nodeAddress)
+    private func leaderID() throws(OfflineError) -> UInt64 {
+        (try connection.call(.status, StatusRequest.empty) as StatusAnswer).leader
     }
 
-    // MARK: calls
-
-    /// Makes a call, and hands over each message of its answer; a connection that broke is made anew next time.
-    private func call(
-        _ method: Method, _ request: some WireMessage, _ body: ([UInt8]) throws(WireError) -> Void
-    ) throws(OfflineError) {
-        let (client, token): (GRPCClient, String)
-        if let connection {
-            (client, token) = connection
-        } else {
-            (client, token) = try endpoints.connect()
+    private func showLeader() throws(OfflineError) {
+        let leader = try leaderID()
+        guard let member = try members().first(where: { $0.id == leader }) else {
+            throw .refused(
+                ShellCommand.isDqlite
+                    ? "no available dqlite leader server found" : "there is no leader")
         }
-        connection = nil
-        try EndpointFlags.asking { () throws(ClientError) in
-            try client.begin(
-                method.path, request.encoded(), token: token, timeoutMilliseconds: timeout)
-            while let message = try client.next() {
-                do throws(WireError) {
-                    try body(message)
-                } catch {
-                    throw .foreign(reason: "the response cannot be read: \(error)")
-                }
-            }
-        }
-        connection = (client, token)
+        Console.say(
+            width == nil
+                ? member.nodeAddress : "\(RowText.line(member.name)) at \(member.nodeAddress)")
     }
 
     /// Runs SQL, and prints its rows.
-    func query(_ sql: String) throws(OfflineError) {
+    private func query(_ sql: String) throws(OfflineError) {
         let request = QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }
-        var text = RowText(format)
+        let hidesBytes = !ShellCommand.isDqlite && !sql.lowercased().contains("_bytes")
+        var text = RowText(format, width: width, hidesBytes: hidesBytes)
         do throws(OfflineError) {
-            try call(.query, request) { (message) throws(WireError) in
+            try connection.call(.query, request) { (message) throws(WireError) in
                 text.add(try QueryPart(decoding: message))
                 // As for others that write into a pipe: who closed it has seen enough.
                 if !text.flush(isLast: false) { exit(0) }
@@ -220,16 +260,5 @@ extension WireMember {
                     $0 != "/"
                 })
         }
-    }
-}
-
-/// What a client needs of a StatusResponse.
-private struct LeaderAnswer: FieldMessage {
-    var leader: UInt64 = 0
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(4, &leader)
     }
 }

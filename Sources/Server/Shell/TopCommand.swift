@@ -1,18 +1,20 @@
-// TopCommand.swift: `martlet top`: who fills the store, and who asks for most.
-// Belongs here: what is shown, and how often. Never here: the figures (Query/MemberFigures.swift).
+// TopCommand.swift: `martlet top`: who fills the store, and who sends the most requests.
+// Belongs here: what is shown, how often, and the keys. Never here: the figures (ClusterUsage.swift).
 
+internal import Etcd
 internal import Glibc
+internal import Machine
 internal import Offline
 
 enum TopCommand {
     static let command = Command(
         words: ["top"],
         form: CommandForm(
-            usage: "top",
+            usage: "top", purpose: "show the largest prefixes and the busiest clients",
             summary: """
-                Shows the largest key prefixes with their writes per second, and the clients with the most
-                requests to this member in the last minute. On a terminal it refreshes until Ctrl-C; otherwise
-                it prints once.
+                Shows the largest key prefixes with their writes per second, and the clients of all members with the
+                most requests in the last minute. On a terminal it refreshes until you press q, and keeps going when
+                a member fails. Otherwise, or with --format, it prints once.
                 """,
             fileCount: 0,
             flags: [
@@ -24,15 +26,108 @@ enum TopCommand {
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let session = try ShellSession(flags)
         let interval = UInt32(try flags.integer("interval", in: 1...3600))
-        let lines = try flags.integer("lines", in: 1...10_000)
-        let isTerminal = isatty(STDOUT_FILENO) == 1
-        repeat {
-            // To the upper left, and all behind it away.
-            if isTerminal { Console.write(Array("\u{1b}[H\u{1b}[2J".utf8)) }
-            try session.query("SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)")
-            Console.say("")
-            try session.query("SELECT * FROM clients ORDER BY requests DESC LIMIT \(lines)")
-            if isTerminal { sleep(interval) }
-        } while isTerminal
+        let lines = Int(try flags.integer("lines", in: 1...10_000))
+        var usage = ClusterUsage(session)
+        try usage.refresh(lines: lines)
+        guard session.format == .tabular else { return write(usage, as: session.format) }
+        guard isatty(STDOUT_FILENO) == 1 else {
+            return Console.say(screen(usage).joined(separator: "\n"))
+        }
+        quitOnKey()
+        var text = screen(usage)
+        while true {
+            // To the upper left, and everything behind it is erased.
+            Console.say(
+                "\u{1b}[H\u{1b}[2J" + (text + ["", "Press q to quit."]).joined(separator: "\n"))
+            sleep(interval)
+            do throws(OfflineError) {
+                try usage.refresh(lines: lines)
+                text = screen(usage)
+            } catch {
+                text = ["martlet top, \(now): retrying", RowText.line("\(error)")]
+            }
+        }
+    }
+
+    private static var now: String { Units.time(seconds: WallClock.secondsSince1970) }
+
+    private static func screen(_ usage: ClusterUsage) -> [String] {
+        func size(_ value: QueryValue) -> String {
+            Units.size(Int64(exactly: value.number.rounded()) ?? 0)
+        }
+        let missing = usage.members.filter { !usage.responded.contains($0.id) }.map(\.name)
+        let leader = usage.members.first { $0.id == usage.status.leader }?.name
+        let header = [
+            "martlet top, \(now): revision \(usage.status.header.revision), "
+                + "database \(Units.size(usage.status.bytesInUse)), \(leader.map { "leader \($0)" } ?? "no leader")",
+            "Clients of \(usage.responded.count) of \(Units.count(max(1, usage.members.count), "member"))"
+                + (missing.isEmpty ? "" : "; no response from \(missing.joined(separator: ", "))"),
+        ]
+        let prefixes = usage.prefixes.map {
+            [
+                $0[0].plainText ?? "", Units.number($0[1].number), size($0[2]),
+                "\(Units.number($0[3].number))/s",
+            ]
+        }
+        let clients = usage.clients.map {
+            [
+                $0[0].plainText ?? "", $0[1].plainText ?? "", "\(Units.number($0[2].number))/s",
+                "\(size($0[3]))/s",
+                "\(size($0[4]))/s", "\(Units.number($0[5].number)) ms",
+            ]
+        }
+        let tables = [
+            [["PREFIX", "KEYS", "SIZE", "WRITES"]] + prefixes,
+            [["CLIENT", "USER", "REQUESTS", "RECEIVED", "SENT", "LATENCY"]] + clients,
+        ]
+        return header.map(RowText.line)
+            + tables.flatMap { [""] + TextTable.lines($0, widthMax: Terminal.width ?? .max) }
+    }
+
+    /// One JSON document, or two CSV tables with an empty line between them.
+    private static func write(_ usage: ClusterUsage, as format: RowFormat) {
+        let tables = [
+            (before: "{\"prefixes\": ", columns: ClusterUsage.prefixColumns, rows: usage.prefixes),
+            (before: ", \"clients\": ", columns: ClusterUsage.clientColumns, rows: usage.clients),
+        ]
+        for (place, table) in tables.enumerated() {
+            Console.write(Array((format == .json ? table.before : place > 0 ? "\n" : "").utf8))
+            var text = RowText(format)
+            text.add(
+                QueryPart.with {
+                    ($0.columns, $0.values) = (table.columns, table.rows.flatMap { $0 })
+                })
+            _ = text.flush(isLast: true)
+        }
+        if format == .json { Console.say("}") }
+    }
+
+    /// Ends the process at q or Ctrl-C, also while a member is being asked, and restores the terminal first.
+    private static func quitOnKey() {
+        var usual = termios()
+        guard tcgetattr(STDIN_FILENO, &usual) == 0 else { return }
+        var raw = usual
+        raw.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
+        tcsetattr(STDIN_FILENO, TCSANOW, &raw)
+        _ = SystemThread { [usual] in
+            let interrupt: UInt8 = 3
+            var key: UInt8 = 0
+            while read(STDIN_FILENO, &key, 1) == 1,
+                ![UInt8(ascii: "q"), UInt8(ascii: "Q"), interrupt].contains(key)
+            {}
+            var restored = usual
+            tcsetattr(STDIN_FILENO, TCSANOW, &restored)
+            _exit(key == interrupt ? 128 + SIGINT : 0)
+        }
+    }
+}
+
+/// The terminal at standard output.
+enum Terminal {
+    /// Its columns; nil if there is none.
+    static var width: Int? {
+        var size = winsize()
+        guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
+        return size.ws_col > 0 ? Int(size.ws_col) : .max
     }
 }

@@ -16,6 +16,8 @@ package final class LoopContext {
     let loop: Int32
     let pages: PageStore
     let queries: QuerySlots
+    /// Gets an encoded `ClusterReport`, and passes it on in a later turn of this loop; nil where there is none.
+    package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
     /// The cluster's id, as each answer of API v2 has it.
     package private(set) lazy var clusterIDText = identity.clusterID.idText
 

@@ -24,8 +24,15 @@ final class MaintenanceService {
             .defragment: MethodHandler(defragment), .hash: MethodHandler(hash),
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
-            .format: MethodHandler(by: desk) { .format($0) },
+            .format: MethodHandler(by: desk) { .format($0) }, .report: MethodHandler(report),
         ]
+    }
+
+    private func report(_ call: any ServiceCall) throws(CallFailure) {
+        guard let reporter = context.reporter else { throw CallFailure(.notCapable) }
+        reporter { [desk] message in
+            if call.isOpen { desk.answer(call, message) }
+        }
     }
 
     private func status(_ call: any ServiceCall) throws(CallFailure) {

@@ -101,7 +101,7 @@ package final class RequestRouter {
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
     ) throws(CallFailure) {
         if context.status.refusesAsLearner { try refuseOnLearner(method, message) }
-        if try auth.isEnabled() {
+        if !auth.isAnonymous(method), try auth.isEnabled() {
             guard try admit(call, method, message, mayWait: mayWait) else { return }
         }
         try table[method].receive(call, message)
@@ -111,7 +111,7 @@ package final class RequestRouter {
     private func refuseOnLearner(_ method: Method, _ message: [UInt8]) throws(CallFailure) {
         switch method {
         // Not for health: balancers that ask for it have to leave a learner out.
-        case .status, .snapshot: return
+        case .status, .snapshot, .report: return
         case .query:
             let request: QueryRequest = try MethodHandler.decode(message)
             guard request.isLocal else { throw CallFailure(.notSupportedForLearner) }

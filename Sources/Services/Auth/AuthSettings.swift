@@ -2,6 +2,7 @@
 // Belongs here: settings. Never here: flags (Settings), keys as files (JWTKeySource.swift).
 // Source: flags.tsv: --auth-token, --auth-token-ttl, --bcrypt-cost, --client-cert-auth.
 
+package import Etcd
 package import Member
 
 /// What users get when they log in.
@@ -23,6 +24,8 @@ package struct AuthSettings: Sendable {
     package var bcryptCost: Int
     /// Whether the common name of a verified client certificate is a user's name (A13).
     package var trustsCertificates: Bool
+    /// Methods that need no user on this member, although their rule asks for one.
+    package var anonymousMethods: [Method] = []
     /// Whose passwords are being hashed; here, as all event loops of a member have the same settings.
     let hashing = HashingSlots()
     /// Those found to be right lately; here for the same reason.

@@ -41,8 +41,12 @@ extension LoopAuth {
     func check(
         _ method: Method, _ call: any ServiceCall, reading view: StoreView
     ) throws(CallFailure) {
-        if try isEnabled(reading: view) { try check(method, try caller(call.credentials)) }
+        guard !isAnonymous(method), try isEnabled(reading: view) else { return }
+        try check(method, try caller(call.credentials))
     }
+
+    /// Whether the operator lets anybody call a method.
+    func isAnonymous(_ method: Method) -> Bool { settings.anonymousMethods.contains(method) }
 
     /// Refuses a read of keys that the caller may not see, on the state that it reads.
     func authorize(

@@ -63,9 +63,9 @@ package struct DiscoverySettings: Equatable, Sendable {
 }
 
 /// Recognises the names of hosts, domains and services.
-enum DomainName {
+package enum DomainName {
     /// Labels of letters, digits, "-" and "_" between dots; RFC 1035 has their lengths.
-    static func isValid(_ text: String) -> Bool {
+    package static func isValid(_ text: String) -> Bool {
         let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         return text.utf8.count <= 253
             && labels.allSatisfy { label in

@@ -30,6 +30,24 @@ package struct MemberSeeds: Equatable, Sendable {
 
     package var isEmpty: Bool { parts.isEmpty }
 
+    /// The hosts that are listed by name or address, with their ports if given.
+    package var hosts: [(host: String, port: Int?)] {
+        parts.compactMap { if case .host(let host, let port, _) = $0 { (host, port) } else { nil } }
+    }
+
+    /// Each part as it could be typed.
+    package var words: [String] {
+        parts.map { part in
+            switch part {
+            case .service(let name): name
+            case .host(let host, let port, let scheme):
+                (scheme.map { "\($0.rawValue)://" } ?? "")
+                    + (host.contains(":") ? "[\(host)]" : host)
+                    + (port.map { ":\($0)" } ?? "")
+            }
+        }
+    }
+
     /// More than a cluster has members, with room for those that are gone.
     private static let partsMax = 64
 

@@ -69,7 +69,7 @@ package struct Flag: Sendable {
     }
 
     /// The variable that sets a flag of this name.
-    static func variable(_ name: String) -> String {
+    package static func variable(_ name: String) -> String {
         "ETCD_" + String(name.uppercased().map { $0 == "-" ? "_" : $0 })
     }
 }

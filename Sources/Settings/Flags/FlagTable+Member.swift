@@ -28,7 +28,7 @@ extension FlagTable {
         Flag(
             "listen-metrics-urls", default: "", .member,
             .bindURLs(\.listenMetricsURLs, mayBeEmpty: true),
-            "Additional URLs that serve only /metrics, /health, /livez and /readyz."),
+            "Additional URLs that serve only /metrics, the health checks and the status page."),
         Flag(
             "listen-peer-urls", default: "http://localhost:2380", .member,
             .bindURLs(\.listenPeerURLs), "URLs to listen on for peer traffic."),

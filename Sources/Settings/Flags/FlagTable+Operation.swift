@@ -120,6 +120,10 @@ extension FlagTable {
             "enable-v2", default: "false", .service, .boolean(\.enableV2),
             "Serve etcd's v2 API at /v2/."),
         Flag(
+            "martlet-status-page", default: "true", .service, .boolean(\.servesStatusPage),
+            "Serve a read-only status page at / on the client and metrics ports. If it is off and authentication "
+                + "is on, \"martlet status\" needs a user."),
+        Flag(
             "metrics", default: "basic", .service, .choice(\.metricsLevel, else: .basic),
             "Level of detail of metrics: \"basic\", or \"extensive\" to add gRPC latency histograms."
         ),

@@ -136,6 +136,10 @@ extension FlagTable {
             .limit(\.authTokenTTLSeconds, in: 1...Int(Int32.max), zeroMeans: 300),
             "Seconds after its last use at which a simple token expires."),
         Flag(
+            "martlet-anonymous-status", default: "false", .auth, .boolean(\.allowsAnonymousStatus),
+            "Allow Status and MemberList without a login, as etcd did up to 3.5.27. RabbitMQ and Patroni need this "
+                + "if authentication is on."),
+        Flag(
             "bcrypt-cost", default: "10", .auth,
             .custom("number") { text, configuration throws(ValueProblem) in
                 let cost: Int = try FlagValue.requireInteger(text, in: 0...Int.max)

@@ -36,7 +36,7 @@ package enum FlagTable {
     }()
 
     /// The flag of a name, also of a former one.
-    static func flag(named name: String) -> Flag? { byName[name] }
+    package static func flag(named name: String) -> Flag? { byName[name] }
 
     /// The flag's name that a variable stands for.
     static func name(forVariable variable: String) -> String? { namesByVariable[variable] }

@@ -21,13 +21,22 @@ import Testing
 
     @Test("command: it is found by its words; flags alone are the server's")
     func named() throws {
-        let found = try #require(try Command.named(by: ["snapshot", "restore", "f", "--name=a"]))
-        #expect(found.command.words == ["snapshot", "restore"])
-        #expect(found.rest == ["f", "--name=a"])
-        #expect(try Command.named(by: ["--name=a", "snapshot"]) == nil)
-        #expect(try Command.named(by: []) == nil)
-        #expect(try Command.named(by: ["frobnicate"]) == nil)
-        #expect(reason { _ = try Command.named(by: ["snapshot"]) }.contains("snapshot status FILE"))
+        guard
+            case .run(let command, let rest) = try Command.request([
+                "snapshot", "restore", "f", "--name=a",
+            ])
+        else {
+            Issue.record("no command")
+            return
+        }
+        #expect(command.words == ["snapshot", "restore"])
+        #expect(rest == ["f", "--name=a"])
+        for words in [["--name=a", "snapshot"], [], ["frobnicate"]] {
+            let flags: [String]? =
+                if case .serve(let flags) = try Command.request(words) { flags } else { nil }
+            #expect(flags == words)
+        }
+        #expect(reason { _ = try Command.request(["snapshot"]) }.contains("snapshot status FILE"))
     }
 
     @Test("command: its flags are read in every notation of Go's")
@@ -154,7 +163,7 @@ import Testing
             (2_100_000, "2.1 MB"), (12_345_678_901, "12 GB"),
         ])
     func sizes(bytes: UInt64, text: String) {
-        #expect(OutputRow.Value.readable(bytes) == text)
+        #expect(readableSize(bytes) == text)
     }
 
     @Test("backup: names sort by time, and are read back")

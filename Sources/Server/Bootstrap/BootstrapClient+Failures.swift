@@ -1,0 +1,40 @@
+// BootstrapClient+Failures.swift: why a handshake with a peer failed, in words that name the cause.
+// Belongs here: a second, unverified look at the port. Never here: sending anything to a peer that is not verified.
+
+internal import Etcd
+internal import Machine
+internal import Transport
+
+extension BootstrapClient {
+    private static let inspectionNanoseconds: UInt64 = 500_000_000
+
+    /// The failure of a request, with the URL.
+    func explain(_ error: any Error, at url: EndpointURL, address: String?) -> String {
+        guard let error = error as? PeerError else { return "\(url): \(error)" }
+        switch error {
+        case .handshake(_, let reason), .distrusted(_, let reason):
+            guard ConnectionFault(reason) != .timedOut else { return "\(error)" }
+            return cause(of: reason, at: url, address: address) ?? "\(error)"
+        default: return "\(error)"
+        }
+    }
+
+    private func cause(of reason: String, at url: EndpointURL, address: String?) -> String? {
+        let target = ClientTarget(host: address ?? url.host, port: url.port, tls: tls?.clientTLS)
+        let deadline = MonotonicClock.nanoseconds + Self.inspectionNanoseconds
+        let results = Parallel.map([target], until: deadline) {
+            $0.servedCertificate(speaking: "martlet-peer/1")
+        }
+        guard case .some(let served) = results[0] else { return nil }
+        guard let served else {
+            let isPlain = url.scheme.isSecure && ConnectionFault(reason) != .certificate
+            return isPlain ? "\(url) does not speak TLS, or is not ready (\(reason))" : nil
+        }
+        guard url.scheme.isSecure else {
+            return "\(url) speaks TLS: use https, with a peer certificate, key and trusted CA file"
+        }
+        guard reason.contains("mismatch"), !served.isFor(url.host) else { return nil }
+        let hosts = served.hosts.isEmpty ? "no host" : served.hosts.joined(separator: ", ")
+        return "\(url): its certificate is for \(hosts), not for \(url.host)"
+    }
+}

@@ -1,0 +1,195 @@
+// EndpointFlags.swift: where members are, who asks them, and whom the asker trusts: for commands that are clients.
+// Belongs here: etcdctl's flags and variables, those of the dqlite shell, and the defaults from the local member. Never
+// here: calls (MemberConnection.swift), what is asked.
+// Source: etcdctl/README.md of etcd.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Offline
+internal import Settings
+internal import Transport
+
+/// Where the members are, who asks, and whom it trusts: etcdctl's flags.
+struct EndpointFlags {
+    static let all = [
+        CommandFlag(
+            "endpoints", default: "127.0.0.1:2379",
+            "Client URLs of members. Without it, a member that is configured on this machine is used."
+        ),
+        CommandFlag(
+            "cacert", default: "", "CA certificates for HTTPS. Defaults to the system's CAs."),
+        CommandFlag("cert", short: "c", default: "", "TLS client certificate."),
+        CommandFlag("key", short: "k", default: "", "Private key of the client certificate."),
+        CommandFlag(
+            "insecure-skip-tls-verify", default: "false",
+            "Skip verification of the server's certificate. Allows man-in-the-middle attacks."),
+        CommandFlag(
+            "user", default: "",
+            "NAME:PASSWORD, or NAME with --password. A terminal prompts for a missing password."),
+        CommandFlag("password", default: "", "Password for --user."),
+    ]
+
+    /// Those that were given, or that of the local member.
+    private(set) var urls: [EndpointURL] = []
+    /// Where the local member's peers probably serve clients, for when it is down itself.
+    private(set) var guessedURLs: [EndpointURL] = []
+    private var tls = ClientTLS()
+    private var login: AuthenticateRequest?
+    /// Whether the operator has accepted that a password is sent without TLS.
+    private var allowsPlainLogin = false
+
+    /// - Parameter nodes: HOST:PORT of members that share one certificate, in the place of --endpoints.
+    init(_ flags: CommandFlags, nodes: [String]? = nil) throws(OfflineError) {
+        func given(_ name: String) -> String? {
+            let variable = "ETCDCTL_" + name.uppercased().replacing("-", with: "_")
+            guard !flags.isGiven(name) else { return flags.text(name) }
+            // Its variables are about its endpoints.
+            return nodes == nil ? ProcessArguments.environment[variable] : nil
+        }
+        func text(_ name: String) -> String { given(name) ?? flags.text(name) }
+        (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (
+            text("cacert"), text("cert"), text("key")
+        )
+        guard tls.certificateFile.isEmpty == tls.keyFile.isEmpty else {
+            throw .usage(
+                nodes == nil
+                    ? "--cert and --key must be used together"
+                    : "both TLS certificate and key must be given")
+        }
+        guard let skips = FlagValue.boolean(text("insecure-skip-tls-verify")) else {
+            throw .usage("--insecure-skip-tls-verify: expected true or false")
+        }
+        tls.skipsVerification = skips
+        if nodes != nil, tls.trustedCAFile.isEmpty {
+            // The certificate of k8s-dqlite's nodes is its own authority.
+            (tls.trustedCAFile, tls.checksHost) = (tls.certificateFile, false)
+        }
+        if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() { take(member) }
+        if urls.isEmpty { urls = try parse(nodes ?? MemberSeeds.words(of: text("endpoints"))) }
+        allowsPlainLogin = urls.contains { $0.scheme == .http }
+        let (name, typed) = text("user").splitOnce(at: ":")
+        guard !name.isEmpty else { return }
+        let password = typed ?? given("password") ?? Self.promptForPassword(of: name)
+        login = .with { ($0.name, $0.password) = (name, password) }
+    }
+
+    private func parse(_ words: [String]) throws(OfflineError) -> [EndpointURL] {
+        guard !words.isEmpty else { throw .usage("--endpoints is empty") }
+        // As etcdctl: certificates mean TLS where the endpoint does not say.
+        let scheme = tls.trustedCAFile.isEmpty && tls.certificateFile.isEmpty ? "http" : "https"
+        return try words.map { (word) throws(OfflineError) in
+            do throws(ValueProblem) {
+                return try EndpointURL(word.contains("://") ? word : "\(scheme)://\(word)")
+            } catch {
+                throw .usage("--endpoints: \"\(word)\" is not valid: expected \(error.expected)")
+            }
+        }
+    }
+
+    /// Takes the address of the local member, and its certificates unless others are given.
+    private mutating func take(_ member: LocalMember) {
+        let settings: Configuration
+        do throws(ConfigurationError) {
+            settings = try member.load().configuration
+        } catch {
+            return Console.warn("martlet: not using \(member.source): \(error)")
+        }
+        // A certificate is for the advertised host, not for the address that is bound.
+        let advertised = settings.advertiseClientURLs.first
+        let plain = settings.listenClientURLs.first { !$0.scheme.isSecure }.map { url in
+            let isAny = ["0.0.0.0", "::"].contains(url.host)
+            return url.scheme.isUnix
+                ? EndpointURL(valid: "unix://\(member.path(url.host))") ?? url
+                : EndpointURL(scheme: .http, host: isAny ? "127.0.0.1" : url.host, port: url.port)
+        }
+        urls = [plain ?? advertised].compactMap { $0 }
+        if tls.trustedCAFile.isEmpty { tls.trustedCAFile = member.path(settings.trustedCAFile) }
+        if tls.certificateFile.isEmpty, settings.requiresClientCertificate {
+            (tls.certificateFile, tls.keyFile) = (
+                member.path(settings.certFile), member.path(settings.keyFile)
+            )
+        }
+        guard let advertised, !advertised.scheme.isUnix,
+            let own = settings.initialAdvertisePeerURLs.first
+        else {
+            return
+        }
+        let listed = settings.initialCluster.flatMap(\.peerURLs).map {
+            (host: $0.host, port: Optional($0.port))
+        }
+        guessedURLs = (settings.martletMembers.hosts + listed).compactMap { host, port in
+            let peerPort = port ?? own.port
+            guard (host, peerPort) != (own.host, own.port) else { return nil }
+            return EndpointURL(
+                scheme: advertised.scheme, host: host, port: advertised.port + peerPort - own.port)
+        }
+    }
+
+    private static func promptForPassword(of name: String) -> String {
+        guard isatty(STDIN_FILENO) == 1, !ShellCommand.isDqlite else { return "" }
+        return getpass("Password of \(RowText.line(name)): ").map { String(cString: $0) } ?? ""
+    }
+
+    /// The same for one URL, which a member may have named.
+    func only(_ url: EndpointURL) -> EndpointFlags {
+        var one = self
+        (one.urls, one.guessedURLs) = ([url], [])
+        return one
+    }
+
+    func target(_ url: EndpointURL) -> ClientTarget {
+        ClientTarget(
+            host: url.host, port: url.scheme.isUnix ? nil : url.port,
+            tls: url.scheme.isSecure ? tls : nil)
+    }
+
+    /// Logs in on a connection; returns the token, which is empty without a user.
+    func logIn(_ client: GRPCClient, at url: EndpointURL) throws(ClientError) -> String {
+        guard let login, url.scheme != .http || allowsPlainLogin else { return "" }
+        return (try client.call(.authenticate, login.encoded()) as LoginToken).token
+    }
+
+    /// Connects to the first member that can be reached, and logs in unless there is a token already.
+    func connect(token: String = "") throws(OfflineError) -> (GRPCClient, token: String) {
+        var reasons: [String] = []
+        for url in urls {
+            let client: GRPCClient
+            do throws(ClientError) {
+                client = try GRPCClient(to: target(url))
+            } catch {
+                reasons.append("\(error)")
+                continue
+            }
+            guard token.isEmpty else { return (client, token) }
+            return (
+                client, try Self.asking { () throws(ClientError) in try logIn(client, at: url) }
+            )
+        }
+        throw .refused(reasons.joined(separator: "; "))
+    }
+
+    /// Runs a piece of a call.
+    static func asking<Result>(
+        _ body: () throws(ClientError) -> Result
+    ) throws(OfflineError) -> Result {
+        do throws(ClientError) {
+            return try body()
+        } catch {
+            // A member's error may quote stored bytes, and older releases do not escape them.
+            throw .refused(RowText.line("\(error)"))
+        }
+    }
+}
+
+/// What a client needs of an AuthenticateResponse.
+struct LoginToken: FieldMessage {
+    var token = ""
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(2, &token)
+    }
+}

@@ -1,0 +1,53 @@
+// EnvironmentFile.swift: files of variables, as systemd's EnvironmentFile= and shells read them.
+// Belongs here: their syntax. Never here: which files there are (LocalMember.swift, Init/).
+// Source: systemd.exec(5). Nothing is expanded.
+
+internal import Settings
+
+/// Reads and edits files of the form NAME=VALUE.
+enum EnvironmentFile {
+    /// The text of a file, with Unix line ends and without a byte-order mark.
+    static func text(at path: String) throws(ConfigurationError) -> String {
+        let text = String(decoding: try ConfigurationFile.readBytes(path), as: UTF8.self)
+        return String(text.trimmingPrefix("\u{feff}")).replacing("\r\n", with: "\n")
+    }
+
+    /// The variables in a text; the last assignment counts.
+    static func variables(in text: String) -> [String: String] {
+        var variables: [String: String] = [:]
+        let lines = text.split(separator: "\n").filter { line in
+            line.first { !$0.isWhitespace }.map { !"#;".contains($0) } ?? false
+        }
+        for line in lines.joined(separator: "\n").replacing("\\\n", with: "").split(separator: "\n")
+        {
+            guard let (name, value) = assignment(line) else { continue }
+            let isQuoted =
+                value.count > 1 && value.first == value.last && "\"'".contains(value.prefix(1))
+            variables[name] = String(isQuoted ? value.dropFirst().dropLast() : value)
+        }
+        return variables
+    }
+
+    /// The text with another value in each line that assigns a variable.
+    static func setting(_ name: String, to value: String, in text: String) -> String {
+        text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+            assignment(line)?.name == name ? line.prefix { $0 != "=" } + "=" + value : String(line)
+        }.joined(separator: "\n")
+    }
+
+    private static func assignment(_ line: Substring) -> (name: String, value: Substring)? {
+        guard let equals = line.firstIndex(of: "=") else { return nil }
+        let name = line[..<equals].trimmed.trimmingPrefix("export ").trimmed
+        return (String(name), line[equals...].dropFirst().trimmed)
+    }
+}
+
+extension StringProtocol {
+    /// Without white space and byte-order marks at its ends.
+    var trimmed: SubSequence {
+        let isBlank = { (character: Character) in character.isWhitespace || character == "\u{feff}"
+        }
+        let start = drop(while: isBlank)
+        return start.lastIndex { !isBlank($0) }.map { start[...$0] } ?? start
+    }
+}

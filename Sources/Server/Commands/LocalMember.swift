@@ -1,0 +1,101 @@
+// LocalMember.swift: the configuration of the member on this machine, so that commands need no flags there.
+// Belongs here: where it is looked for. Never here: what commands take from it (EndpointFlags.swift,
+// MemberCaller.swift). Other processes than the first are not searched, because any user could name one "martlet".
+
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Offline
+internal import Settings
+
+/// What a member on this machine is started with.
+struct LocalMember {
+    /// Where that was found, for messages.
+    let source: String
+    var arguments: [String] = []
+    var environment: [String: String]
+    /// Where relative paths start; nil for the current directory.
+    let directory: String?
+
+    /// The variables of this process, if they configure a member.
+    static var inEnvironment: LocalMember? {
+        LocalMember(
+            source: "the environment", environment: ProcessArguments.environment, directory: nil
+        ).ifSet
+    }
+
+    /// The member of this container, of this process's variables, or of a package's service; nil if there is none.
+    static func find() -> LocalMember? { ofContainer ?? inEnvironment ?? ofService }
+
+    private static var ofContainer: LocalMember? {
+        func words(_ name: String) -> [String] {
+            ProcessStatistics.text(of: "/proc/1/\(name)").split(separator: "\0").map(String.init)
+        }
+        let line = words("cmdline")
+        guard getpid() != 1, let program = line.first?.split(separator: "/").last,
+            ["martlet", "etcd"].contains(program), line.dropFirst().first?.hasPrefix("-") ?? true
+        else { return nil }
+        let variables = words("environ").map { $0.splitOnce(at: "=") }.map { ($0.0, $0.1 ?? "") }
+        return LocalMember(
+            source: "process 1", arguments: Array(line.dropFirst()),
+            environment: Dictionary(variables) { $1 }, directory: "/proc/1/cwd")
+    }
+
+    /// As martlet.service and etcd.service read their files.
+    private static var ofService: LocalMember? {
+        guard
+            var own = read(
+                ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet")
+        else {
+            return read(["/etc/default/etcd"], in: "/")
+        }
+        own.environment.merge(["ETCD_DATA_DIR": "/var/lib/martlet/default"]) { given, _ in given }
+        return own
+    }
+
+    private static func read(_ files: [String], in directory: String) -> LocalMember? {
+        var variables: [String: String] = [:]
+        var sources: [String] = []
+        for file in files where InputFile.isFile(file) {
+            do throws(ConfigurationError) {
+                let found = EnvironmentFile.variables(in: try EnvironmentFile.text(at: file))
+                variables.merge(found) { $1 }
+                if !found.isEmpty { sources.append(file) }
+            } catch {
+                Console.warn("martlet: not using \(error)")
+            }
+        }
+        return LocalMember(
+            source: sources.joined(separator: " and "), environment: variables, directory: directory
+        ).ifSet
+    }
+
+    /// Nil unless a variable sets a flag; Kubernetes, for one, sets ETCD_SERVICE_HOST in unrelated pods.
+    private var ifSet: LocalMember? {
+        let names = FlagTable.all.map(\.name).filter { $0 != "version" }
+        return names.contains { environment[Flag.variable($0)]?.isEmpty == false } ? self : nil
+    }
+
+    /// A path of the configuration as this process has to open it.
+    func path(_ path: String) -> String {
+        guard let directory, !path.isEmpty, !path.hasPrefix("/") else { return path }
+        return "\(directory)/\(path)"
+    }
+
+    /// Makes the member's directory the current one, for commands that take no paths of their own.
+    func enter() {
+        // Without it, the error names the first file that is not found.
+        if let directory { _ = chdir(directory) }
+    }
+
+    /// The settings as the member reads them, and its warnings.
+    func load() throws(ConfigurationError) -> (configuration: Configuration, warnings: [String]) {
+        let outcome = try Configuration.load(arguments: arguments, environment: environment) {
+            (file) throws(ConfigurationError) in try ConfigurationFile.read(path(file))
+        }
+        guard case .run(let configuration, let warnings) = outcome else {
+            throw .conflict(text: "--help and --version configure no member")
+        }
+        return (configuration, warnings)
+    }
+}

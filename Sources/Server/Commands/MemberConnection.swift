@@ -1,0 +1,104 @@
+// MemberConnection.swift: calls of a command to one member, which is chosen again after a failure.
+// Belongs here: connecting, logging in, and decoding responses. Never here: flags (EndpointFlags.swift), what is asked.
+
+internal import Etcd
+internal import Offline
+internal import Transport
+
+/// A connection that is opened at its first use; confined to one thread.
+final class MemberConnection {
+    let endpoints: EndpointFlags
+    private let timeout: Int
+    private var client: GRPCClient?
+    /// Of the last login; empty for none.
+    private(set) var token: String
+
+    /// - Parameters:
+    ///   - timeout: of each call, in milliseconds.
+    ///   - token: of an earlier login, which spares another.
+    init(_ endpoints: EndpointFlags, timeout: Int = 10_000, token: String = "") {
+        (self.endpoints, self.timeout, self.token) = (endpoints, timeout, token)
+    }
+
+    /// Makes a call, and hands over each message of its response.
+    func call(
+        _ method: Method, _ request: some WireMessage, _ body: ([UInt8]) throws(WireError) -> Void
+    ) throws(OfflineError) {
+        let (open, valid) =
+            if let kept = client.take() { (kept, token) } else {
+                try endpoints.connect(token: token)
+            }
+        token = ""
+        try EndpointFlags.asking { () throws(ClientError) in
+            try open.begin(
+                method.path, request.encoded(), token: valid, timeoutMilliseconds: timeout)
+            while let message = try open.next() {
+                do throws(WireError) {
+                    try body(message)
+                } catch {
+                    throw .foreign(reason: "the response cannot be read: \(error)")
+                }
+            }
+        }
+        (client, token) = (open, valid)
+    }
+
+    /// Makes a call that has one response.
+    func call<Response: WireDecodable>(
+        _ method: Method, _ request: some WireMessage
+    ) throws(OfflineError) -> Response {
+        var response = Response.empty
+        try call(method, request) { (message) throws(WireError) in
+            response = try Response(decoding: message)
+        }
+        return response
+    }
+
+    /// All rows of a query that has few.
+    func rows(_ sql: String, isLocal: Bool) throws(OfflineError) -> [[QueryValue]] {
+        var (width, values) = (0, [QueryValue]())
+        try call(.query, QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }) {
+            (message) throws(WireError) in
+            let part = try QueryPart(decoding: message)
+            width = max(width, part.columns.count)
+            values += part.values
+        }
+        guard width > 0 else { return [] }
+        return stride(from: 0, through: values.count - width, by: width).map {
+            Array(values[$0..<$0 + width])
+        }
+    }
+}
+
+extension GRPCClient {
+    /// Makes a call that has one response.
+    func call<Response: WireDecodable>(
+        _ method: Method, _ request: [UInt8], token: String = ""
+    ) throws(ClientError) -> Response {
+        try begin(method.path, request, token: token)
+        guard let message = try next(), try next() == nil else {
+            throw .foreign(reason: "there is not exactly one response to \(method.path)")
+        }
+        do throws(WireError) {
+            return try Response(decoding: message)
+        } catch {
+            throw .foreign(reason: "the response cannot be read: \(error)")
+        }
+    }
+}
+
+extension QueryValue {
+    /// A text, on one line; nil for other values.
+    var plainText: String? {
+        if case .text(let bytes) = self { RowText.readable(bytes, keepsLines: false) } else { nil }
+    }
+
+    /// A number; 0 for other values.
+    var number: Double {
+        switch self {
+        case .integer(let value): Double(value)
+        case .real(let value): value
+        case .null, .text, .blob: 0
+        }
+    }
+}

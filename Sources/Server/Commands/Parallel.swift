@@ -1,0 +1,51 @@
+// Parallel.swift: blocking requests to several members at once, with one deadline.
+// Belongs here: the threads and the wait. Never here: what is asked.
+// A thread that misses the deadline is left behind; its own timeouts end it, or the end of the process does.
+
+internal import Glibc
+internal import Machine
+internal import Synchronization
+
+/// Work on one thread each, whose results are collected.
+final class Parallel<Output: Sendable>: Sendable {
+    private let slots = Mutex<[Output?]>([])
+
+    /// The results so far, in the order in which the work was started.
+    var results: [Output?] { slots.withLock { $0 } }
+
+    func start(_ work: @escaping @Sendable () -> Output) {
+        let place = slots.withLock { slots in
+            slots.append(nil)
+            return slots.count - 1
+        }
+        _ = SystemThread { [self] in
+            let output = work()
+            slots.withLock { $0[place] = output }
+        }
+    }
+
+    /// Waits until all work is done, or until a moment of the monotonic clock, in nanoseconds.
+    ///
+    /// - Parameter follow: sees the results whenever there are new ones, and may start more work.
+    func wait(until deadline: UInt64, follow: ([Output?]) -> Void = { _ in }) -> [Output?] {
+        var seen = 0
+        while MonotonicClock.nanoseconds < deadline {
+            let now = results
+            let done = now.count { $0 != nil }
+            if done > seen { follow(now) }
+            seen = done
+            if done == results.count { break }
+            usleep(2000)
+        }
+        return results
+    }
+
+    /// The result for each input; nil where it came too late.
+    static func map<Input: Sendable>(
+        _ inputs: [Input], until deadline: UInt64, _ work: @escaping @Sendable (Input) -> Output
+    ) -> [Output?] {
+        let parallel = Parallel()
+        for input in inputs { parallel.start { work(input) } }
+        return parallel.wait(until: deadline)
+    }
+}

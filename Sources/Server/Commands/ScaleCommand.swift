@@ -1,0 +1,76 @@
+// ScaleCommand.swift: `martlet scale`: sets the desired cluster size, and removes dead members first.
+// Belongs here: its flags, finding out who is down, and what is said. Never here: the forecast (ScalePlan.swift).
+
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Storage
+
+enum ScaleCommand {
+    static let command = Command(
+        words: ["scale"],
+        form: CommandForm(
+            usage: "scale N", purpose: "set the desired cluster size",
+            summary: """
+                Sets the desired cluster size; 0 clears it. Surplus members leave one at a time: first those that are
+                down, then the last by name. New members may join up to that size. Not needed on Kubernetes: see
+                "martlet leave".
+                """,
+            fileCount: 1,
+            flags: [
+                CommandFlag("dry-run", default: "false", "Only show which members would leave."),
+                MembersCommand.wait("1m"),
+            ], shared: MembersCommand.shared),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+        guard let count = Int(flags.files[0]), (0...ClusterLimits.membersMax).contains(count) else {
+            throw .usage("N must be a number of members, at most \(ClusterLimits.membersMax)")
+        }
+        let isDry = try flags.boolean("dry-run")
+        let caller = try MemberCaller(flags)
+        let members = try caller.members()
+        let plan = ScalePlan(members: members, down: caller.down(among: members), count: count)
+        for member in plan.stayingDown {
+            Console.warn("martlet: warning: \(label(member)) is down, and stays a member")
+        }
+        if plan.tolerance <= 0, count > 0 {
+            Console.warn("martlet: warning: the result tolerates no failure")
+        }
+        var leaving = plan.dead.map { "\(label($0)) (down)" } + plan.surplus.map(label)
+        if !isDry {
+            for member in plan.dead { try remove(member, among: members, by: caller) }
+            let answer = try caller.declare(.with { $0.count = Int64(count) })
+            leaving = leaving.prefix(plan.dead.count) + answer.beyond.map(RowText.line)
+        }
+        Console.say(
+            "\(Units.count(members.count, "member")), desired size \(count == 0 ? "not set" : "\(count)")"
+                + (leaving.isEmpty ? "" : "; to leave: \(leaving.joined(separator: ", "))")
+                + (isDry ? "; dry run: nothing was changed" : ""))
+    }
+
+    private static func remove(
+        _ member: MemberRow, among members: [MemberRow], by caller: MemberCaller
+    )
+        throws(OfflineError)
+    {
+        let request = DeclareMembersRequest.with { ($0.count, $0.removedID) = (-1, member.id) }
+        // With authentication only the leader accepts this, so all others are tried.
+        let urls = members.filter { $0.id != member.id }.flatMap(\.peerURLs).compactMap(
+            EndpointURL.init(valid:))
+        while true {
+            let outcome = caller.change(.declareQuestion, request, at: urls)
+            guard try caller.members().contains(where: { $0.id == member.id }) else { return }
+            let reason =
+                outcome.refusal ?? "a member runs an older release; use \"etcdctl member remove\""
+            try caller.pause(
+                .wait(
+                    "the size is unchanged, because \(label(member)) could not be removed: \(reason)"
+                ))
+        }
+    }
+
+    private static func label(_ member: MemberRow) -> String {
+        member.name.isEmpty ? member.id.idText : RowText.line(member.name)
+    }
+}

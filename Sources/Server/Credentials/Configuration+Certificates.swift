@@ -1,0 +1,64 @@
+// Configuration+Certificates.swift: the dates of a member's certificates, and whether they fit its URLs.
+// Belongs here: reading the configured files. Never here: loading them for TLS (Transport), self-signed ones
+// (OwnCertificates.swift).
+
+internal import Etcd
+internal import Settings
+internal import Transport
+
+extension Configuration {
+    /// The files of TLS, so that a change of any of them can be noticed.
+    var tlsFiles: [String] {
+        [
+            certFile, keyFile, trustedCAFile, clientCRLFile, peerTLS.certFile, peerTLS.keyFile,
+            peerTLS.clientCertFile, peerTLS.clientKeyFile, peerTLS.trustedCAFile, peerTLS.crlFile,
+        ].filter { !$0.isEmpty }
+    }
+
+    /// The certificates that others verify, and the CAs; files that cannot be read are left out.
+    func certificateReports() -> [CertificateReport] {
+        var uses: [(use: String, file: String, urls: [EndpointURL])] = []
+        let listening = listenClientURLs + listenClientHTTPURLs + listenMetricsURLs
+        if listening.contains(where: \.scheme.isSecure) {
+            if !isOwnCertificate { uses.append(("server", certFile, advertiseClientURLs)) }
+            uses.append(("client-ca", trustedCAFile, []))
+        }
+        if listenPeerURLs.contains(where: \.scheme.isSecure), peerTLS.verifiesServers {
+            uses += [
+                ("peer", peerTLS.certFile, peerTLS.isShared ? [] : initialAdvertisePeerURLs),
+                ("peer-client", peerTLS.clientCertFile, []), ("peer-ca", peerTLS.trustedCAFile, []),
+            ]
+        }
+        return uses.filter { !$0.file.isEmpty }.compactMap { use, file, urls in
+            do throws(TransportError) {
+                let all = try Certificate.all(in: file)
+                // A file of CAs may keep an old one beside its successor.
+                let newest = use.hasSuffix("-ca") ? all.max { $0.notAfter < $1.notAfter } : nil
+                return CertificateReport(newest ?? all[0], use: use, file: file, urls: urls)
+            } catch {
+                return nil
+            }
+        }
+    }
+}
+
+extension CertificateReport {
+    private static let hostsMax = 20
+
+    /// - Parameter urls: where others expect the certificate.
+    init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
+        let unfit = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
+        self.init(
+            use: use, file: file, notBefore: certificate.notBefore, notAfter: certificate.notAfter,
+            hosts: Array(certificate.hosts.prefix(Self.hostsMax)),
+            unfitURLs: unfit.map(\.description))
+    }
+
+    /// Why others reject it at its own URLs; nil if it fits them.
+    var unfitText: String? {
+        guard !unfitURLs.isEmpty else { return nil }
+        let names = hosts.isEmpty ? "no host" : hosts.joined(separator: ", ")
+        return
+            "the \(use) certificate \(file) is for \(names), not for \(unfitURLs.joined(separator: ", "))"
+    }
+}

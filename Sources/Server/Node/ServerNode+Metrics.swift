@@ -1,0 +1,40 @@
+// ServerNode+Metrics.swift: connects the metrics of a member to the numbers that its parts keep anyway.
+// Belongs here: which number each gauge reads. Never here: names and help texts (MetricGroups.swift).
+
+internal import Etcd
+internal import Member
+internal import Settings
+
+extension ServerNode {
+    func bindMetrics(sink: LogSink, audit: AuditLog?, mailboxes: [LoopMailbox]) {
+        let status = status
+        let ownID = identity.memberID
+        metrics.mvcc.dbTotalBytes.bind { Double(status.totalBytes) }
+        metrics.mvcc.dbInUseBytes.bind { Double(status.bytesInUse) }
+        metrics.mvcc.currentRevision.bind { Double(status.revision) }
+        metrics.mvcc.compactRevision.bind { Double(max(0, status.compactedRevision)) }
+        metrics.server.hasLeader.bind { status.leader == 0 ? 0 : 1 }
+        metrics.server.isLearner.bind { status.isLearner ? 1 : 0 }
+        metrics.server.isLeader.bind { status.leader == ownID ? 1 : 0 }
+        metrics.server.proposalsCommitted.bind { Double(status.committed) }
+        metrics.server.proposalsApplied.bind { Double(status.applied) }
+        metrics.server.proposalsPending.bind { Double(status.pendingProposals) }
+        metrics.server.proposalsFailed.bind { UInt64(status.failedProposals) }
+        metrics.server.showQuota(configuration.quotaBackendBytes)
+        metrics.server.isDamaged.bind { status.isDamaged ? 1 : 0 }
+        metrics.server.authRevision.bind { Double(status.authMark.revision) }
+        metrics.network.droppedLogLines.bind { sink.droppedLines }
+        metrics.network.droppedAuditLines.bind { audit?.droppedLines ?? 0 }
+        bindCounts(mailboxes)
+    }
+
+    private func bindCounts(_ mailboxes: [LoopMailbox]) {
+        let counts = status.counts
+        metrics.mvcc.show(counts)
+        metrics.mvcc.pendingEvents.bind {
+            Double(mailboxes.reduce(0) { $0 + $1.eventsWaiting })
+        }
+        metrics.server.readIndexesFailed.bind { UInt64(counts.failedReadIndexes.now) }
+        metrics.server.slowReadIndexes.bind { UInt64(counts.slowReadIndexes.now) }
+    }
+}

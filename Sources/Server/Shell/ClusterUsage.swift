@@ -1,0 +1,137 @@
+// ClusterUsage.swift: one reading for `martlet top`: the largest prefixes, and the clients of all members.
+// Belongs here: asking every member, and adding up. Never here: showing it (TopCommand.swift).
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import Offline
+
+/// Reads the usage of a cluster again and again, and remembers its members in between.
+struct ClusterUsage {
+    /// What one member says.
+    private struct Reading: Sendable {
+        let url: EndpointURL
+        var failure: String?
+        var status = StatusAnswer.empty
+        var members: [WireMember] = []
+        var clients: [[QueryValue]] = []
+        var token = ""
+    }
+
+    static let prefixColumns = ["prefix", "keys", "bytes", "writes_per_second"]
+    static let clientColumns = ["address", "user", "requests", "received", "sent", "milliseconds"]
+    /// A member that takes longer is left out, so that it does not hold up the others.
+    private static let patienceNanoseconds: UInt64 = 3_000_000_000
+
+    private let endpoints: EndpointFlags
+    private let timeout: Int
+    private let isLocal: Bool
+    private var token = ""
+    private(set) var members: [WireMember] = []
+    /// The IDs of the members whose clients are included.
+    private(set) var responded: [UInt64] = []
+    /// That of the member with the newest revision.
+    private(set) var status = StatusAnswer.empty
+    /// Rows with `prefixColumns` and `clientColumns`.
+    private(set) var prefixes: [[QueryValue]] = []
+    private(set) var clients: [[QueryValue]] = []
+
+    init(_ session: ShellSession) {
+        (endpoints, timeout, isLocal) = (
+            session.connection.endpoints, session.timeout, session.isLocal
+        )
+    }
+
+    /// Reads at most so many prefixes and clients.
+    mutating func refresh(lines: Int) throws(OfflineError) {
+        let readings = askAll()
+        var good: [Reading] = []
+        for reading in readings where reading.failure == nil {
+            let header = reading.status.header
+            // Several URLs may lead to one member, and a guessed one to another cluster.
+            if good.allSatisfy({ $0.status.header.memberID != header.memberID }),
+                good.first?.status.header.clusterID ?? header.clusterID == header.clusterID
+            {
+                good.append(reading)
+            }
+        }
+        token = good.first?.token ?? ""
+        guard let newest = good.max(by: { $0.status.header.revision < $1.status.header.revision })
+        else {
+            throw .refused(
+                readings.prefix(endpoints.urls.count).compactMap(\.failure).joined(separator: "; "))
+        }
+        members = good.first { !$0.members.isEmpty }?.members ?? members
+        (responded, status) = (good.map(\.status.header.memberID), newest.status)
+        clients = Array(Self.sum(good.flatMap(\.clients)).prefix(lines))
+        // Without a leader, or on a learner, the local state is all that can be shown.
+        let readsLocally = isLocal || newest.status.leader == 0 || newest.members.isEmpty
+        prefixes = try MemberConnection(endpoints.only(newest.url), timeout: timeout, token: token)
+            .rows(
+                "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
+            )
+            .filter { $0.count == Self.prefixColumns.count }
+    }
+
+    private func askAll() -> [Reading] {
+        let parallel = Parallel<Reading>()
+        var urls: [EndpointURL] = []
+        func start(_ more: [EndpointURL]) {
+            for url in more where !urls.contains(url) && urls.count < 4 * ClusterLimits.membersMax {
+                urls.append(url)
+                parallel.start { [endpoints, timeout, token] in
+                    Self.ask(
+                        url, MemberConnection(endpoints.only(url), timeout: timeout, token: token))
+                }
+            }
+        }
+        func clientURLs(_ members: [WireMember]) -> [EndpointURL] {
+            members.flatMap(\.clientURLs).compactMap(EndpointURL.init(valid:))
+        }
+        start(endpoints.urls + endpoints.guessedURLs + clientURLs(members))
+        let began = MonotonicClock.nanoseconds
+        let follow = { (readings: [Reading?]) in
+            start(clientURLs(readings.flatMap { $0?.members ?? [] }))
+        }
+        var results = parallel.wait(until: began + Self.patienceNanoseconds, follow: follow)
+        if results.allSatisfy({ $0 == nil }) {
+            results = parallel.wait(until: began + UInt64(timeout) * 1_000_000, follow: follow)
+        }
+        return zip(urls, results).map {
+            $1 ?? Reading(url: $0, failure: "no response from \($0) in time")
+        }
+    }
+
+    private static func ask(_ url: EndpointURL, _ connection: MemberConnection) -> Reading {
+        var reading = Reading(url: url)
+        do throws(OfflineError) {
+            reading.clients = try connection.rows("SELECT * FROM clients", isLocal: true)
+                .filter { $0.count == clientColumns.count }
+            reading.status = try connection.call(.status, StatusRequest.empty)
+            reading.token = connection.token
+        } catch {
+            return Reading(url: url, failure: "\(error)")
+        }
+        do throws(OfflineError) {
+            reading.members =
+                (try connection.call(.memberList, MemberListRequest.empty) as BootstrapResponse)
+                .members
+        } catch {
+            // A learner lists no members; the voters do.
+        }
+        return reading
+    }
+
+    /// Adds up the rows of each client, the busiest first; latencies are weighted by requests.
+    private static func sum(_ rows: [[QueryValue]]) -> [[QueryValue]] {
+        Dictionary(grouping: rows) { Array($0[..<2]) }.map { client, rows in
+            func total(_ column: Int) -> Double { rows.reduce(0) { $0 + $1[column].number } }
+            // Rates are rounded to tenths, so a rare client has none.
+            let weights = rows.map { max($0[2].number, 0.01) }
+            let latency =
+                zip(rows, weights).reduce(0) { $0 + $1.0[5].number * $1.1 } / weights.reduce(0, +)
+            return client
+                + [total(2), total(3), total(4), latency].map { .real(($0 * 100).rounded() / 100) }
+        }.sorted { ($0[2].number, $1[0].plainText ?? "") > ($1[2].number, $0[0].plainText ?? "") }
+    }
+}

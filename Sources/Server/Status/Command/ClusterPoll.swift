@@ -1,0 +1,113 @@
+// ClusterPoll.swift: asks all members of a cluster for their reports at once, and finds the others from any one.
+// Belongs here: whom to ask, and why a client URL cannot be used. Never here: etcd's responses (EtcdReport.swift).
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Transport
+
+/// One round of requests to client URLs.
+struct ClusterPoll {
+    /// Endpoints may list URLs of their own choice.
+    private static let urlsMax = 4 * ClusterLimits.membersMax
+
+    private let endpoints: EndpointFlags
+
+    init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
+
+    /// Returns one attempt for each URL that was tried.
+    ///
+    /// - Parameter deadline: of the monotonic clock, in nanoseconds.
+    func run(until deadline: UInt64) -> [Survey.Attempt] {
+        let parallel = Parallel<Survey.Attempt>()
+        var urls: [EndpointURL] = []
+        func start(_ url: EndpointURL) {
+            guard !urls.contains(url), urls.count < Self.urlsMax else { return }
+            urls.append(url)
+            parallel.start { [endpoints] in Self.ask(url, endpoints, until: deadline) }
+        }
+        for url in endpoints.urls + endpoints.guessedURLs { start(url) }
+        let results = parallel.wait(until: deadline) { attempts in
+            let members = attempts.flatMap { $0?.reports.first?.members ?? [] }
+            for url in members.flatMap(\.clientURLs).compactMap(EndpointURL.init(valid:)) {
+                start(url)
+            }
+        }
+        return zip(urls, results).map { url, result in
+            var attempt =
+                result ?? Survey.Attempt(url: url, failure: "no response from \(url) in time")
+            attempt.isGiven = endpoints.urls.contains(url)
+            return attempt
+        }
+    }
+
+    private static func ask(_ url: EndpointURL, _ endpoints: EndpointFlags, until deadline: UInt64)
+        -> Survey.Attempt
+    {
+        let target = endpoints.target(url)
+        do throws(ClientError) {
+            let client = try GRPCClient(to: target)
+            // A login needs a quorum, so it is tried only where it is demanded.
+            var token = ""
+            func call<Response: WireDecodable>(_ method: Method) throws(ClientError) -> Response {
+                do throws(ClientError) {
+                    return try client.call(method, [], token: token)
+                } catch .refused(let status)
+                    where status == EtcdError.userNameEmpty.status && token.isEmpty
+                {
+                    token = try endpoints.logIn(client, at: url)
+                    return try client.call(method, [], token: token)
+                }
+            }
+            do throws(ClientError) {
+                let response: ClusterReport = try call(.report)
+                guard !response.reports.isEmpty else {
+                    throw .foreign(reason: "its report is empty")
+                }
+                return Survey.Attempt(url: url, reports: response.reports)
+            } catch .refused(let status) where status.code == .unimplemented {
+                var report = EtcdReport(try call(.status))
+                do throws(ClientError) {
+                    report.add(try call(.memberList))
+                } catch .refused {
+                    // A learner lists no members; the voters do.
+                }
+                report.add(client.serverCertificate, at: url)
+                report.addMetrics(from: target, until: deadline)
+                return Survey.Attempt(url: url, reports: [report.report])
+            }
+        } catch {
+            return Survey.Attempt(url: url, failure: explain(error, at: url, target))
+        }
+    }
+
+    /// An error, with what a second look at the port adds to it.
+    private static func explain(_ error: ClientError, at url: EndpointURL, _ target: ClientTarget)
+        -> String
+    {
+        let text = "\(error)"
+        let fault = ConnectionFault(text)
+        if [.refused, .timedOut, .unknownName].contains(fault) { return text }
+        if case .refused = error { return "\(url): \(text)" }
+        if case .tls = error {
+            return "a certificate or key of this command cannot be used: \(text)"
+        }
+        guard let served = target.servedCertificate() else {
+            let isPlain = target.tls != nil && fault != .certificate
+            return isPlain ? "\(url) does not speak TLS" : "\(url) does not speak gRPC, or: \(text)"
+        }
+        guard target.tls != nil else { return "\(url) speaks TLS: use https" }
+        let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])
+        if let unfit = report.unfitText, text.contains("mismatch") { return unfit }
+        if text.contains("handshake") {
+            return
+                "\(url): \(text); its certificate is valid until \(Units.time(seconds: served.notAfter))"
+        }
+        // With TLS 1.3 a server rejects the client's certificate only after the handshake, and may just hang up.
+        let own = target.tls?.certificateFile ?? ""
+        return own.isEmpty
+            ? "\(url) probably needs a client certificate: \(text)"
+            : "\(url) probably rejects the client certificate \(own): \(text)"
+    }
+}

@@ -1,0 +1,134 @@
+// EtcdReport.swift: a report of a member that makes none: etcd, or an older release of Martlet.
+// Belongs here: what Status, MemberList and /metrics tell. Never here: connections (ClusterPoll.swift).
+// Source: etcd's rpc.proto and its metrics.
+
+internal import Etcd
+internal import Machine
+internal import Transport
+
+/// What a client needs of a StatusResponse.
+struct StatusAnswer: WireDecodable {
+    var header = ResponseHeader.empty
+    var version = ""
+    var databaseBytes: Int64 = 0
+    var leader: UInt64 = 0
+    var committed: UInt64 = 0
+    var term: UInt64 = 0
+    var applied: UInt64 = 0
+    var errors: [String] = []
+    var bytesInUse: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: try reader.message(field, into: &header)
+            case 2: version = try reader.string(field)
+            case 3: databaseBytes = try reader.int64(field)
+            case 4: leader = try reader.uint64(field)
+            case 5: committed = try reader.uint64(field)
+            case 6: term = try reader.uint64(field)
+            case 7: applied = try reader.uint64(field)
+            case 8: errors.append(try reader.string(field))
+            case 9: bytesInUse = try reader.int64(field)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
+/// Pieces a report together.
+struct EtcdReport {
+    /// Without earlier samples, a member counts as lagging if it lacks so many entries.
+    private static let lagMax: UInt64 = 5000
+    /// The metrics are given up this long before the deadline, so that the rest still counts.
+    private static let marginNanoseconds: UInt64 = 100_000_000
+
+    private(set) var report: MemberReport
+
+    init(_ status: StatusAnswer) {
+        report = MemberReport(id: status.header.memberID, clusterID: status.header.clusterID)
+        report.set(.partial)
+        report.release = "etcd \(status.version)"
+        report.time = WallClock.nanosecondsSince1970 / 1_000_000
+        (report.term, report.leader, report.revision) = (
+            status.term, status.leader, status.header.revision
+        )
+        (report.lastTerm, report.lastIndex) = (status.term, status.committed)
+        (report.committed, report.applied) = (status.committed, status.applied)
+        report.earlierCommitted = status.committed - min(status.committed, Self.lagMax)
+        (report.databaseBytes, report.bytesInUse) = (status.databaseBytes, status.bytesInUse)
+        report.alarms = ["NOSPACE", "CORRUPT"].filter { name in
+            status.errors.contains { $0.contains(name) }
+        }
+    }
+
+    /// Adds the response of MemberList.
+    mutating func add(_ list: BootstrapResponse) { report.members = list.members }
+
+    /// Adds the certificate of the client port.
+    mutating func add(_ certificate: Certificate?, at url: EndpointURL) {
+        report.certificates =
+            certificate.map { [CertificateReport($0, use: "server", file: "at \(url)", urls: [])] }
+            ?? []
+    }
+
+    /// Adds what /metrics tells, if the client port serves it in time.
+    mutating func addMetrics(from target: ClientTarget, until deadline: UInt64) {
+        let texts = Parallel.map([target], until: deadline - Self.marginNanoseconds) {
+            target -> String in
+            do throws(ClientError) {
+                return String(
+                    decoding: try HTTPClient.ask(target, "GET", "/metrics").body, as: UTF8.self)
+            } catch {
+                return ""
+            }
+        }
+        add(metrics: texts[0] ?? "")
+    }
+
+    /// Adds a text in Prometheus' format; its means are those since the member's start.
+    mutating func add(metrics text: String) {
+        let series = text.split(separator: "\n").compactMap {
+            line -> (key: Substring, value: Double)? in
+            guard !line.hasPrefix("#"), !line.hasPrefix("grpc_"),
+                let space = line.lastIndex(of: " "),
+                let value = Double(line[space...].dropFirst()), abs(value) < 1e18
+            else { return nil }
+            return (line[..<space], value)
+        }
+        func value(_ name: String, _ label: String = "") -> Double? {
+            series.first {
+                $0.key.prefix { $0 != "{" } == name && (label.isEmpty || $0.key.contains(label))
+            }?.value
+        }
+        func meanMicroseconds(_ name: String, _ label: String = "") -> Int64 {
+            guard let sum = value("\(name)_sum", label), let count = value("\(name)_count", label),
+                count >= 1
+            else {
+                return 0
+            }
+            return Int64(min(max(sum / count, 0), 1e6) * 1e6)
+        }
+        if let build = series.first(where: { $0.key.hasPrefix("martlet_build_info{") })?.key {
+            report.release = String(build.split(separator: "\"").dropFirst().first ?? "")
+        }
+        guard let quota = value("etcd_server_quota_backend_bytes") else { return }
+        report.quotaBytes = Int64(quota)
+        report.compactedRevision = Int64(max(0, value("etcd_debugging_mvcc_compact_revision") ?? 0))
+        report.lastCompaction = Int64(value("etcd_debugging_mvcc_db_compaction_last") ?? 0)
+        report.lastBackup = Int64(value("martlet_backup_last_success_timestamp_seconds") ?? 0)
+        report.uptimeSeconds =
+            value("process_start_time_seconds").map { report.time / 1000 - Int64($0) } ?? 0
+        report.fsyncMicroseconds = meanMicroseconds("etcd_disk_wal_fsync_duration_seconds")
+        report.links = report.members.filter { $0.id != report.id }.map { member in
+            let id = member.id.idText
+            var link = LinkReport(member: member.id)
+            link.isConnected = value("etcd_network_active_peers", "Remote=\"\(id)\"") == 1
+            link.roundTripMicroseconds = meanMicroseconds(
+                "etcd_network_peer_round_trip_time_seconds", "To=\"\(id)\"")
+            return link
+        }
+    }
+}

@@ -1,0 +1,103 @@
+// StatusCommand.swift: `martlet status`: whether a cluster is healthy, and if not, why.
+// Belongs here: the flags, the deadline, and evidence that needs a login. Never here: asking (ClusterPoll.swift),
+// judging (Status/Diagnosis), layout (Diagnosis+Text.swift).
+
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Settings
+
+enum StatusCommand {
+    static let command = Command(
+        words: ["status"],
+        form: CommandForm(
+            usage: "status", purpose: "show the cluster's health, and how to fix problems",
+            summary: """
+                Shows the health of a Martlet or etcd cluster: its members, a verdict, the last leader changes, and
+                findings with their evidence and fixes. The other members are discovered from any endpoint. The exit
+                status is 0 without findings, 1 with warnings, 2 if a finding is critical, and 3 if the state is
+                unknown. Flags default to etcdctl's environment variables, or to the member on this machine.
+                """,
+            fileCount: 0,
+            flags: [
+                CommandFlag(
+                    "format", short: "f", default: "table", "Output format: table or json."),
+                CommandFlag("timeout", default: "2s", "Time within which the command finishes."),
+                CommandFlag(
+                    "ignore", default: "",
+                    "Comma-separated findings to leave out, such as no-backups."),
+            ] + EndpointFlags.all, shared: []),
+        failureStatus: 3, run: run)
+
+    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+        let format = flags.text("format").lowercased()
+        guard ["table", "tabular", "json"].contains(format) else {
+            throw .usage("--format: \"\(format)\" is not valid: expected table or json")
+        }
+        let ignored = try MemberSeeds.words(of: flags.text("ignore")).map {
+            (word) throws(OfflineError) in
+            guard let kind = Finding.Kind(rawValue: word) else {
+                let all = Finding.Kind.allCases.map(\.rawValue).joined(separator: ", ")
+                throw .usage("--ignore: \"\(word)\" is not a finding: expected one of \(all)")
+            }
+            return kind
+        }
+        let timeout = try flags.duration("timeout").milliseconds
+        guard (100...600_000).contains(timeout) else {
+            throw .usage("--timeout must be between 100ms and 10m")
+        }
+        let endpoints = try EndpointFlags(flags)
+        let (began, share) = (MonotonicClock.nanoseconds, UInt64(timeout) * 10_000)
+        let attempts = ClusterPoll(endpoints).run(until: began + 70 * share)
+        var diagnosis = Diagnosis(Survey(attempts: attempts), ignoring: ignored)
+        let reached = attempts.filter { attempt in
+            attempt.reports.first.map { first in
+                diagnosis.survey.reporting.contains { $0.report == first }
+            } ?? false
+        }
+        addNames(to: &diagnosis, from: reached, endpoints, until: began + 88 * share)
+        Console.say(format == "json" ? JSON(diagnosis.jsonFields).text : diagnosis.text)
+        _exit(diagnosis.exitStatus)
+    }
+
+    /// Names the prefixes and the client that findings are about, which reports leave out and only root may query.
+    private static func addNames(
+        to diagnosis: inout Diagnosis, from reached: [Survey.Attempt], _ endpoints: EndpointFlags,
+        until deadline: UInt64
+    ) {
+        let martlets = reached.filter { $0.reports.first?.isEtcd == false }
+        guard
+            let busiest = martlets.max(by: {
+                $0.reports[0].busiestPerSecond < $1.reports[0].busiestPerSecond
+            })
+        else { return }
+        let queries: [Finding.Kind: String] = [
+            .quota: """
+            SELECT printf('The prefix %s has %d keys, whose current values take %.1f MB.', prefix, keys, \
+            bytes / 1e6) FROM prefixes ORDER BY bytes DESC LIMIT 3
+            """,
+            .busyClient: """
+            SELECT 'It connects from ' || address || iif(user = '', '', ' as ' || user) || '.' FROM clients \
+            ORDER BY requests DESC LIMIT 1
+            """,
+        ]
+        let asked = diagnosis.findings.enumerated().compactMap { place, finding in
+            queries[finding.kind].map { (place: place, sql: $0) }
+        }
+        let member = endpoints.only(busiest.url)
+        let results = Parallel.map(asked.map(\.sql), until: deadline) { sql -> [String] in
+            do throws(OfflineError) {
+                return try MemberConnection(member).rows(sql, isLocal: true).compactMap(
+                    \.first?.plainText)
+            } catch {
+                return ["Details are not available: \(error)"]
+            }
+        }
+        for (query, lines) in zip(asked, results) {
+            diagnosis.findings[query.place].evidence +=
+                lines ?? ["Details need more time: raise --timeout."]
+        }
+    }
+}

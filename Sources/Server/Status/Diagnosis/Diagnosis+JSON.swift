@@ -1,0 +1,117 @@
+// Diagnosis+JSON.swift: the diagnosis for programs: `martlet status --format=json`, and the status page.
+// Belongs here: the fields and their names, which are a promise to scripts. Never here: text for people.
+
+internal import Etcd
+
+/// A JSON text that is built from its parts.
+struct JSON {
+    let text: String
+
+    static let null = JSON(text: "null")
+
+    private init(text: String) { self.text = text }
+
+    init(_ value: String?) { text = value.map(JSONText.quoted) ?? "null" }
+
+    init(_ value: Bool) { text = "\(value)" }
+
+    init(_ value: (some BinaryInteger)?) { text = value.map { "\($0)" } ?? "null" }
+
+    /// A number with at most three decimals.
+    init(_ value: Double?) {
+        guard let value, (value * 1000).isFinite else {
+            self = .null
+            return
+        }
+        text = MetricFamily.number((value * 1000).rounded() / 1000)
+    }
+
+    init(_ elements: [JSON]) { text = "[\(elements.map(\.text).joined(separator: ","))]" }
+
+    init(_ fields: [(String, JSON)]) {
+        text = "{\(fields.map { "\(JSONText.quoted($0.0)):\($0.1.text)" }.joined(separator: ","))}"
+    }
+
+    init(strings: [String]) { self.init(strings.map { JSON($0) }) }
+}
+
+extension Diagnosis {
+    /// The fields of the document; what is not known is null.
+    var jsonFields: [(String, JSON)] {
+        [
+            ("state", JSON(state.rawValue)), ("verdict", JSON(verdict)),
+            ("tolerated_failures", JSON(state == .unknown ? nil : max(0, survey.tolerance))),
+            ("cluster_id", JSON(survey.newest?.clusterID.idText)),
+            ("leader", JSON(survey.leader?.name)),
+            ("revision", JSON(survey.newest?.revision)),
+            ("desired_size", JSON(survey.newest?.desiredSize.known)),
+            ("failure_detection", JSON(failureDetection)),
+            ("members", JSON(survey.members.map(json))),
+            ("leader_changes", JSON(survey.leaderChanges.map(json))),
+            ("findings", JSON(findings.map(json))),
+        ]
+    }
+
+    private func json(_ member: Survey.Member) -> JSON {
+        let report = member.report
+        let identity: [(String, JSON)] = [
+            ("name", JSON(member.name)), ("id", JSON(member.row.id.idText)),
+            ("role", JSON(role(of: member))),
+            ("condition", JSON(condition(of: member))),
+            ("working", JSON(survey.isFollowing(member) && !survey.isLagging(member))),
+            ("peer_urls", JSON(strings: member.row.peerURLs)),
+            ("client_urls", JSON(strings: member.row.clientURLs)),
+        ]
+        let figures: [(String, JSON)] = [
+            ("release", JSON(report?.release)), ("term", JSON(report?.term)),
+            ("applied_index", JSON(report?.applied)),
+            ("lag", JSON(survey.lag(of: member))), ("database_bytes", JSON(report?.databaseBytes)),
+            ("used_bytes", JSON(report?.bytesInUse)),
+            ("quota_bytes", JSON(report?.quotaBytes.known)),
+            ("fsync_ms", JSON(report?.fsyncMicroseconds.milliseconds)),
+            ("alarms", JSON(strings: report?.alarms ?? [])),
+            ("last_backup", JSON(report?.lastBackup.timeText)),
+            ("certificate_expiry", JSON(report?.certificateExpiry?.timeText)),
+            ("links", JSON((report?.links ?? []).map(json))),
+        ]
+        return JSON(identity + figures)
+    }
+
+    private func json(_ link: LinkReport) -> JSON {
+        JSON([
+            ("to", JSON(link.member.idText)), ("connected", JSON(link.isConnected)),
+            (
+                "round_trip_ms",
+                JSON(link.isConnected ? link.roundTripMicroseconds.milliseconds : nil)
+            ),
+            ("error", JSON(link.failure.isEmpty ? nil : link.failure)),
+        ])
+    }
+
+    private func json(_ change: LeaderChange) -> JSON {
+        JSON([
+            ("time", JSON((change.time / 1000).timeText)), ("term", JSON(change.term)),
+            ("from", JSON(survey.name(of: change.former))),
+            ("to", JSON(survey.name(of: change.leader))),
+            ("cause", JSON(change.cause)), ("description", JSON(change.causeText(in: survey))),
+            ("outage_ms", JSON(change.outageMilliseconds)),
+        ])
+    }
+
+    private func json(_ finding: Finding) -> JSON {
+        JSON([
+            ("id", JSON(finding.kind.rawValue)), ("severity", JSON(finding.severity)),
+            ("summary", JSON(finding.summary)), ("evidence", JSON(strings: finding.evidence)),
+            ("fix", JSON(finding.fix)),
+        ])
+    }
+}
+
+extension Int64 {
+    /// Nil for 0, which a report has for what it does not know.
+    fileprivate var known: Int64? { self > 0 ? self : nil }
+
+    fileprivate var milliseconds: Double? { known.map { Double($0) / 1000 } }
+
+    fileprivate var timeText: String? { known.map { Units.time(seconds: $0) } }
+}

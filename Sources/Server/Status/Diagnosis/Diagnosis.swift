@@ -1,0 +1,173 @@
+// Diagnosis.swift: the verdict on a cluster, and the findings behind it.
+// Belongs here: their order, and how they add up. Never here: the rules (Survey+….swift), presentation.
+
+internal import Etcd
+
+/// Something that an operator should act on.
+struct Finding {
+    /// What programs and `--ignore` call it.
+    enum Kind: String, CaseIterable {
+        case unreachable
+        case quorumLost = "quorum-lost"
+        case differentClusters = "different-clusters"
+        case memberDown = "member-down"
+        case partition
+        case peerRejected = "peer-rejected"
+        case clientURL = "client-url"
+        case lagging, hung, corruption
+        case diskFull = "disk-full"
+        case slowDisk = "slow-disk"
+        case slowNetwork = "slow-network"
+        case leaderChanges = "leader-changes"
+        case certificateAddress = "certificate-address"
+        case certificateExpiry = "certificate-expiry"
+        case certificateFile = "certificate-file"
+        case quota
+        case noCompaction = "no-compaction"
+        case busyClient = "busy-client"
+        case connectionLimit = "connection-limit"
+        case mixedReleases = "mixed-releases"
+        case mixedSettings = "mixed-settings"
+        case noFsync = "no-fsync"
+        case clockSkew = "clock-skew"
+        case desiredSize = "desired-size"
+        case noBackups = "no-backups"
+        case loggedError = "logged-error"
+    }
+
+    /// How much it matters.
+    enum Impact: Int {
+        /// The cluster serves as it should, for now.
+        case risk
+        /// It is slower, or tolerates fewer failures.
+        case degradation
+        /// Requests fail, or data is in danger.
+        case critical
+    }
+
+    let kind: Kind
+    let impact: Impact
+    let summary: String
+    var evidence: [String]
+    let fix: String
+
+    init(_ kind: Kind, _ impact: Impact, _ summary: String, evidence: [String], fix: String) {
+        (self.kind, self.impact, self.summary) = (kind, impact, summary)
+        (self.evidence, self.fix) = (evidence, fix)
+    }
+
+    var severity: String { impact == .critical ? "critical" : "warning" }
+}
+
+/// What a survey comes to.
+struct Diagnosis {
+    enum State: String {
+        case healthy, degraded
+        case readOnly = "read-only"
+        case unavailable, unknown
+    }
+
+    let survey: Survey
+    /// The most severe first.
+    var findings: [Finding]
+
+    /// - Parameter ignored: kinds of findings to leave out.
+    init(_ survey: Survey, ignoring ignored: [Finding.Kind] = []) {
+        self.survey = survey
+        var all = survey.availabilityFindings + survey.certificateFindings
+        all += survey.storageFindings + survey.operationFindings
+        // An error in the log is news only where nothing else explains it.
+        if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
+        findings = [.critical, .degradation, .risk].flatMap { (impact: Finding.Impact) in
+            all.filter { $0.impact == impact && !ignored.contains($0.kind) }
+        }
+    }
+
+    var state: State {
+        guard !survey.members.isEmpty else { return .unknown }
+        guard survey.tolerance >= 0 else { return .unavailable }
+        if survey.leader?.report?.alarms.isEmpty == false { return .readOnly }
+        let isWhole = survey.members.allSatisfy(survey.isFollowing)
+        return isWhole && findings.allSatisfy { $0.impact == .risk } ? .healthy : .degraded
+    }
+
+    /// One line, such as "healthy, tolerates 1 failure".
+    var verdict: String {
+        switch (state, survey.tolerance) {
+        case (.unknown, _): "unknown, no member could be asked"
+        case (.unavailable, _): "unavailable, no quorum"
+        case (_, 0): "\(state.rawValue), tolerates no failure"
+        case (_, let count): "\(state.rawValue), tolerates \(Units.count(count, "failure"))"
+        }
+    }
+
+    /// The exit status, as monitoring plugins have it.
+    var exitStatus: Int32 {
+        switch state {
+        case .unknown: 3
+        case .unavailable, .readOnly: 2
+        case .healthy, .degraded:
+            findings.contains { $0.impact == .critical } ? 2 : findings.isEmpty ? 0 : 1
+        }
+    }
+
+    /// A few words on whether a member works.
+    func condition(of member: Survey.Member) -> String {
+        guard let report = member.report else {
+            return survey.isConnected(member) ? "up, no details" : survey.outage(of: member).label
+        }
+        if report.has(.hung) { return "hung" }
+        if !survey.isFollowing(member) { return "no leader" }
+        if survey.isLagging(member) { return "lagging" }
+        return member.clientFailure.map { "up, but \(ConnectionFault($0).label)" } ?? "up"
+    }
+
+    func role(of member: Survey.Member) -> String {
+        member.row.isLearner
+            ? "learner" : member.row.id == survey.leader?.row.id ? "leader" : "voter"
+    }
+
+    /// Which failure detection is in effect; nil if the members do not say.
+    var failureDetection: String? {
+        let known = survey.reporting.filter { !$0.report.has(.partial) }
+        let kinds = Set(known.map(\.report.failureDetection))
+        return kinds.count > 1 ? "differs between members" : kinds.first
+    }
+}
+
+extension MemberReport {
+    /// How this member detects that its leader has failed.
+    var failureDetection: String {
+        let heartbeat = "heartbeats every \(heartbeatMilliseconds) ms"
+        return has(.failsOverFast)
+            ? "adaptive (fast failover), \(heartbeat)"
+            : "fixed election timeout of \(electionMilliseconds) ms (fast failover is off), \(heartbeat)"
+    }
+
+    var isEtcd: Bool { release.hasPrefix("etcd") }
+
+    /// The bytes that count toward the quota; etcd counts its whole file.
+    var quotaUse: Int64 { isEtcd ? databaseBytes : bytesInUse }
+
+    /// The earliest end of its certificates' validity, in seconds since 1970.
+    var certificateExpiry: Int64? { certificates.map(\.notAfter).min() }
+
+    /// The longest round trip to a connected peer.
+    var roundTripMicroseconds: Int64 {
+        links.filter(\.isConnected).map(\.roundTripMicroseconds).max() ?? 0
+    }
+}
+
+extension LeaderChange {
+    /// Why the former leader's term ended.
+    func causeText(in survey: Survey) -> String {
+        let name = survey.name(of: former)
+        return switch Cause(rawValue: cause) {
+        case .transfer: "leadership transfer" + (reason.isEmpty ? "" : " (\(reason))")
+        case .connectionClosed: "\(name) crashed or closed its connections"
+        case .missedHeartbeats: "missed heartbeats of \(name)"
+        case .lostQuorum: "\(name) lost contact with a quorum"
+        case nil: cause
+        }
+    }
+}

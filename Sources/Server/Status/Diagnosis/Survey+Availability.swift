@@ -1,0 +1,221 @@
+// Survey+Availability.swift: findings about the quorum, members that are down or lag, and the network between them.
+// Belongs here: these rules and their words. Never here: storage, certificates and settings (the files beside it).
+
+internal import Etcd
+
+extension Survey {
+    var availabilityFindings: [Finding] {
+        guard !members.isEmpty else { return [nobodyResponds] }
+        var findings = [lostQuorum, differentClusters].compactMap { $0 }
+        findings += members.filter { $0.report == nil && !isConnected($0) }.map(down)
+        let broken = brokenLinks
+        findings += broken
+        findings += members.compactMap { lagging($0, isExplained: !broken.isEmpty) }
+        findings += members.compactMap(clientURL)
+        return findings
+            + strayFailures.map {
+                Finding(
+                    .clientURL, .risk, "An endpoint cannot be used.", evidence: [$0],
+                    fix: ConnectionFault($0).adviceForClient)
+            }
+    }
+
+    private var nobodyResponds: Finding {
+        let faults = strayFailures.map(ConnectionFault.init)
+        let fault = faults.first(where: \.isListening) ?? faults.first ?? .other
+        return Finding(
+            .unreachable, .critical, "No member could be asked.", evidence: strayFailures,
+            fix: fault.adviceForClient)
+    }
+
+    // MARK: the cluster
+
+    private var lostQuorum: Finding? {
+        guard tolerance < 0 else { return nil }
+        let present = voters.filter { $0.report != nil || isConnected($0) }
+        let missing = voters.filter { $0.report == nil && !isConnected($0) }.map(\.name)
+        var evidence = [
+            "\(present.count) of \(Units.count(voters.count, "voter")) responded, and a quorum is \(quorum)."
+        ]
+        guard present.count < quorum else {
+            return Finding(
+                .quorumLost, .critical, "There is no leader, so writes fail.", evidence: evidence,
+                fix:
+                    "Enough members are running, so do not run \"martlet recover\". Repair what keeps them from "
+                    + "connecting to each other. If there is no other finding, an election may be under way."
+            )
+        }
+        let ranked = reporting.sorted {
+            ($0.report.lastTerm, $0.report.lastIndex) > ($1.report.lastTerm, $1.report.lastIndex)
+        }
+        let best = ranked.first?.name ?? "the member with the newest data"
+        evidence += ranked.enumerated().map { place, member in
+            let report = member.report
+            return
+                "\(member.name) has \(place == 0 ? "the newest data of those that responded: " : "")"
+                + "term \(report.lastTerm), index \(report.lastIndex), revision \(report.revision)."
+        }
+        return Finding(
+            .quorumLost, .critical, "The quorum is lost, so writes fail.", evidence: evidence,
+            fix:
+                "Bring back \(missing.joined(separator: " or ")) on its own data. Only if a majority is permanently "
+                + "lost, stop \(best) and run \"martlet recover\" on it: see \"Quorum loss\" in Operations.md."
+        )
+    }
+
+    private var differentClusters: Finding? {
+        guard let newest, !foreign.isEmpty else { return nil }
+        let isSplit = foreign.contains { $0.clusterID == newest.clusterID }
+        let evidence = (reporting.map(\.report) + foreign).map { report in
+            let name = report.members.first { $0.id == report.id }?.name ?? report.id.idText
+            return "\(name) is in cluster \(report.clusterID.idText)"
+                + (isSplit ? ", incarnation \(report.lineage.idText.prefix(8))" : "")
+                + ", at revision \(report.revision)."
+        }
+        return Finding(
+            .differentClusters, .critical,
+            isSplit
+                ? "Split brain: the cluster was bootstrapped twice, and members serve different data."
+                : "The endpoints belong to different clusters, so clients may see different data.",
+            evidence: evidence,
+            fix: isSplit
+                ? "Stop all members and copy their data directories: see \"Split brain\" in Operations.md."
+                : "Check --endpoints. If these members should be one cluster, stop the one that was bootstrapped "
+                    + "separately, and let it rejoin: see \"Replace a failed member\" in Operations.md."
+        )
+    }
+
+    // MARK: members
+
+    /// Why a member without a report does not take part, by the most telling of the errors.
+    func outage(of member: Member) -> (label: String, fault: ConnectionFault, evidence: [String]) {
+        let links = links(to: member)
+        let peers = links.filter { !$0.link.isConnected && !$0.link.failure.isEmpty }
+        var evidence = peers.map { "\($0.from): \($0.link.failure)" }
+        evidence += links.filter(\.link.isConnected).map {
+            "\($0.from) is connected to it, but gets no response."
+        }
+        evidence += member.clientFailure.map { ["this command: \($0)"] } ?? []
+        let faults = peers.map { ConnectionFault($0.link.failure) }
+        let client = member.clientFailure.map(ConnectionFault.init)
+        // A closed client port says nothing about a process that peers are connected to.
+        let silence: ConnectionFault? = links.contains(where: \.link.isConnected) ? .timedOut : nil
+        let fault =
+            faults.first(where: \.isListening) ?? silence ?? faults.first ?? client ?? .timedOut
+        return (
+            member.row.clientURLs.isEmpty && !fault.isListening ? "never started" : fault.label,
+            fault, evidence
+        )
+    }
+
+    private func down(_ member: Member) -> Finding {
+        let (label, fault, evidence) = outage(of: member)
+        guard !member.row.clientURLs.isEmpty || fault.isListening else {
+            return Finding(
+                .memberDown, .degradation,
+                "Member \(member.name) at \(member.row.peerURLs.joined(separator: ", ")) was added, but never started.",
+                evidence: evidence,
+                fix:
+                    "Start it at that URL, or remove it with \"etcdctl member remove \(member.row.id.idText)\"."
+            )
+        }
+        return Finding(
+            .memberDown, .degradation,
+            "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
+            evidence: evidence, fix: fault.advice(forPeer: member.name))
+    }
+
+    /// - Parameter isExplained: whether a broken link is reported, which explains a member without a leader.
+    private func lagging(_ member: Member, isExplained: Bool) -> Finding? {
+        guard let report = member.report else { return nil }
+        guard !report.has(.hung) else {
+            return Finding(
+                .hung, .degradation, "A thread of \(member.name) is stuck.",
+                evidence: [
+                    "It responds to this request, but its replica or a client loop does not."
+                ],
+                fix:
+                    "Check its disk with \"dmesg\". If it does not recover, run \"systemctl restart martlet\" on it."
+            )
+        }
+        guard let leader, isLagging(member) || !isFollowing(member) && !isExplained else {
+            return nil
+        }
+        var evidence = [
+            isFollowing(member)
+                ? "It has applied index \(report.applied), \(lag(of: member) ?? 0) behind the leader \(leader.name)."
+                : "It does not follow the leader \(leader.name)."
+        ]
+        if report.has(.receivingSnapshot) { evidence.append("It is receiving a snapshot.") }
+        return Finding(
+            .lagging, .degradation, "\(member.name) is lagging.", evidence: evidence,
+            fix:
+                "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, or "
+                + "check its disk, its link to the leader, and \"journalctl -u martlet -e\" on it.")
+    }
+
+    private func clientURL(_ member: Member) -> Finding? {
+        guard let failure = member.clientFailure, member.report != nil || isConnected(member) else {
+            return nil
+        }
+        let fault = ConnectionFault(failure)
+        return Finding(
+            .clientURL, .risk,
+            "\(member.name) is running, but its client URL cannot be used from here.",
+            evidence: [failure],
+            fix: fault == .certificate || fault == .login
+                ? fault.adviceForClient
+                : "Compare its --advertise-client-urls with its --listen-client-urls, and check firewalls. A member "
+                    + "that is catching up opens its client port when it is done.")
+    }
+
+    // MARK: links
+
+    /// One finding for each pair of running members that is not connected in both directions.
+    private var brokenLinks: [Finding] {
+        let all = reporting
+        return all.indices.flatMap { first in
+            all.indices[(first + 1)...].compactMap { brokenLink(all[first], all[$0]) }
+        }
+    }
+
+    private typealias Reporter = (name: String, report: MemberReport)
+
+    private func brokenLink(_ one: Reporter, _ other: Reporter) -> Finding? {
+        let directions = [(one, other), (other, one)].compactMap { from, to in
+            from.report.link(to: to.report.id).map { (from: from.name, to: to.name, link: $0) }
+        }
+        let broken = directions.filter { !$0.link.isConnected }
+        guard let first = broken.first else { return nil }
+        var evidence = broken.map {
+            "\($0.from): \($0.link.failure.isEmpty ? "no connection to \($0.to)" : $0.link.failure)"
+        }
+        if let refused = broken.first(where: { ConnectionFault($0.link.failure).isListening }) {
+            let fault = ConnectionFault(refused.link.failure)
+            return Finding(
+                .peerRejected, .degradation,
+                "\(refused.from) reaches \(refused.to), but cannot use the connection: \(fault.label).",
+                evidence: evidence, fix: fault.advice(forPeer: refused.to))
+        }
+        var summary =
+            "Partition: \(one.name) and \(other.name) are running, but cannot reach each other."
+        if broken.count < directions.count {
+            summary =
+                "One-way partition: \(first.from) cannot connect to \(first.to), although \(first.to) can "
+                + "connect to \(first.from)."
+        } else if let mute = broken.first(where: \.link.isHalfOpen) {
+            summary = "One-way partition: packets from \(mute.from) do not reach \(mute.to)."
+            evidence.append(
+                "\(mute.from) receives the connection attempts of \(mute.to), but its replies are lost."
+            )
+        }
+        let fault = ConnectionFault(first.link.failure)
+        return Finding(
+            .partition, .degradation, summary, evidence: evidence,
+            fix: fault == .unknownName
+                ? fault.advice(forPeer: first.to)
+                : "Check routes and firewalls (\"nft list ruleset\") on both hosts: the peer port must be open in both "
+                    + "directions. Compare --listen-peer-urls with the peer URLs in \"etcdctl member list\"."
+        )
+    }
+}

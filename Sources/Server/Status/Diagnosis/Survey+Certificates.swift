@@ -1,0 +1,76 @@
+// Survey+Certificates.swift: findings about certificates that do not fit, have expired or cannot be loaded.
+// Belongs here: these rules and their words. Never here: reading certificates (Configuration+Certificates.swift).
+
+extension Survey {
+    var certificateFindings: [Finding] {
+        reporting.compactMap(address) + reporting.compactMap(file) + [expiry].compactMap { $0 }
+    }
+
+    private static let renewal =
+        "Run \"martlet cert renew --dir DIR\" on the output of \"martlet init\", or issue certificates with your own "
+        + "CA. Copy them over the old files: no restart is needed."
+
+    private func address(of name: String, _ report: MemberReport) -> Finding? {
+        let evidence = report.certificates.compactMap(\.unfitText)
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .certificateAddress, .degradation,
+            "A certificate of \(name) is not valid for its address.",
+            evidence: evidence, fix: "Check that \(name) has its own files. " + Self.renewal)
+    }
+
+    private func file(of name: String, _ report: MemberReport) -> Finding? {
+        guard !report.fileFault.isEmpty else { return nil }
+        return Finding(
+            .certificateFile, .risk,
+            "\(name) cannot load its certificate files. It uses the previous ones, but could not restart.",
+            evidence: [report.fileFault],
+            fix:
+                "Repair the file or its permissions on \(name), and verify that with \"martlet check\"."
+        )
+    }
+
+    private var expiry: Finding? {
+        let due = reporting.flatMap { name, report in
+            // One file often has several uses.
+            report.certificates.enumerated().filter { place, certificate in
+                !report.certificates[..<place].contains { $0.file == certificate.file }
+            }.compactMap { _, certificate in
+                certificate.expiryText(now: report.time / 1000).map {
+                    (text: "\(name): \($0)", isValid: certificate.isValid(at: report.time / 1000))
+                }
+            }
+        }
+        guard !due.isEmpty else { return nil }
+        let isValid = due.allSatisfy(\.isValid)
+        return Finding(
+            .certificateExpiry, isValid ? .risk : .critical,
+            isValid
+                ? "Certificates expire soon."
+                : "Certificates have expired or are not valid yet, so new connections fail.",
+            evidence: due.map(\.text), fix: Self.renewal)
+    }
+}
+
+extension CertificateReport {
+    /// As in the alert MartletCertificateExpiring.
+    static let noticeSeconds = 14 * 86_400.0
+
+    /// - Parameter now: in seconds since 1970.
+    func isValid(at now: Int64) -> Bool { notBefore <= now && now < notAfter }
+
+    /// What is wrong with its dates, or soon will be; nil if nothing is.
+    func expiryText(now: Int64) -> String? {
+        let left = Double(notAfter) - Double(now)
+        let subject = "the \(use) certificate \(file)"
+        if now < notBefore {
+            return
+                "\(subject) is not valid before \(Units.time(seconds: notBefore)); check the clock"
+        }
+        guard left < Self.noticeSeconds else { return nil }
+        let date = Units.time(seconds: notAfter)
+        return left > 0
+            ? "\(subject) expires in \(Units.duration(seconds: left)), on \(date)"
+            : "\(subject) expired on \(date)"
+    }
+}

@@ -1,0 +1,181 @@
+// Survey+Operation.swift: findings about load, latency, clocks, releases and settings.
+// Belongs here: these rules, their thresholds and their words. Never here: availability, storage and certificates.
+
+internal import Etcd
+
+extension Survey {
+    /// One API server is a cluster's only client, and sends far fewer requests.
+    private static let busyRequestsPerSecond = 500.0
+    private static let busyShare = 0.8
+    /// So many unplanned leader changes within so many seconds are too many.
+    private static let frequentChanges = (count: 3, seconds: 900.0)
+
+    var operationFindings: [Finding] {
+        [
+            frequentLeaderChanges, slowNetwork, connectionLimit, busyClient, mixedReleases,
+            mixedSettings, noFsync,
+            clockSkew, desiredSize,
+        ].compactMap { $0 }
+    }
+
+    var loggedErrors: [Finding] {
+        reporting.filter { !$0.report.recentError.isEmpty }.map { name, report in
+            Finding(
+                .loggedError, .risk, "\(name) logged an error in the last minute.",
+                evidence: [report.recentError],
+                fix:
+                    "Read the details with \"journalctl -u martlet -p err -e\" on \(name), and look the message up in "
+                    + "Messages.md.")
+        }
+    }
+
+    private func names(where condition: MemberReport.Condition) -> String? {
+        let names = reporting.filter { $0.report.has(condition) }.map(\.name)
+        return names.isEmpty ? nil : names.joined(separator: ", ")
+    }
+
+    private var frequentLeaderChanges: Finding? {
+        guard let newest else { return nil }
+        let recent = leaderChanges.filter {
+            $0.cause != LeaderChange.Cause.transfer.rawValue
+                && newest.age(of: $0.time / 1000) < Self.frequentChanges.seconds
+        }
+        guard recent.count >= Self.frequentChanges.count else { return nil }
+        return Finding(
+            .leaderChanges, .risk,
+            "The leader failed \(recent.count) times in the last 15 minutes.",
+            evidence: recent.prefix(5).map {
+                "\(Units.time(seconds: $0.time / 1000)): \($0.causeText(in: self))"
+            },
+            fix:
+                "Look for crashes with \"journalctl -u martlet -p warning\", and for CPU limits, swapping and packet "
+                + "loss. If stalls cannot be avoided, raise --election-timeout on all members.")
+    }
+
+    private var slowNetwork: Finding? {
+        let slow = reporting.flatMap { name, report in
+            // Heartbeats are meant to be no more frequent than round trips; etcd's default is 100 ms.
+            let limit = Double(max(100, report.heartbeatMilliseconds)) * 1000
+            return report.links.filter {
+                $0.isConnected && Double($0.roundTripMicroseconds) > limit
+            }.map {
+                "A round trip from \(name) to \(self.name(of: $0.member)) takes "
+                    + "\(Units.duration(microseconds: $0.roundTripMicroseconds))."
+            }
+        }
+        guard !slow.isEmpty else { return nil }
+        return Finding(
+            .slowNetwork, .degradation,
+            "The latency between members exceeds the heartbeat interval.", evidence: slow,
+            fix:
+                "Check the network with \"ping\", and the hosts for CPU overload. For distant members, raise "
+                + "--heartbeat-interval and --election-timeout.")
+    }
+
+    private var connectionLimit: Finding? {
+        names(where: .atConnectionLimit).map {
+            Finding(
+                .connectionLimit, .degradation, "Client connections are refused.",
+                evidence: ["\($0) reached the limit of open files in the last minute."],
+                fix:
+                    "Find clients that leak connections with \"ss -tn\", or raise LimitNOFILE= in the systemd unit."
+            )
+        }
+    }
+
+    private var busyClient: Finding? {
+        let reports = reporting.map(\.report)
+        let total = reports.reduce(0) { $0 + Double($1.requestsPerSecond) }
+        let rates = Dictionary(
+            reports.map { ($0.busiestClient, Double($0.busiestPerSecond)) }, uniquingKeysWith: +)
+        guard let rate = rates.values.max(), rate >= Self.busyRequestsPerSecond,
+            rate >= Self.busyShare * total
+        else {
+            return nil
+        }
+        return Finding(
+            .busyClient, .risk, "One client causes most of the load.",
+            evidence: [
+                "It sends \(Units.number(rate)) requests per second, \(Units.percent(rate / max(rate, total))) of all."
+            ],
+            fix:
+                "\"martlet top\" lists the clients. If this load is expected, pass --ignore=busy-client."
+        )
+    }
+
+    private var mixedReleases: Finding? {
+        var releases = reporting.map { (name: $0.name, release: $0.report.release) }
+        if reporting.allSatisfy({ !$0.report.has(.partial) }) {
+            releases += members.filter { $0.report == nil && isConnected($0) }.map {
+                ($0.name, "an older release")
+            }
+        }
+        guard Set(releases.map(\.release)).count > 1 else { return nil }
+        return Finding(
+            .mixedReleases, .risk, "The members run different releases.",
+            evidence: releases.map { "\($0.name) runs \($0.release)." },
+            fix:
+                "Finish the upgrade: install the package and run \"systemctl restart martlet\" on one member at a "
+                + "time, the leader last.")
+    }
+
+    private var mixedSettings: Finding? {
+        let known = reporting.filter { !$0.report.has(.partial) }
+        let settings: [(name: String, value: (MemberReport) -> String)] = [
+            ("quota", { $0.quotaBytes > 0 ? "\($0.quotaBytes) bytes" : "none" }),
+            ("failure detection", \.failureDetection),
+            ("automatic compaction", { $0.has(.compactsAutomatically) ? "on" : "off" }),
+        ]
+        let evidence = settings.filter { setting in
+            Set(known.map { setting.value($0.report) }).count > 1
+        }
+        .flatMap { setting in
+            known.map { "\(setting.name) of \($0.name): \(setting.value($0.report))" }
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .mixedSettings, .risk,
+            "Settings differ, so the cluster's behavior depends on which member leads.",
+            evidence: evidence,
+            fix:
+                "Give all members the same --quota-backend-bytes, --heartbeat-interval, --election-timeout and "
+                + "--auto-compaction-retention, and run \"systemctl restart martlet\" on one at a time."
+        )
+    }
+
+    private var noFsync: Finding? {
+        names(where: .skipsFsync).map {
+            Finding(
+                .noFsync, .risk, "A host crash can lose acknowledged writes.",
+                evidence: ["--unsafe-no-fsync is set on \($0)."],
+                fix: "Remove that flag, and run \"systemctl restart martlet\".")
+        }
+    }
+
+    private var clockSkew: Finding? {
+        let evidence = reporting.flatMap { name, report in
+            report.links.filter { $0.isConnected && $0.clockLeadMilliseconds > 0 }.map {
+                "The clock of \(self.name(of: $0.member)) is "
+                    + "\(Units.duration(seconds: Double($0.clockLeadMilliseconds) / 1000)) ahead of that of \(name)."
+            }
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .clockSkew, .risk,
+            "Clocks differ, which affects certificates, tokens and logs, but not consensus.",
+            evidence: evidence, fix: "Run \"timedatectl set-ntp true\" on these hosts.")
+    }
+
+    private var desiredSize: Finding? {
+        guard let size = newest?.desiredSize, size > 0, size != members.count else { return nil }
+        return Finding(
+            .desiredSize, .risk, "The cluster does not have its desired size.",
+            evidence: [
+                "It has \(Units.count(members.count, "member")), and the desired size is \(size)."
+            ],
+            fix: size > members.count
+                ? "Start the missing members, or run \"martlet scale \(members.count)\"."
+                : "Surplus members leave once the others are up and have caught up: run \"martlet status\" again."
+        )
+    }
+}

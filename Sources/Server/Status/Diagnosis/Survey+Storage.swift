@@ -1,0 +1,169 @@
+// Survey+Storage.swift: findings about disks, corruption, the quota, compaction and backups.
+// Belongs here: these rules, their thresholds and their words. Never here: the network, certificates and settings.
+
+extension Survey {
+    /// Five times what the hardware requirements allow for the slowest fsyncs.
+    private static let slowFsyncMicroseconds: Int64 = 50_000
+    private static let diskWaitMillisecondsMax: Int64 = 1000
+    /// The member logs a warning at the same share.
+    private static let quotaShareMax = 0.8
+    private static let uncompactedRevisionsMax = 100_000.0
+    /// A daily snapshot counts as a backup.
+    private static let snapshotSecondsMax = 26 * 3600.0
+
+    var storageFindings: [Finding] {
+        reporting.flatMap { disk(of: $0.name, $0.report) }
+            + [corruption, quota, noCompaction, backups].compactMap { $0 }
+    }
+
+    private func disk(of name: String, _ report: MemberReport) -> [Finding] {
+        if report.has(.diskFull) {
+            return [
+                Finding(
+                    .diskFull, report.alarms.isEmpty ? .degradation : .critical,
+                    "The disk of \(name) is full.",
+                    evidence: [
+                        "Its database has \(Units.size(report.databaseBytes)), and cannot grow."
+                    ],
+                    fix:
+                        "Find the file system with \"df -h\" on \(name), and free space or enlarge it: see "
+                        + "\"Disk full\" in Operations.md.")
+            ]
+        }
+        var evidence: [String] = []
+        if report.fsyncMicroseconds >= Self.slowFsyncMicroseconds {
+            evidence.append(
+                "An fsync of its WAL takes \(Units.duration(microseconds: report.fsyncMicroseconds)) on average; it "
+                    + "should take less than 10 ms.")
+        }
+        if report.diskWaitMilliseconds >= Self.diskWaitMillisecondsMax {
+            evidence.append(
+                "A write has been waiting for \(Units.duration(seconds: Double(report.diskWaitMilliseconds) / 1000))."
+            )
+        }
+        guard !evidence.isEmpty else { return [] }
+        return [
+            Finding(
+                .slowDisk, .degradation, "The disk of \(name) is slow.", evidence: evidence,
+                fix:
+                    "Look for other load and for errors with \"iostat -x 1\" and \"dmesg\" on \(name), or give the "
+                    + "WAL its own disk with --wal-dir.")
+        ]
+    }
+
+    private var corruption: Finding? {
+        let corrupt = reporting.filter { $0.report.has(.corrupt) }
+        let hasAlarm = reporting.contains { $0.report.alarms.contains("CORRUPT") }
+        guard hasAlarm || !corrupt.isEmpty else { return nil }
+        return Finding(
+            .corruption, .critical,
+            hasAlarm ? "The CORRUPT alarm is active, so writes fail." : "A database is corrupt.",
+            evidence: corrupt.map { "\($0.name) has a corrupt page that it has not repaired yet." }
+                + (hasAlarm ? ["\"etcdctl alarm list\" names the member."] : []),
+            fix:
+                "Check the disk, and see \"Corruption\" in Operations.md. \"etcdctl alarm disarm\" clears the alarm."
+        )
+    }
+
+    /// The member that is closest to its quota.
+    private var fullest: (name: String, report: MemberReport, share: Double)? {
+        reporting.filter { $0.report.quotaBytes > 0 }.map { name, report in
+            (name, report, Double(report.quotaUse) / Double(report.quotaBytes))
+        }.max { $0.share < $1.share }
+    }
+
+    private var quota: Finding? {
+        let hasAlarm = reporting.contains { $0.report.alarms.contains("NOSPACE") }
+        let isFull = fullest?.share ?? 0 >= Self.quotaShareMax
+        guard isFull || hasAlarm && !reporting.contains(where: { $0.report.has(.diskFull) }) else {
+            return nil
+        }
+        let evidence = fullest.map { name, report, share in
+            "\(name) uses \(Units.percent(share)) of its quota of \(Units.size(report.quotaBytes))."
+        }
+        let compaction =
+            "Delete keys that are not needed (\"martlet top\" lists the largest prefixes) and run "
+            + "\"etcdctl compaction \(newest?.revision ?? 0)\", or raise --quota-backend-bytes."
+        let etcd = newest?.isEtcd == true ? " Then run \"etcdctl defrag --cluster\"." : ""
+        let disarm = hasAlarm ? " \"etcdctl alarm disarm\" clears the alarm." : ""
+        return Finding(
+            .quota, hasAlarm ? .critical : .risk,
+            hasAlarm
+                ? "The NOSPACE alarm is active, so puts fail." : "The quota is nearly used up.",
+            evidence: evidence.map { [$0] } ?? [],
+            fix: (isFull || fullest == nil
+                ? compaction + etcd : "There is space, so only the alarm is left.") + disarm)
+    }
+
+    private var noCompaction: Finding? {
+        guard let report = leader?.report, !report.has(.compactsAutomatically),
+            !report.has(.partial) || report.quotaBytes != 0
+        else { return nil }
+        let revisions = Double(report.revision) - Double(report.compactedRevision)
+        let isLarge =
+            revisions >= Self.uncompactedRevisionsMax
+            || revisions >= 1000 && fullest?.share ?? 0 >= 0.5
+        // Members remember the time of a compaction only until they restart.
+        let last = reporting.map(\.report.lastCompaction).max() ?? 0
+        let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)
+        guard isLarge, report.compactedRevision == 0 || age > 3600 else { return nil }
+        return Finding(
+            .noCompaction, .risk, "History is not compacted, so the database keeps growing.",
+            evidence: [
+                report.compactedRevision == 0
+                    ? "All \(report.revision) revisions are kept: there has never been a compaction."
+                    : "All revisions from \(report.compactedRevision) to \(report.revision) are kept, and there was no "
+                        + "compaction for \(Units.duration(seconds: age))."
+            ],
+            fix:
+                "Set --auto-compaction-retention=1h on all members, or run \"etcdctl compaction \(report.revision)\"."
+        )
+    }
+
+    private var backups: Finding? {
+        let known = reporting.filter { !$0.report.has(.partial) }
+        // The member that made the last backup may be among those that are missing.
+        guard let report = leader?.report, known.count == members.count else { return nil }
+        let failures =
+            known.filter { $0.report.has(.backupFailing) }.map {
+                "The last backup of \($0.name) failed."
+            }
+            + known.filter { $0.report.has(.uploadFailing) }.map {
+                "The last upload of \($0.name) failed."
+            }
+        let repair =
+            "\"journalctl -u martlet -p err\" on the leader shows why. Check that --martlet-backup-dir is "
+            + "writable and has space, and the settings of the bucket."
+        let last = known.map(\.report.lastBackup).max() ?? 0
+        let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)
+        let newest =
+            last > 0
+            ? "The newest backup is \(Units.duration(seconds: age)) old." : "No backup is known."
+        // A former leader does not try again, so its failure stays.
+        if report.has(.backupFailing) || report.has(.uploadFailing) {
+            return Finding(
+                .noBackups, .risk, "Backups are failing.", evidence: failures + [newest],
+                fix: repair)
+        }
+        guard let interval = known.map(\.report.backupIntervalSeconds).filter({ $0 > 0 }).max()
+        else {
+            guard last == 0 || age > Self.snapshotSecondsMax else { return nil }
+            return Finding(
+                .noBackups, .risk, "No backups are made.",
+                evidence: [
+                    "No member has scheduled backups, and none has recently sent a snapshot to a client."
+                ],
+                fix:
+                    "Set --martlet-backup-dir on all members (see Backup.md), or run \"martlet snapshot save FILE\" "
+                    + "daily.")
+        }
+        guard age > 2 * Double(interval) + 60 else { return nil }
+        return Finding(
+            .noBackups, .risk, "Backups are overdue.",
+            evidence: failures + [
+                newest, "One is due every \(Units.duration(seconds: Double(interval))).",
+            ],
+            fix: report.backupIntervalSeconds == 0
+                ? "Set --martlet-backup-dir on the leader too." : repair)
+    }
+}

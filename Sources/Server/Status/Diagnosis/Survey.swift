@@ -1,0 +1,163 @@
+// Survey.swift: the reports of a cluster, sorted by member.
+// Belongs here: which reports belong together, who leads, and who works. Never here: findings, and asking.
+
+internal import Etcd
+
+/// What is known of a cluster at one moment.
+struct Survey {
+    /// What came of asking at a client URL.
+    struct Attempt {
+        let url: EndpointURL
+        /// The report of the member there, then those that it relayed; none if it failed.
+        var reports: [MemberReport] = []
+        var failure = ""
+        /// Whether the operator named the URL.
+        var isGiven = false
+    }
+
+    struct Member {
+        let row: WireMember
+        let report: MemberReport?
+        /// Why none of its client URLs could be used; nil if one could, or none was tried.
+        var clientFailure: String?
+
+        var name: String { row.name.isEmpty ? row.id.idText : row.name }
+    }
+
+    /// In the order of their names.
+    private(set) var members: [Member] = []
+    /// Reports of another cluster, or of another incarnation of this one.
+    private(set) var foreign: [MemberReport] = []
+    /// Failures at URLs that the operator named, and that are no member's.
+    private(set) var strayFailures: [String] = []
+    /// The report with the newest membership; nil if nobody responded.
+    private(set) var newest: MemberReport?
+
+    /// As one member sees the cluster.
+    init(reports: [MemberReport]) {
+        var distinct: [MemberReport] = []
+        for report in reports
+        where !distinct.contains(where: { $0.id == report.id && $0.isWith(report) }) {
+            distinct.append(report)
+        }
+        func company(_ report: MemberReport) -> Int { distinct.count { $0.isWith(report) } }
+        guard let most = distinct.map(company).max(),
+            let model = distinct.first(where: { company($0) == most })
+        else { return }
+        let own = distinct.filter { $0.isWith(model) }
+        foreign = distinct.filter { !$0.isWith(model) }
+        newest = own.filter { !$0.members.isEmpty }.max { $0.applied < $1.applied }
+        members = (newest?.members ?? []).map { row in
+            Member(row: row, report: own.first { $0.id == row.id })
+        }
+        members.sort { ($0.name.count, $0.name) < ($1.name.count, $1.name) }
+    }
+
+    /// As a client sees it.
+    init(attempts: [Attempt]) {
+        let direct = attempts.compactMap(\.reports.first)
+        self.init(reports: direct + attempts.flatMap { $0.reports.dropFirst() })
+        func isAt(_ member: Member, _ attempt: Attempt) -> Bool {
+            member.row.clientURLs.compactMap(EndpointURL.init(valid:)).contains {
+                $0.host == attempt.url.host && $0.port == attempt.url.port
+            }
+        }
+        for (place, member) in members.enumerated()
+        where !direct.contains(where: { $0.id == member.row.id && !foreign.contains($0) }) {
+            members[place].clientFailure = attempts.first { isAt(member, $0) }.map(failure)
+        }
+        strayFailures = attempts.filter { attempt in
+            attempt.reports.isEmpty && (attempt.isGiven || members.isEmpty)
+                && !members.contains { $0.clientFailure != nil && isAt($0, attempt) }
+        }.map(\.failure)
+    }
+
+    private func failure(of attempt: Attempt) -> String {
+        guard let other = attempt.reports.first else { return attempt.failure }
+        return foreign.contains(other)
+            ? "\(attempt.url) serves the data of another cluster"
+            : "\(attempt.url) leads to \(name(of: other.id)) (wrongMember)"
+    }
+
+    /// The members that have reported.
+    var reporting: [(name: String, report: MemberReport)] {
+        members.compactMap { member in member.report.map { (member.name, $0) } }
+    }
+
+    var voters: [Member] { members.filter { !$0.row.isLearner } }
+
+    var quorum: Int { voters.count / 2 + 1 }
+
+    func name(of id: UInt64) -> String { members.first { $0.row.id == id }?.name ?? id.idText }
+
+    /// The leader of the newest term in which anybody knows one.
+    var leader: Member? {
+        let knowing = reporting.map(\.report).filter { $0.leader != 0 }.max { $0.term < $1.term }
+        return members.first { member in
+            guard member.row.id == knowing?.leader else { return false }
+            return member.report.map { $0.leader == $0.id } ?? isConnected(member)
+        }
+    }
+
+    /// How the reporting members' connections to a member are.
+    func links(to member: Member) -> [(from: String, link: LinkReport)] {
+        reporting.compactMap { name, report in report.link(to: member.row.id).map { (name, $0) } }
+    }
+
+    /// Whether a member without a report takes part all the same: it runs etcd or an older release.
+    func isConnected(_ member: Member) -> Bool {
+        let isSilent = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
+        return !isSilent
+            && links(to: member).contains { $0.link.isConnected && !$0.link.sendsReports }
+    }
+
+    /// Log entries that the leader has committed and a member has not applied; nil if that is not known.
+    func lag(of member: Member) -> UInt64? {
+        guard let committed = leader?.report?.committed, let applied = member.report?.applied else {
+            return nil
+        }
+        return committed - min(applied, committed)
+    }
+
+    /// Whether a member lacks more than what is under way.
+    func isLagging(_ member: Member) -> Bool {
+        guard let leader = leader?.report, let report = member.report else { return false }
+        return report.has(.stalled) || report.applied < leader.earlierCommitted
+    }
+
+    /// Whether a member follows the leader, or is it.
+    func isFollowing(_ member: Member) -> Bool {
+        guard let leader else { return false }
+        guard let report = member.report else { return isConnected(member) }
+        return report.leader == leader.row.id && !report.has(.hung)
+    }
+
+    /// How many more voters may fail; negative if there is no quorum.
+    var tolerance: Int {
+        guard voters.count(where: isFollowing) >= quorum else { return -1 }
+        return max(0, voters.count { isFollowing($0) && !isLagging($0) } - quorum)
+    }
+
+    /// The last leader changes, the newest first.
+    ///
+    /// The new leader knows best how long the outage was, and only the former one knows why it transferred.
+    var leaderChanges: [LeaderChange] {
+        var byTerm: [UInt64: LeaderChange] = [:]
+        let seen = reporting.flatMap { _, report in report.leaderChanges.map { (report.id, $0) } }
+        for (witness, change) in seen where byTerm[change.term] == nil || witness == change.leader {
+            byTerm[change.term] = change
+        }
+        for (_, change) in seen where !change.reason.isEmpty {
+            byTerm[change.term]?.reason = change.reason
+        }
+        return byTerm.values.sorted { $0.term > $1.term }
+    }
+}
+
+extension MemberReport {
+    /// Whether two members may have data of the same cluster.
+    fileprivate func isWith(_ other: MemberReport) -> Bool {
+        clusterID == other.clusterID
+            && (lineage == other.lineage || lineage == 0 || other.lineage == 0)
+    }
+}

@@ -1,0 +1,87 @@
+// StatusPage.swift: serves the read-only status page, and the document that it polls.
+// Belongs here: its two paths, their headers, and the series of its charts. Never here: the diagnosis
+// (Status/Diagnosis), markup and script (the files beside it).
+
+internal import DequeModule
+internal import Etcd
+internal import Machine
+internal import Member
+internal import NIOCore
+internal import Transport
+
+/// The page on one event loop.
+struct StatusPage {
+    let reporter: ClusterReporter
+    let loop: any EventLoop
+
+    private static let dataPath = "/status.json"
+    /// The charts have at most so many points.
+    private static let pointsMax = 240
+
+    private static let document = Array(
+        """
+        <!doctype html>
+        <html lang="en"><head><meta charset="utf-8">
+        <meta name="viewport" content="width=device-width, initial-scale=1">
+        <link rel="icon" href="data:,">
+        <title>Martlet</title><style>\(style)</style></head>
+        <body>\(markup)<script>\(script)</script></body></html>
+
+        """.utf8)
+
+    /// Only the page's own style and script run, whatever a member is named.
+    private static let policy =
+        "default-src 'none'; style-src \(source(style)); script-src \(source(script)); connect-src 'self'; "
+        + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+    private static func source(_ text: String) -> String {
+        let hash = SHA256()
+        hash.update(Array(text.utf8))
+        var encoded: [UInt8] = []
+        hash.finish().withUnsafeBytes { Base64.encode($0, into: &encoded) }
+        return "'sha256-\(String(decoding: encoded, as: UTF8.self))'"
+    }
+
+    static func owns(_ path: String) -> Bool { path == "/" || path == dataPath }
+
+    /// Responds to a GET of one of its paths, perhaps in a later turn.
+    func respond(to path: String, _ respond: @escaping (HTTPResponse) -> Void) {
+        func send(_ type: String, _ body: [UInt8]) {
+            let headers = [
+                ("content-type", "\(type); charset=utf-8"),
+                ("content-security-policy", Self.policy),
+                ("x-content-type-options", "nosniff"), ("cache-control", "no-store"),
+            ]
+            respond(HTTPResponse(status: 200, headers: headers, body: body))
+        }
+        guard path == Self.dataPath else { return send("text/html", Self.document) }
+        reporter.gather(on: loop) { [observer = reporter.observer] reports in
+            let survey = Survey(reports: reports)
+            let own: [(String, JSON)] = [
+                ("viewed_from", JSON(reports.first.map { survey.name(of: $0.id) })),
+                ("time", JSON(WallClock.nanosecondsSince1970 / 1_000_000)),
+                ("history", Self.points(of: observer.history)),
+            ]
+            send("application/json", Array(JSON(Diagnosis(survey).jsonFields + own).text.utf8))
+        }
+    }
+
+    /// For each point: its age in seconds, requests per second, their mean latency in ms, and the database's bytes.
+    private static func points(of history: LoadHistory) -> JSON {
+        let samples = history.samples
+        let step = (samples.count - 2) / pointsMax + 1
+        let now = MonotonicClock.now.milliseconds
+        let points = stride(from: samples.count - 1, through: step, by: -step).reversed().map {
+            place in
+            let (earlier, sample) = (samples[place - step], samples[place])
+            let seconds = max(1, Double(sample.moment - earlier.moment)) / 1000
+            return JSON([
+                JSON((now - sample.moment) / 1000),
+                JSON((sample.requests.count - earlier.requests.count) / seconds),
+                JSON(sample.requests.mean(since: earlier.requests).map { $0 * 1000 }),
+                JSON(sample.databaseBytes),
+            ])
+        }
+        return JSON(points)
+    }
+}

@@ -1,0 +1,58 @@
+// ClusterReporter.swift: gets the reports of all members for the status page and for `martlet status`.
+// Belongs here: sharing one round among callers, and a replica loop that does not respond. Never here: the round itself
+// (ReportExchange.swift).
+
+internal import Machine
+internal import Member
+internal import NIOCore
+internal import Synchronization
+
+/// The source of reports for all event loops.
+final class ClusterReporter: Sendable {
+    private struct Gathering {
+        let reports: EventLoopFuture<[MemberReport]>
+        var ended: Tick?
+    }
+
+    /// Anybody may ask, so a result is reused for this long: peers get at most four requests a second.
+    private static let reuseMilliseconds: UInt64 = 250
+    /// After this, the replica's loop counts as hung.
+    private static let timeout = ReportExchange.timeout + .milliseconds(400)
+
+    let observer: MemberObserver
+    private let peers: PeerNetwork
+    private let latest = Mutex<Gathering?>(nil)
+
+    init(_ observer: MemberObserver, peers: PeerNetwork) {
+        (self.observer, self.peers) = (observer, peers)
+    }
+
+    /// Passes on this member's report and then those of its peers, on the caller's loop.
+    func gather(on loop: any EventLoop, _ done: @escaping ([MemberReport]) -> Void) {
+        var begun: EventLoopPromise<[MemberReport]>?
+        let reports = latest.withLock { latest in
+            let age = latest?.ended.map(MonotonicClock.now.since) ?? 0
+            if let latest, age < Self.reuseMilliseconds { return latest.reports }
+            let promise = loop.makePromise(of: [MemberReport].self)
+            (begun, latest) = (promise, Gathering(reports: promise.futureResult))
+            return promise.futureResult
+        }
+        if let begun { begin(begun, on: loop) }
+        reports.hop(to: loop).assumeIsolated().whenSuccess(done)
+    }
+
+    private func begin(_ promise: EventLoopPromise<[MemberReport]>, on loop: any EventLoop) {
+        observer.refresh()
+        let fallback = loop.scheduleTask(in: Self.timeout) {}
+        // This also runs if the loop shuts down first, so the promise is never left open.
+        fallback.futureResult.whenComplete { [observer] _ in
+            var own = observer.report()
+            own.set(.hung)
+            promise.succeed([own])
+        }
+        promise.futureResult.whenComplete { [self] _ in
+            latest.withLock { $0?.ended = MonotonicClock.now }
+        }
+        peers.gatherReports(for: promise)
+    }
+}

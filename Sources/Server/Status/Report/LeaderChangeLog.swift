@@ -1,0 +1,88 @@
+// LeaderChangeLog.swift: the last leader changes that this member saw, with their causes and outages.
+// Belongs here: inferring both from messages and events. Never here: anything that consensus depends on.
+
+internal import Machine
+internal import Member
+internal import Raft
+
+/// Follows the leadership of the cluster; all moments are milliseconds of the monotonic clock.
+struct LeaderChangeLog {
+    /// The oldest first.
+    private(set) var changes: [LeaderChange] = []
+    private let ownID: UInt64
+    /// The last leader that was known, and its term.
+    private var leader: UInt64 = 0
+    private var term: UInt64 = 0
+    private var lastHeard: UInt64 = 0
+    private var closed: UInt64?
+    private var lost: UInt64?
+    private var transfer: (began: UInt64, reason: String)?
+
+    private static let changesMax = 20
+    /// A closed connection or a transfer explains a loss of leadership only within this time.
+    private static let causeMilliseconds: UInt64 = 1500
+
+    init(of ownID: UInt64) { self.ownID = ownID }
+
+    /// A Raft message has arrived.
+    mutating func received(_ message: Message, now: UInt64) {
+        switch message.body {
+        case .heartbeat, .append, .committed:
+            if message.from.rawValue == leader, message.term.rawValue == term {
+                (lastHeard, closed) = (now, nil)
+            }
+        case .timeoutNow, .voteRequest(_, isTransfer: true):
+            if recentTransfer(before: now) == nil { transfer = (now, "") }
+        default: break
+        }
+    }
+
+    /// A connection with a member has closed.
+    mutating func disconnected(_ member: UInt64, now: UInt64) {
+        // The connections of a leader that is silent are closed from this side, some seconds later.
+        guard member == leader, closed == nil, now < lastHeard + Self.causeMilliseconds else {
+            return
+        }
+        closed = now
+    }
+
+    /// Takes what the replica reports.
+    ///
+    /// - Parameter time: milliseconds since 1970.
+    mutating func take(
+        _ event: ReplicaEvent, now: UInt64, time: Int64 = WallClock.nanosecondsSince1970 / 1_000_000
+    ) {
+        switch event {
+        case .handingOver(_, let reason): transfer = (now, reason)
+        case .leaderChanged(_, leader: 0): lost = lost ?? now
+        case .leaderChanged(let term, let leader): follow(leader, in: term, now: now, time: time)
+        case .becameLeader(let term): follow(ownID, in: term, now: now, time: time)
+        default: break
+        }
+    }
+
+    private mutating func follow(_ next: UInt64, in nextTerm: UInt64, now: UInt64, time: Int64) {
+        if leader != 0, nextTerm > term {
+            let (cause, began) = cause(now: now)
+            var change = LeaderChange(
+                time: time, term: nextTerm, former: leader, leader: next, cause: cause.rawValue)
+            change.reason = cause == .transfer ? transfer?.reason ?? "" : ""
+            change.outageMilliseconds = Int64(now - min(began, now))
+            changes = changes.suffix(Self.changesMax - 1) + [change]
+        }
+        (leader, term, lastHeard) = (next, nextTerm, now)
+        (closed, lost, transfer) = (nil, nil, nil)
+    }
+
+    /// Why the last leader's term ended, and when it stopped serving.
+    private func cause(now: UInt64) -> (LeaderChange.Cause, UInt64) {
+        if let began = recentTransfer(before: lost ?? now) { return (.transfer, began) }
+        if leader == ownID { return (.lostQuorum, lost ?? now) }
+        if let closed, closed <= lost ?? now { return (.connectionClosed, closed) }
+        return (.missedHeartbeats, lastHeard)
+    }
+
+    private func recentTransfer(before moment: UInt64) -> UInt64? {
+        transfer.flatMap { $0.began + Self.causeMilliseconds >= moment ? $0.began : nil }
+    }
+}

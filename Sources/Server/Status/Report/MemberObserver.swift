@@ -1,0 +1,215 @@
+// MemberObserver.swift: collects this member's report from its status, metrics and files.
+// Belongs here: sampling, and filling in the report. Never here: asking peers (ReportExchange.swift), judging
+// (Status/Diagnosis). Files are read by `refresh` alone, never on the replica's loop.
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import Query
+internal import Raft
+internal import Settings
+internal import Storage
+internal import Synchronization
+internal import Transport
+
+/// Knows this member's health; thread-safe.
+final class MemberObserver: Sendable {
+    /// What the peer connections last said of themselves.
+    struct PeerView {
+        var members: [WireMember] = []
+        /// Each with the IP address from which that member connects.
+        var links: [(report: LinkReport, address: String)] = []
+        var leaderChanges: [LeaderChange] = []
+    }
+
+    /// Whether something has failed since it last succeeded.
+    private struct Attempts {
+        private var successes = 0.0
+        private var failuresAtSuccess: UInt64 = 0
+        private(set) var isFailing = false
+
+        mutating func note(successes now: Double, failures: UInt64) {
+            if now != successes { (successes, failuresAtSuccess) = (now, failures) }
+            isFailing = failures > failuresAtSuccess
+        }
+    }
+
+    private struct State {
+        var history: LoadHistory
+        var peers = PeerView()
+        var halfOpenHosts: [String] = []
+        var stamps: [FileStamp] = []
+        var certificates: [CertificateReport] = []
+        var fileFault: String?
+        var backups = Attempts()
+        var uploads = Attempts()
+        /// How many snapshots clients have fetched, and when the last one was noticed.
+        var snapshots: (count: Double, time: Int64) = (0, 0)
+    }
+
+    private let configuration: Configuration
+    private let identity: Identity
+    private let status: SharedStatus
+    private let metrics: Metrics
+    private let activity: Activity
+    private let sink: LogSink
+    private let began = MonotonicClock.now
+    private let state: Mutex<State>
+
+    init(
+        _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus,
+        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink
+    ) {
+        (self.configuration, self.identity, self.status) = (configuration, identity, status)
+        (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
+        var first = State(
+            history: LoadHistory(first: LoadHistory.Sample(moment: began.milliseconds)))
+        first.stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
+        first.certificates = configuration.certificateReports()
+        metrics.certificates.set(first.certificates)
+        state = Mutex(first)
+    }
+
+    var history: LoadHistory { state.withLock { $0.history } }
+
+    func note(_ peers: PeerView) { state.withLock { $0.peers = peers } }
+
+    /// Called every `LoadHistory.intervalSeconds`.
+    func sample() {
+        let sample = LoadHistory.Sample(
+            moment: MonotonicClock.now.milliseconds, requests: metrics.requests.total,
+            fsyncs: metrics.disk.walFsyncSeconds.total, databaseBytes: status.totalBytes,
+            committed: status.committed,
+            refusedConnections: metrics.network.connectionsRefused.value)
+        state.withLock { $0.history.add(sample) }
+        refresh()
+    }
+
+    /// Reads the files that may have changed.
+    func refresh() {
+        let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
+        // Repairing a file's permissions does not change its stamp.
+        if state.withLock({ $0.stamps != stamps || $0.fileFault != nil }) {
+            let (reports, fault) = (
+                configuration.certificateReports(), configuration.faultOfFiles()
+            )
+            state.withLock { state in
+                (state.stamps, state.fileFault) = (stamps, fault)
+                // The previous certificates stay in use until the new ones load.
+                if fault == nil { state.certificates = reports }
+            }
+            if fault == nil { metrics.certificates.set(reports) }
+        }
+        let isCutOff = state.withLock { state in
+            state.peers.links.contains {
+                !$0.report.isConnected && ConnectionFault($0.report.failure) != .refused
+            }
+        }
+        let hosts =
+            isCutOff ? HalfOpenConnections.hosts(at: configuration.listenPeerURLs.map(\.port)) : []
+        let snapshots = metrics.disk.snapshotSeconds.total.count
+        state.withLock { state in
+            state.halfOpenHosts = hosts
+            if snapshots > state.snapshots.count {
+                state.snapshots = (snapshots, WallClock.secondsSince1970)
+            }
+            guard let backup = metrics.backup else { return }
+            state.backups.note(successes: backup.lastSeconds.value, failures: backup.failures.value)
+            state.uploads.note(
+                successes: backup.copiedSeconds.value, failures: backup.copyFailures.value)
+        }
+    }
+
+    /// The report as of now.
+    func report() -> MemberReport {
+        var report = MemberReport(id: identity.memberID, clusterID: identity.clusterID)
+        report.release = Product.version
+        report.time = WallClock.nanosecondsSince1970 / 1_000_000
+        report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
+        report.recentError = sink.recentError ?? ""
+        addStatus(to: &report)
+        addSettings(to: &report)
+        addClients(to: &report)
+        state.withLock { add($0, to: &report) }
+        return report
+    }
+
+    private func addStatus(to report: inout MemberReport) {
+        report.lineage = status.incarnation == 0 ? 0 : digest(of: "")
+        (report.term, report.leader) = (status.term, status.leader)
+        (report.lastTerm, report.lastIndex) = (
+            status.last.term.rawValue, status.last.index.rawValue
+        )
+        (report.committed, report.applied) = (status.committed, status.applied)
+        report.revision = status.revision
+        report.compactedRevision = max(0, status.compactedRevision)
+        report.lastCompaction = Int64(metrics.mvcc.compactionLastSeconds.value)
+        (report.databaseBytes, report.bytesInUse) = (status.totalBytes, status.bytesInUse)
+        report.desiredSize = Int64(status.desiredSize)
+        report.diskWaitMilliseconds = Int64(status.oldestSave.map(MonotonicClock.now.since) ?? 0)
+        for (kind, name) in [(AlarmType.noSpace, "NOSPACE"), (AlarmType.corrupt, "CORRUPT")]
+        where status.alarmKinds & 1 << UInt8(kind.rawValue) != 0 {
+            report.alarms.append(name)
+        }
+        report.set(.diskFull, if: status.isDiskFull)
+        report.set(.corrupt, if: status.isDamaged)
+        report.set(.stalled, if: status.standsStill)
+        report.set(.hung, if: status.hungLoop != nil)
+        report.set(.receivingSnapshot, if: metrics.peers.isReceivingSnapshot)
+    }
+
+    private func addSettings(to report: inout MemberReport) {
+        report.quotaBytes = configuration.quotaBackendBytes ?? 0
+        report.heartbeatMilliseconds = Int64(configuration.heartbeatIntervalMilliseconds)
+        report.electionMilliseconds = Int64(configuration.electionTimeoutMilliseconds)
+        if metrics.backup != nil {
+            report.backupIntervalSeconds = max(1, configuration.backup.interval.components.seconds)
+        }
+        report.set(.failsOverFast, if: configuration.fastFailover && configuration.preVote)
+        report.set(.compactsAutomatically, if: configuration.autoCompaction != .off)
+        report.set(.skipsFsync, if: configuration.unsafeNoFsync)
+    }
+
+    private func addClients(to report: inout MemberReport) {
+        let figures = activity.figures
+        guard let busiest = figures.clients.max(by: { $0.value[0] < $1.value[0] }) else { return }
+        let total = figures.clients.values.reduce(0.0) { $0 + Double($1[0]) }
+        report.requestsPerSecond = Int64(total / figures.seconds)
+        report.busiestPerSecond = Int64(Double(busiest.value[0]) / figures.seconds)
+        report.busiestClient = digest(of: "\(busiest.key.address) \(busiest.key.user)")
+    }
+
+    private func add(_ state: State, to report: inout MemberReport) {
+        report.members = state.peers.members
+        report.leaderChanges = state.peers.leaderChanges
+        report.links = state.peers.links.map { link, address in
+            var link = link
+            link.isHalfOpen = !link.isConnected && state.halfOpenHosts.contains(address)
+            return link
+        }
+        (report.certificates, report.fileFault) = (state.certificates, state.fileFault ?? "")
+        report.earlierCommitted = state.history.sample(secondsAgo: 5).committed
+        let fsync = state.history.fsyncSeconds(until: metrics.disk.walFsyncSeconds.total)
+        report.fsyncMicroseconds = Int64((fsync * 1e6).rounded(.up))
+        report.lastBackup = max(state.snapshots.time, Int64(metrics.backup?.lastSeconds.value ?? 0))
+        report.set(.backupFailing, if: state.backups.isFailing)
+        report.set(.uploadFailing, if: state.uploads.isFailing)
+        let refused = state.history.sample(secondsAgo: 60).refusedConnections
+        report.set(.atConnectionLimit, if: metrics.network.connectionsRefused.value > refused)
+    }
+
+    /// A number that all members derive from a text, and from which nobody else can derive the text.
+    private func digest(of text: String) -> UInt64 {
+        let hash = SHA256()
+        hash.update(Array("\(status.incarnation) \(text)".utf8))
+        return hash.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}
+
+extension Histogram {
+    /// How many durations it has recorded, and their sum.
+    var total: LoadHistory.Total {
+        let now = snapshot()
+        return LoadHistory.Total(count: Double(now.cumulative.last ?? 0), seconds: now.sum)
+    }
+}

@@ -1,0 +1,217 @@
+// MemberReport.swift: what a member says about its own health, to its peers and to `martlet status`.
+// Belongs here: fields and their numbers. Never here: judging them (Status/Diagnosis).
+// Invariant: no key, value, user or client address is in a report, because the status page needs no login.
+
+internal import Etcd
+
+/// One member's state; a number that is not known is 0.
+struct MemberReport: FieldMessage {
+    /// Something that is true of a member or not.
+    ///
+    /// Names are used so that a newer release can add some.
+    enum Condition: String {
+        case diskFull, corrupt, stalled, receivingSnapshot, hung, atConnectionLimit
+        case backupFailing, uploadFailing, skipsFsync, compactsAutomatically, failsOverFast
+        /// The report was pieced together from etcd's Status and metrics, and lacks the other conditions.
+        case partial
+    }
+
+    var id: UInt64 = 0
+    var clusterID: UInt64 = 0
+    /// A digest of the cluster's incarnation, which itself is a credential among members.
+    var lineage: UInt64 = 0
+    var release = ""
+    /// The member's clock, in milliseconds since 1970.
+    var time: Int64 = 0
+    var uptimeSeconds: Int64 = 0
+    var members: [WireMember] = []
+    var term: UInt64 = 0
+    var leader: UInt64 = 0
+    var lastTerm: UInt64 = 0
+    var lastIndex: UInt64 = 0
+    var committed: UInt64 = 0
+    /// What was committed five to ten seconds ago: a member that lacks it is lagging, however high the load is.
+    var earlierCommitted: UInt64 = 0
+    var applied: UInt64 = 0
+    var revision: Int64 = 0
+    var compactedRevision: Int64 = 0
+    /// In seconds since 1970, like `lastBackup`.
+    var lastCompaction: Int64 = 0
+    var databaseBytes: Int64 = 0
+    var bytesInUse: Int64 = 0
+    var quotaBytes: Int64 = 0
+    var alarms: [String] = []
+    var conditions: [String] = []
+    /// The recent mean latency of the WAL's fsync.
+    var fsyncMicroseconds: Int64 = 0
+    /// For how long the oldest unfinished write to the WAL has waited.
+    var diskWaitMilliseconds: Int64 = 0
+    var links: [LinkReport] = []
+    var certificates: [CertificateReport] = []
+    /// Why the configured certificates or keys cannot be loaded now.
+    var fileFault = ""
+    var leaderChanges: [LeaderChange] = []
+    var backupIntervalSeconds: Int64 = 0
+    /// The newest scheduled backup, or snapshot that a client fetched.
+    var lastBackup: Int64 = 0
+    var desiredSize: Int64 = 0
+    var heartbeatMilliseconds: Int64 = 0
+    var electionMilliseconds: Int64 = 0
+    var requestsPerSecond: Int64 = 0
+    /// Those of the client that sends most, and a digest that is the same for that client on all members.
+    var busiestPerSecond: Int64 = 0
+    var busiestClient: UInt64 = 0
+    /// The message of an error that was logged in the last minute, without its fields.
+    var recentError = ""
+    /// Which request of a peer it responds to.
+    var round: UInt64 = 0
+
+    static var empty: Self { Self() }
+
+    func has(_ condition: Condition) -> Bool { conditions.contains(condition.rawValue) }
+
+    mutating func set(_ condition: Condition, if isTrue: Bool = true) {
+        if isTrue { conditions.append(condition.rawValue) }
+    }
+
+    func link(to member: UInt64) -> LinkReport? { links.first { $0.member == member } }
+
+    /// Seconds from a moment, in seconds since 1970, to the time of this report.
+    func age(of moment: Int64) -> Double { Double(time) / 1000 - Double(moment) }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &id)
+        try fields.field(2, &clusterID)
+        try fields.field(3, &lineage)
+        try fields.field(4, &release)
+        try fields.field(5, &time)
+        try fields.field(6, &uptimeSeconds)
+        try fields.field(7, &members)
+        try fields.field(8, &term)
+        try fields.field(9, &leader)
+        try fields.field(10, &lastTerm)
+        try fields.field(11, &lastIndex)
+        try fields.field(12, &committed)
+        try fields.field(13, &earlierCommitted)
+        try fields.field(14, &applied)
+        try fields.field(15, &revision)
+        try fields.field(16, &compactedRevision)
+        try fields.field(17, &lastCompaction)
+        try fields.field(18, &databaseBytes)
+        try fields.field(19, &bytesInUse)
+        try fields.field(20, &quotaBytes)
+        try fields.field(21, &alarms)
+        try fields.field(22, &conditions)
+        try fields.field(23, &fsyncMicroseconds)
+        try fields.field(24, &diskWaitMilliseconds)
+        try fields.field(25, &links)
+        try fields.field(26, &certificates)
+        try fields.field(27, &fileFault)
+        try fields.field(28, &leaderChanges)
+        try fields.field(29, &backupIntervalSeconds)
+        try fields.field(30, &lastBackup)
+        try fields.field(31, &desiredSize)
+        try fields.field(32, &heartbeatMilliseconds)
+        try fields.field(33, &electionMilliseconds)
+        try fields.field(34, &requestsPerSecond)
+        try fields.field(35, &busiestPerSecond)
+        try fields.field(36, &busiestClient)
+        try fields.field(37, &recentError)
+        try fields.field(38, &round)
+    }
+}
+
+/// The connection that a member opens to another.
+struct LinkReport: FieldMessage {
+    var member: UInt64 = 0
+    var isConnected = false
+    /// Why the last attempt to connect failed.
+    var failure = ""
+    /// Whether the other member's attempts to connect arrive here, but never complete.
+    var isHalfOpen = false
+    /// Whether the other member's release sends reports.
+    var sendsReports = false
+    var roundTripMicroseconds: Int64 = 0
+    /// By how much the other member's clock is ahead; 0 if they differ by less than a second.
+    var clockLeadMilliseconds: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &member)
+        try fields.field(2, &isConnected)
+        try fields.field(3, &failure)
+        try fields.field(4, &isHalfOpen)
+        try fields.field(5, &sendsReports)
+        try fields.field(6, &roundTripMicroseconds)
+        try fields.field(7, &clockLeadMilliseconds)
+    }
+}
+
+/// A certificate that a member uses.
+struct CertificateReport: FieldMessage {
+    /// "server", "peer", "peer-client", "client-ca" or "peer-ca".
+    var use = ""
+    var file = ""
+    /// In seconds since 1970.
+    var notBefore: Int64 = 0
+    var notAfter: Int64 = 0
+    var hosts: [String] = []
+    /// The advertised URLs for whose hosts it is not valid.
+    var unfitURLs: [String] = []
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &use)
+        try fields.field(2, &file)
+        try fields.field(3, &notBefore)
+        try fields.field(4, &notAfter)
+        try fields.field(5, &hosts)
+        try fields.field(6, &unfitURLs)
+    }
+}
+
+/// The start of a new term with a leader, as one member saw it.
+struct LeaderChange: FieldMessage {
+    /// Why the former leader's term ended.
+    enum Cause: String {
+        case transfer
+        case connectionClosed = "connection-closed"
+        case missedHeartbeats = "missed-heartbeats"
+        case lostQuorum = "lost-quorum"
+    }
+
+    /// In milliseconds since 1970.
+    var time: Int64 = 0
+    var term: UInt64 = 0
+    var former: UInt64 = 0
+    var leader: UInt64 = 0
+    var cause = ""
+    /// Why leadership was transferred; only the former leader knows that.
+    var reason = ""
+    var outageMilliseconds: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &time)
+        try fields.field(2, &term)
+        try fields.field(3, &former)
+        try fields.field(4, &leader)
+        try fields.field(5, &cause)
+        try fields.field(6, &reason)
+        try fields.field(7, &outageMilliseconds)
+    }
+}
+
+/// The response of `martletpb.Status/Report`: the member's own report, then those of the peers that responded to it.
+struct ClusterReport: FieldMessage {
+    var reports: [MemberReport] = []
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &reports)
+    }
+}

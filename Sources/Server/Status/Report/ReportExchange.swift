@@ -1,0 +1,121 @@
+// ReportExchange.swift: members ask each other for their reports, on the connections that they have anyway.
+// Belongs here: one round of requests, and what the connections tell of themselves. Never here: when a round begins
+// (ClusterReporter.swift). Nothing is sent unless somebody looks at the status.
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import NIOCore
+internal import Storage
+internal import Transport
+
+/// The part of the peer network that deals with reports; confined to its loop.
+struct ReportExchange {
+    /// A request to all connected peers.
+    fileprivate struct Round {
+        let number: UInt64
+        let promise: EventLoopPromise<[MemberReport]>
+        var awaited: [UInt64]
+        var reports: [MemberReport]
+    }
+
+    /// A busy peer responds within a batch; one that takes longer counts as unresponsive.
+    static let timeout = TimeAmount.milliseconds(500)
+
+    /// Nil in tests of the network alone.
+    let observer: MemberObserver?
+    var leaderChanges: LeaderChangeLog
+    /// The IP address from which each member last connected.
+    fileprivate var addresses: [UInt64: String] = [:]
+    fileprivate var round: Round?
+    fileprivate var roundCount: UInt64 = 0
+
+    init(of member: UInt64, observer: MemberObserver?) {
+        self.observer = observer
+        leaderChanges = LeaderChangeLog(of: member)
+    }
+
+    /// A member has connected.
+    mutating func note(_ connection: PeerConnection) {
+        let host = connection.address.dropLast(
+            connection.address.reversed().prefix { $0 != ":" }.count + 1)
+        addresses[connection.member] = host.filter { !"[]".contains($0) }
+    }
+
+    fileprivate mutating func finishRound() {
+        guard let finished = round.take() else { return }
+        finished.promise.succeed(finished.reports)
+    }
+}
+
+extension PeerNetwork {
+    /// Takes what the replica reports, on the loop.
+    func heed(_ event: ReplicaEvent) {
+        reports.leaderChanges.take(event, now: MonotonicClock.now.milliseconds)
+    }
+
+    /// Tells the observer of the members and their connections.
+    func publishView() {
+        let rows = directory.members.isEmpty ? directory.reachable : directory.members
+        var view = MemberObserver.PeerView(leaderChanges: reports.leaderChanges.changes)
+        view.members = rows.map { row in
+            var member = WireMember(row)
+            // Unlike clients, the diagnosis has to know that a joining member does not vote yet.
+            member.isLearner = row.isLearner
+            return member
+        }
+        reports.addresses = reports.addresses.filter { id, _ in links.contains { $0.member == id } }
+        view.links = links.filter { !$0.isLeaving }.map { link in
+            var report = LinkReport(member: link.member, isConnected: link.log.isConnected)
+            report.failure = link.log.failure?.description ?? ""
+            report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
+            report.roundTripMicroseconds = Int64(clamping: (link.probe.mean ?? 0) / 1000)
+            report.clockLeadMilliseconds = link.probe.clockLead / 1_000_000
+            let listed = link.urls.first.flatMap(EndpointURL.init(valid:))?.host
+            return (report, reports.addresses[link.member] ?? listed ?? "")
+        }
+        reports.observer?.note(view)
+    }
+
+    /// Fulfills a promise with this member's report, and those of the peers that respond in time; from any thread.
+    func gatherReports(for promise: EventLoopPromise<[MemberReport]>) {
+        loop.execute { [self] in
+            reports.finishRound()
+            publishView()
+            reports.roundCount += 1
+            let number = reports.roundCount
+            let request = MemberReport.with { $0.round = number }.encoded()
+            let asked = links.filter { link in
+                link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
+                    && link.log.send([(PeerFrame.reportRequest.rawValue, request)])
+            }
+            reports.round = ReportExchange.Round(
+                number: number, promise: promise, awaited: asked.map(\.member),
+                reports: reports.observer.map { [$0.report()] } ?? [])
+            guard !asked.isEmpty else { return reports.finishRound() }
+            loop.scheduleTask(in: ReportExchange.timeout) { [self] in
+                if reports.round?.number == number { reports.finishRound() }
+            }
+        }
+    }
+
+    /// Responds to a peer's request, or takes its response.
+    func takeReport(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection)
+        throws(WireError)
+    {
+        let received = try MemberReport(decoding: bytes)
+        guard kind == .report else {
+            publishView()
+            guard var own = reports.observer?.report() else { return }
+            own.round = received.round
+            _ = connection.send(kind: PeerFrame.report.rawValue, own.encoded())
+            return
+        }
+        guard reports.round?.number == received.round, received.id == connection.member,
+            let place = reports.round?.awaited.firstIndex(of: received.id)
+        else { return }
+        reports.round?.awaited.remove(at: place)
+        reports.round?.reports.append(received)
+        if reports.round?.awaited.isEmpty == true { reports.finishRound() }
+    }
+}

@@ -1,0 +1,37 @@
+// DiagnosisTests.swift: verdicts on reports that real processes take long to produce.
+// Belongs here: made-up reports. Never here: findings that Tests/Conformance/test_status*.py provoke.
+
+import Etcd
+import Testing
+
+@testable import Server
+
+@Suite struct DiagnosisTests {
+    /// Three members that follow the first.
+    private func reports(_ change: (inout MemberReport) -> Void) -> [MemberReport] {
+        let members = (1...3).map { id in
+            WireMember.with { ($0.id, $0.name, $0.clientURLs) = (id, "n\(id)", ["http://n:1"]) }
+        }
+        return members.map { member in
+            var report = MemberReport(id: member.id, clusterID: 7)
+            (report.members, report.term, report.leader) = (members, 2, 1)
+            change(&report)
+            return report
+        }
+    }
+
+    @Test func aHungMemberDoesNotCountTowardTheQuorum() {
+        let diagnosis = Diagnosis(
+            Survey(reports: reports { $0.set(.hung, if: $0.id == 3) }), ignoring: [.noBackups])
+        #expect(diagnosis.findings.map(\.kind) == [.hung])
+        #expect(diagnosis.verdict == "degraded, tolerates no failure")
+    }
+
+    @Test func entriesInFlightAreNoLag() {
+        let busy = reports {
+            ($0.committed, $0.earlierCommitted) = (90_000, 50_000)
+            $0.applied = $0.id == 1 ? 90_000 : 50_000
+        }
+        #expect(Diagnosis(Survey(reports: busy), ignoring: [.noBackups]).findings.isEmpty)
+    }
+}
