@@ -7,7 +7,7 @@ extension Command {
     /// In the order of `--help`.
     static let all =
         [
-            StatusCommand.command, TopCommand.command, ShellCommand.command,
+            StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command,
         ] + MembersCommand.all + [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
