@@ -8,7 +8,8 @@ extension Command {
     static let all =
         [
             StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command,
-        ] + MembersCommand.all + [
+            InitCommand.command,
+        ] + MembersCommand.all + CertCommand.all + [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,

@@ -1,0 +1,194 @@
+// CertCommand.swift: `martlet cert …`: adds members and clients to the output of `martlet init`, renews and lists.
+// Belongs here: their flags, and what they tell the operator. Never here: files (ClusterFolder.swift).
+
+internal import Machine
+internal import Member
+internal import Offline
+internal import Transport
+
+enum CertCommand {
+    static let all = [list, renew, addMember, addClient]
+
+    private static let folderFlag = CommandFlag(
+        "dir", default: ".", "Directory that \"martlet init\" wrote.")
+
+    // MARK: list
+
+    private static let list = Command(
+        words: ["cert", "list"],
+        form: CommandForm(
+            usage: "cert list", purpose: "list certificates and their expiry dates",
+            summary: """
+                Lists the certificates in the directory that "martlet init" wrote. The exit status is 1 if one of them
+                is unreadable, is not from this CA, or expires within 14 days. "martlet status" shows the certificates
+                that the members actually use.
+                """,
+            fileCount: 0, flags: [folderFlag], shared: []),
+        run: listAll)
+
+    private static func listAll(_ flags: CommandFlags) throws(OfflineError) {
+        let folder = ClusterFolder(flags.text("dir"))
+        let holders = try folder.holders()
+        let authority = try issuing { () throws(TransportError) in
+            try Certificate.first(in: folder.authorityFile)
+        }
+        let files =
+            [(ClusterFolder.authorityName, "CA", folder.authorityFile)]
+            + holders.map { ($0.name, $0.stem, folder.certificateFile(of: $0)) }
+        var rows = [["NAME", "KIND", "EXPIRES", "STATE", "HOSTS"]]
+        var due: [String] = []
+        for (name, kind, file) in files {
+            do throws(TransportError) {
+                let certificate = try Certificate.first(in: file)
+                let left = Double(certificate.notAfter - WallClock.secondsSince1970)
+                let isOwn = certificate.isSigned(by: authority)
+                let state =
+                    !isOwn
+                    ? "from another CA"
+                    : left > 0 ? "\(Units.duration(seconds: left)) left" : "expired"
+                let hosts =
+                    certificate.hosts.isEmpty ? "-" : certificate.hosts.joined(separator: ",")
+                rows.append([name, kind, Units.time(seconds: certificate.notAfter), state, hosts])
+                if !isOwn || left < CertificateReport.noticeSeconds { due.append(name) }
+            } catch {
+                rows.append([name, kind, "\(error)"])
+                due.append(name)
+            }
+        }
+        Console.say(TextTable.lines(rows).joined(separator: "\n"))
+        guard due.isEmpty else {
+            throw .refused(
+                "renew \(due.joined(separator: ", ")): martlet cert renew --dir \(folder.path.shellWord)"
+            )
+        }
+    }
+
+    // MARK: renew
+
+    private static let renew = Command(
+        words: ["cert", "renew"],
+        form: CommandForm(
+            usage: "cert renew [NAME...]", purpose: "renew certificates, also expired ones",
+            summary: """
+                Renews the certificates of the named members and clients, or of all. It needs no running cluster, and
+                works after they have expired. Keys are kept; delete a key file first to get a new key. A member's
+                certificate keeps its hosts, and gains those in its martlet.env. If the CA would expire first, all
+                certificates are renewed together with it.
+                """,
+            fileCount: 0, takesMoreFiles: true,
+            flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag],
+            shared: []),
+        run: renewSome)
+
+    private static func renewSome(_ flags: CommandFlags) throws(OfflineError) {
+        let folder = ClusterFolder(flags.text("dir"))
+        let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
+        var authority = try folder.authority()
+        var holders = try folder.holders()
+        if let unknown = flags.files.first(where: { name in !holders.contains { $0.name == name } })
+        {
+            throw .refused(
+                "\(folder.path) has no member or client named \"\(RowText.line(unknown))\"")
+        }
+        let renewsAuthority = !authority.lasts(days: days)
+        if renewsAuthority { try authority.renew(days: days) }
+        if !renewsAuthority, !flags.files.isEmpty {
+            holders.removeAll { !flags.files.contains($0.name) }
+        }
+        for holder in holders { try folder.renew(holder, authority, hosts: hosts, days: days) }
+        // Last, so that a second run after an interruption renews all of them again.
+        if renewsAuthority { try folder.store(authority) }
+        try folder.updateLists()
+        let names = (renewsAuthority ? ["the CA"] : []) + holders.map(\.name)
+        Console.say("Renewed \(names.joined(separator: ", ")) for \(Units.count(days, "day")).")
+        let members = holders.compactMap(\.member)
+        if !members.isEmpty {
+            Console.say(
+                "Copy the files over the old ones. Running members reload them without a restart:")
+            for member in members {
+                Console.say("    \(InitCommand.copyCommand(folder, member, files: "*.{key,pem}"))")
+            }
+        }
+        if members.count < holders.count {
+            Console.say("Give each client the files of its folder.")
+        }
+    }
+
+    // MARK: add
+
+    private static let addMember = Command(
+        words: ["cert", "add-member"],
+        form: CommandForm(
+            usage: "cert add-member NAME=HOST", purpose: "write a folder for another member",
+            summary: """
+                Writes the folder of another member, and adds its address to the settings in all other folders. The
+                member joins the cluster when it is started. Ports are given as for "martlet init".
+                """,
+            fileCount: 1, flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag],
+            shared: []),
+        run: addOneMember)
+
+    private static func addOneMember(_ flags: CommandFlags) throws(OfflineError) {
+        let folder = ClusterFolder(flags.text("dir"))
+        let member = try MemberPlan(flags.files[0])
+        let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
+        let authority = try validAuthority(of: folder)
+        let holders = try folder.holders().filter { $0.member != nil }
+        let known = holders.compactMap(\.member)
+        // An interrupted run may have written the folder already.
+        if !known.contains(member) {
+            try InitCommand.check(known + [member])
+            let token = try holders.first.map { (holder) throws(OfflineError) in
+                try folder.token(of: holder)
+            }
+            try folder.add(
+                ClusterFolder.Holder(name: member.name, member: member), authority,
+                among: known + [member],
+                token: token ?? "", hosts: hosts, days: days)
+        }
+        try folder.updateLists()
+        Console.say(
+            """
+            Wrote \(folder.path.shellWord)/\(member.name). Copy its files, and start the service on that host:
+                \(InitCommand.copyCommand(folder, member, files: "*"))
+                systemctl restart --no-block martlet
+            Also copy the other members' martlet.env, which now lists \(member.name). They need no restart.
+            """)
+    }
+
+    private static let addClient = Command(
+        words: ["cert", "add-client"],
+        form: CommandForm(
+            usage: "cert add-client NAME", purpose: "write a folder for another client",
+            summary: """
+                Writes a folder with a client certificate and the variables for etcdctl. If authentication is enabled,
+                the client is the user NAME. Otherwise every client has full access.
+                """,
+            fileCount: 1, flags: [folderFlag, InitCommand.daysFlag], shared: []),
+        run: addOneClient)
+
+    private static func addOneClient(_ flags: CommandFlags) throws(OfflineError) {
+        let folder = ClusterFolder(flags.text("dir"))
+        let client = ClusterFolder.Holder(name: flags.files[0], member: nil)
+        try MemberPlan.check(name: client.name)
+        let days = try InitCommand.days(flags)
+        let authority = try validAuthority(of: folder)
+        try folder.add(
+            client, authority, among: try folder.holders().compactMap(\.member), days: days)
+        let path = "\(folder.path.shellWord)/\(client.name)"
+        Console.say(
+            "Wrote \(path) for the user \(client.commonName). To use it, run: . \(path)/env")
+    }
+
+    private static func validAuthority(of folder: ClusterFolder) throws(OfflineError)
+        -> ClusterAuthority
+    {
+        let authority = try folder.authority()
+        guard authority.lasts(days: 0) else {
+            throw .refused(
+                "the CA is not valid now: run \"martlet cert renew --dir \(folder.path.shellWord)\" first"
+            )
+        }
+        return authority
+    }
+}

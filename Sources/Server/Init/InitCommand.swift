@@ -1,0 +1,102 @@
+// InitCommand.swift: `martlet init`: the certificates and settings of a new cluster.
+// Belongs here: its flags, and what it tells the operator to do next. Never here: files (ClusterFolder.swift).
+
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Settings
+
+enum InitCommand {
+    static let command = Command(
+        words: ["init"],
+        form: CommandForm(
+            usage: "init --members=NAME=HOST,... --out DIR",
+            purpose: "write certificates and settings for a cluster",
+            summary: """
+                Writes everything that a new cluster with mutual TLS needs: a CA, a folder for each member with its
+                certificate and settings, and the folder "admin" with a certificate and variables for etcdctl. It
+                needs no network. DIR holds the CA's key, so keep it on your own machine, and copy only each
+                member's folder to that member.
+                """,
+            fileCount: 0,
+            flags: [
+                CommandFlag(
+                    "members", default: "",
+                    "NAME=HOST of each member. HOST:PORT uses PORT for clients and the next two for peers and "
+                        + "metrics, and HOST:PORT:PORT:PORT sets all three. The defaults are 2379, 2380 and 2381."
+                ),
+                CommandFlag("out", default: "", "Directory to create."), hostsFlag, daysFlag,
+            ], shared: []),
+        run: run)
+
+    static let hostsFlag = CommandFlag(
+        "san", default: "",
+        "More host names or addresses for members' certificates, such as a load balancer's.")
+    static let daysFlag = CommandFlag(
+        "days", default: "730", "Validity of the certificates in days.")
+
+    static func hosts(_ flags: CommandFlags) throws(OfflineError) -> [String] {
+        try MemberSeeds.words(of: flags.text("san")).map { (word) throws(OfflineError) in
+            try MemberPlan.host(word)
+        }
+    }
+
+    static func days(_ flags: CommandFlags) throws(OfflineError) -> Int {
+        Int(try flags.integer("days", in: 1...36_500))
+    }
+
+    /// Refuses members that cannot have folders beside each other, or run together.
+    static func check(_ members: [MemberPlan]) throws(OfflineError) {
+        guard members.count <= ClusterLimits.membersMax else {
+            throw .usage("a cluster has at most \(ClusterLimits.membersMax) members")
+        }
+        // A member's certificate is also that of a client, and must not be the user root.
+        let reserved = [ClusterFolder.authorityName, ClusterFolder.administrator, "root"]
+        if let member = members.first(where: { reserved.contains($0.name.lowercased()) }) {
+            throw .usage("a member cannot be named \"\(member.name)\"")
+        }
+        try MemberPlan.check(together: members)
+    }
+
+    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+        let members = try MemberSeeds.words(of: flags.text("members")).map {
+            (word) throws(OfflineError) in
+            try MemberPlan(word)
+        }
+        guard let first = members.first, !flags.text("out").isEmpty else {
+            throw .usage("usage: martlet init --members=n1=HOST,n2=HOST,n3=HOST --out DIR")
+        }
+        try check(members)
+        let folder = ClusterFolder(flags.text("out"))
+        try folder.create(members, hosts: try hosts(flags), days: try days(flags))
+        if members.count < 3 {
+            Console.warn(
+                "martlet: a cluster of \(Units.count(members.count, "member")) tolerates no failure"
+            )
+        }
+        let path = folder.path.shellWord
+        let copies = members.map { "       \(copyCommand(folder, $0, files: "*"))" }.joined(
+            separator: "\n")
+        Console.say(
+            """
+            Wrote \(path). It holds the CA's key: keep it safe, and never copy \(path)/ca to a member.
+
+            1. Copy each member's files to its host:
+            \(copies)
+            2. Start the service on each host:
+                   systemctl restart --no-block martlet
+            3. Bootstrap the cluster on one of them, such as \(first.name):
+                   martlet bootstrap
+
+            Then, on this machine:
+                   . \(path)/\(ClusterFolder.administrator)/env && martlet status
+            """)
+    }
+
+    /// A command that puts files of a member's folder where its service reads them.
+    static func copyCommand(_ folder: ClusterFolder, _ member: MemberPlan, files: String) -> String
+    {
+        let host = member.peer.host.contains(":") ? "'[\(member.peer.host)]'" : member.peer.host
+        return "scp \(folder.path.shellWord)/\(member.name)/\(files) root@\(host):/etc/martlet/"
+    }
+}

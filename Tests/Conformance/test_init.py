@@ -1,0 +1,210 @@
+"""test_init.py: `martlet init` and `martlet cert`, and clusters that are started from their output alone.
+
+Belongs here: the folders, and an operator's steps with them. Never here: TLS itself (test_cluster_tls.py).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from cluster import wait_until
+from etcdctl import TOOLS
+from migration import martlet, refused
+from network import Network
+from server import binary
+
+pytestmark = pytest.mark.martlet
+
+THREE = "--members=n1=10.0.0.1,n2=db2.example:3379,n3=[fd00::3]"
+
+
+def openssl(*words: object) -> str:
+    return subprocess.run(["openssl", *map(str, words)], check=True, capture_output=True, text=True).stdout
+
+
+def files(folder: Path) -> dict[str, bytes]:
+    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+class Machines:
+    """Hosts with their own network, /etc and /var/lib, on which members run as martlet.service runs them."""
+
+    def __init__(self, folder: Path, count: int) -> None:
+        self.folder, self.out, self.network = folder, folder / "out", Network()
+        self.hosts = [self.network.host(self.network.add()) for _ in range(count)]
+        self.processes: dict[int, subprocess.Popen] = {}
+
+    def copy(self, number: int) -> None:
+        shutil.copytree(self.out / f"n{number}", self.folder / f"host{number}/etc/martlet", dirs_exist_ok=True)
+        (self.folder / f"host{number}/lib/martlet").mkdir(parents=True, exist_ok=True)
+
+    def line(self, number: int, script: str) -> list[str]:
+        root = self.folder / f"host{number}"
+        mounts = f"mount -t overlay overlay -o lowerdir={root}/etc:/etc /etc; mount --bind {root}/lib /var/lib"
+        return ["setpriv", "--pdeathsig=KILL", *self.network.launcher(number), "sh", "-euc", f"{mounts}; {script}"]
+
+    def start(self, number: int) -> None:
+        with open(self.folder / f"n{number}.log", "ab") as log:
+            script = f"cd /etc/martlet; set -a; . ./martlet.env; exec {binary()}"
+            self.processes[number] = subprocess.Popen(self.line(number, script), stdout=log, stderr=log)
+
+    def stop(self, number: int) -> None:
+        process = self.processes.pop(number)
+        process.kill()
+        process.wait()
+
+    def run(self, number: int, words: str) -> subprocess.CompletedProcess[str]:
+        """Runs martlet on a host, without any variables."""
+        return subprocess.run(self.line(number, f"cd /; exec {binary()} {words}"), capture_output=True, text=True,
+                              timeout=120)
+
+    def client(self, name: str, *words: object) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(["sh", "-c", f'. {self.out}/{name}/env; exec "$@"', "sh", *map(str, words)],
+                              capture_output=True, text=True, timeout=120)
+
+    def status(self) -> dict:
+        return json.loads(self.client("admin", binary(), "status", "-f", "json").stdout)
+
+
+@pytest.fixture
+def machines(tmp_path: Path) -> Iterator[Machines]:
+    made = Machines(tmp_path, 4)
+    try:
+        yield made
+    finally:
+        for number in list(made.processes):
+            made.stop(number)
+        made.network.close()
+        for log in tmp_path.glob("*.log"):
+            print(log.name, *log.read_text().splitlines()[-15:], sep="\n")
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+def test_from_init_to_a_healthy_cluster_that_grows_and_is_renewed(machines):
+    etcdctl, folder = TOOLS / "bin/etcdctl-3.5", f"--dir={machines.out}"
+    martlet("init", "--members", ",".join(f"n{n}={machines.hosts[n]}" for n in range(3)), "--out", machines.out,
+            "--days=20")
+    for number in range(3):
+        machines.copy(number)
+        assert "from /etc/martlet/martlet.env is valid" in machines.run(number, "check").stdout
+        machines.start(number)
+    assert "martlet bootstrap" in machines.status()["findings"][0]["fix"]
+    assert "bootstrapped cluster" in machines.run(1, "bootstrap --wait=60s").stdout
+    wait_until(lambda: machines.client("admin", binary(), "status").returncode == 0, "no findings")
+    assert machines.client("admin", etcdctl, "put", "/a/b/c", "v").stdout == "OK\n"
+    assert "healthy, tolerates 1 failure" in machines.run(0, "status").stdout
+    assert "/a/b/" in machines.run(0, "top").stdout
+    assert machines.run(2, "shell -f csv 'SELECT key FROM keys'").stdout == '"key"\n"/a/b/c"\n'
+
+    martlet("cert", "add-client", "app", folder)
+    martlet("cert", "add-member", f"n3={machines.hosts[3]}", folder)
+    machines.copy(3)
+    machines.start(3)
+    wait_until(lambda: [m["condition"] for m in machines.status()["members"]] == ["up"] * 4, "n3 has joined")
+    assert machines.client("app", etcdctl, "endpoint", "health").returncode == 0
+
+    before = machines.status()["members"][0]["certificate_expiry"]
+    martlet("cert", "renew", folder)
+    machines.copy(0)
+    wait_until(lambda: machines.status()["members"][0]["certificate_expiry"] > before, "the new certificate")
+
+    # The others are found from the configuration of a member that is down.
+    machines.stop(0)
+    wait_until(lambda: "n0 is down" in machines.run(0, "status").stdout, "the finding")
+    machines.start(0)
+
+    # The administrator is root once authentication is on, and other clients are not.
+    for words in ("user", "add", "root", "--no-password"), ("auth", "enable"):
+        wait_until(lambda words=words: machines.client("admin", etcdctl, *words).returncode == 0, words[0])
+    assert machines.client("admin", etcdctl, "put", "k", "v").returncode == 0
+    assert "permission denied" in machines.client("app", etcdctl, "put", "k", "v").stderr
+
+
+def test_the_folders(tmp_path):
+    out = tmp_path / "out"
+    said = martlet("init", THREE, "--out", f"{out}/", "--san=etcd.example").stdout
+    assert f"scp {out}/n1/* root@10.0.0.1:/etc/martlet/" in said
+    written = files(out)
+    assert sorted(name for name in written if name.startswith(("n1/", "admin/", "ca/"))) == [
+        "admin/ca.pem", "admin/client.key", "admin/client.pem", "admin/env", "ca/ca.key", "ca/ca.pem",
+        "n1/ca.pem", "n1/martlet.env", "n1/member.key", "n1/member.pem"]
+    assert [name for name, text in written.items() if written["ca/ca.key"] in text] == ["ca/ca.key"]
+    assert {(out / name).stat().st_mode & 0o777 for name in written if name.endswith(".key")} == {0o600}
+    assert out.stat().st_mode & 0o777 == 0o700
+    assert b"ETCD_MARTLET_MEMBERS=10.0.0.1:2380,db2.example:3380,[fd00::3]:2380\n" in written["n3/martlet.env"]
+    assert b"ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:3379\n" in written["n2/martlet.env"]
+    week_ago = subprocess.check_output(["date", "-d", "-7 days", "+%s"], text=True).strip()
+    for name, check in ("n1", "-verify_hostname=etcd.example"), ("n3", "-verify_ip=fd00::3"):
+        openssl("verify", "-x509_strict", f"-attime={week_ago}", check, "-CAfile", out / "ca/ca.pem",
+                out / name / "member.pem")
+    assert "Alternative Name" not in openssl("x509", "-text", "-in", out / "admin/client.pem")
+    listed = martlet("cert", "list", "--dir", out).stdout
+    assert re.search(r"n2 +member .* 730 days left +db2.example,etcd.example", listed)
+
+    refused("init", THREE, "--out", out, saying="exists: nothing was changed")
+    refused("cert", "add-client", "admin", "--dir", out, saying="exists")
+    refused("cert", "add-member", "n1=10.0.0.9", "--dir", out, saying="both use the name n1", status=2)
+    refused("cert", "renew", "n9", "--dir", out, saying="no member or client named")
+    refused("cert", "list", "--dir", tmp_path, saying="--dir must be")
+    assert files(tmp_path) == {f"out/{name}": text for name, text in written.items()}
+
+
+@pytest.mark.parametrize("members, words", [
+    ("10.0.0.1", "NAME=HOST"), ("n1=https://a:2379", "without a scheme"), ("../x=a", "not a valid name"),
+    ("a=h,b=h", "both use port 2379 of h"), ("a=0.0.0.0", "others can reach"), ("a=10.0.0.256", "others can reach"),
+    ("a=h:65535", "one port"), ("a=h:x", "one port"), ("admin=h", "cannot be named"), ("a=$(id)", "others can reach")])
+def test_bad_members_are_refused(tmp_path, members, words):
+    refused("init", f"--members={members}", "--out", tmp_path / "out", saying=words, status=2)
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_certificates_and_their_ca_are_renewed_after_they_have_expired(tmp_path):
+    out, ca = tmp_path / "out", tmp_path / "out/ca/ca.pem"
+    martlet("init", THREE, "--out", out, "--san=etcd.example")
+    issued = (out / "n1/member.pem").read_bytes()
+    (tmp_path / "issued.pem").write_bytes(issued)
+    openssl("x509", "-in", ca, "-key", out / "ca/ca.key", "-days", "-1", "-out", ca)
+    openssl("x509", "-x509toreq", "-in", out / "n1/member.pem", "-key", out / "n1/member.key",
+            "-copy_extensions", "copy", "-out", tmp_path / "request")
+    openssl("x509", "-req", "-in", tmp_path / "request", "-CA", ca, "-CAkey", out / "ca/ca.key", "-days", "-1",
+            "-copy_extensions", "copy", "-out", out / "n1/member.pem")
+    (out / "n2/member.pem").write_text("-----BEGIN CERT")
+    keys = {name: text for name, text in files(out).items() if name.endswith(".key")}
+    refused("cert", "list", "--dir", out, saying="renew ca, n1, n2")
+    refused("cert", "add-client", "app", "--dir", out, saying="cert renew")
+
+    assert "Renewed the CA, n1, n2, n3, admin" in martlet("cert", "renew", "n1", "--dir", out).stdout
+    martlet("cert", "list", "--dir", out)
+    assert keys.items() <= files(out).items()
+    # Members that still have an earlier certificate are trusted too.
+    for certificate in out / "n1/member.pem", tmp_path / "issued.pem":
+        openssl("verify", "-x509_strict", "-verify_hostname=etcd.example", "-CAfile", out / "n3/ca.pem", certificate)
+
+
+def test_check_names_what_is_wrong_with_a_members_files(tmp_path):
+    out = tmp_path / "out"
+    martlet("init", THREE, "--out", out)
+
+    def check(status: int, **more: str) -> str:
+        variables = dict(re.findall(r"^(\w+)=(.*)$", (out / "n1/martlet.env").read_text(), re.M))
+        done = subprocess.run([binary(), "check"], env=variables | more, cwd=out / "n1", capture_output=True, text=True)
+        assert done.returncode == status, done
+        return done.stdout + done.stderr
+
+    assert check(0) == "the configuration of n1 from the environment is valid\n"
+    assert "ETCD_QUOTA_BACKEND_BYTES" in check(2, ETCD_QUOTA_BACKEND_BYTES="8G")
+    assert "warning: unknown variable ETCD_NAEM" in check(0, ETCD_NAEM="n1")
+    assert "missing.pem" in check(1, ETCD_TRUSTED_CA_FILE="missing.pem")
+    shutil.copy(out / "ca/ca.key", out / "n1")
+    assert "ca.key is on this host" in check(0)
+    for name in "member.pem", "member.key":
+        shutil.copy(out / "n2" / name, out / "n1")
+    assert "is for db2.example, not for https://10.0.0.1:2380" in check(1)
