@@ -3,7 +3,7 @@
 
     cluster.py [--binary .build/release/martlet] [--folder cluster.martlet] [--port 23790] [--plain]
 
-Generates certificates once, starts the members, prints example commands, and stops all members on
+Runs `martlet init` once, starts and bootstraps the members, prints example commands, and stops all members on
 Ctrl-C. The next run reuses the data. A member that exits is not restarted automatically: use the
 scripts n1.sh to n3.sh in the folder.
 Belongs here: what a first look needs. Never here: anything for production (Documentation/).
@@ -13,6 +13,8 @@ Standard library only.
 from __future__ import annotations
 
 import argparse
+import os
+import secrets
 import shlex
 import signal
 import socket
@@ -23,13 +25,12 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(ROOT / "Tests/Conformance"))
-from certs import Authority  # noqa: E402
 
 HOST = "127.0.0.1"
 SIZE = 3
 START_SECONDS = 30.0
 STOP_SECONDS = 20.0
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}
 
 
 class Node:
@@ -52,38 +53,35 @@ class Node:
     def peer_url(self) -> str:
         return f"{self.scheme}://{HOST}:{self.client_port + 1}"
 
-    def command(self, nodes: list[Node]) -> list[str]:
-        tls = self.given.folder / "tls"
-        line = [
-            str(self.given.binary), f"--name=n{self.number}", f"--data-dir={self.folder}",
-            f"--listen-client-urls={self.url}", f"--advertise-client-urls={self.url}",
-            f"--listen-peer-urls={self.peer_url}",
-            f"--initial-advertise-peer-urls={self.peer_url}",
-            "--initial-cluster=" + ",".join(f"n{n.number}={n.peer_url}" for n in nodes),
-            "--initial-cluster-state=new", "--initial-cluster-token=make-cluster",
-        ]
-        if not self.given.plain:
-            line += [
-                f"--cert-file={tls}/server.pem", f"--key-file={tls}/server.key",
-                f"--trusted-ca-file={tls}/ca.pem", "--client-cert-auth",
-                f"--peer-cert-file={tls}/peer.pem", f"--peer-key-file={tls}/peer.key",
-                f"--peer-trusted-ca-file={tls}/ca.pem", "--peer-client-cert-auth"]
-        return line
+    @property
+    def metrics_port(self) -> int:
+        return self.given.port + 2 * SIZE + self.number - 1
 
-    def start(self, nodes: list[Node]) -> None:
-        with open(self.log_path, "ab") as log:
-            # A session of its own: Ctrl-C comes to this script alone, which stops them in order.
-            self.process = subprocess.Popen(
-                self.command(nodes), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                start_new_session=True)
+    def settings(self) -> str:
+        """Shell lines that configure the node: what `martlet init` wrote, with the paths of this folder."""
+        own = {"DATA_DIR": self.folder, "MARTLET_BACKUP_DIR": self.given.folder / "backups"}
+        if self.given.plain:
+            own |= {
+                "LISTEN_CLIENT_URLS": self.url, "ADVERTISE_CLIENT_URLS": self.url,
+                "LISTEN_PEER_URLS": self.peer_url, "INITIAL_ADVERTISE_PEER_URLS": self.peer_url,
+                "MARTLET_JOIN_TOKEN_FILE": self.given.folder / "token"}
+        lines = [f"cd {shlex.quote(str(self.given.folder / 'init' / self.folder.name))}", "set -a", ". ./martlet.env"]
+        lines += [f"ETCD_{name}={shlex.quote(str(value))}" for name, value in own.items()]
+        if self.given.plain:
+            lines += [f"unset ETCD_{prefix}{name}" for prefix in ("", "PEER_")
+                      for name in ("CERT_FILE", "KEY_FILE", "TRUSTED_CA_FILE", "CLIENT_CERT_AUTH")]
+        return "\n".join(lines)
 
-    def write_script(self, nodes: list[Node]) -> None:
+    def start(self) -> None:
+        # A session of its own: Ctrl-C comes to this script alone, which stops them in order.
+        self.process = subprocess.Popen(["sh", self.script], env=ENVIRONMENT, start_new_session=True)
+
+    def write_script(self) -> None:
         """Leaves the command in a file, for whoever wants to start the node again."""
-        words = " \\\n    ".join(map(shlex.quote, self.command(nodes)))
         self.script.write_text(
             f"#!/bin/sh\n# {self.script.name}: restarts n{self.number} after it has exited.\n"
-            f"exec {words} \\\n"
-            f"    </dev/null >>{shlex.quote(str(self.log_path))} 2>&1\n")
+            f"{self.settings()}\nexec {shlex.quote(str(self.given.binary))} "
+            f"</dev/null >>{shlex.quote(str(self.log_path))} 2>&1\n")
         self.script.chmod(0o755)
 
     def answers(self) -> bool:
@@ -94,12 +92,27 @@ class Node:
         return True
 
 
-def make_certificates(folder: Path) -> None:
-    if (folder / "peer.pem").exists():
-        return
-    authority = Authority(folder)
-    for name in ("server", "client", "peer"):
-        authority.issue(name, [HOST, "localhost"])
+def initialize(given: argparse.Namespace, nodes: list[Node]) -> None:
+    members = [f"n{node.number}={HOST}:{node.client_port}:{node.client_port + 1}:{node.metrics_port}" for node in nodes]
+    if not (given.folder / "init").exists():
+        subprocess.run([given.binary, "init", f"--members={','.join(members)}", f"--out={given.folder / 'init'}"],
+                       stdout=subprocess.DEVNULL, check=True)
+    if f"{HOST}:{nodes[0].client_port}\n" not in (given.folder / "init/n1/martlet.env").read_text():
+        sys.exit(f"cluster: {given.folder} has a cluster with other ports; choose another --folder")
+    if given.plain and not (given.folder / "token").exists():
+        (given.folder / "token").write_text(secrets.token_hex(32))
+
+
+def bootstrap(given: argparse.Namespace, nodes: list[Node]) -> None:
+    """Does nothing if the members have a cluster. If it fails, `wait_ready` says why."""
+    script = f'{nodes[0].settings()}\nexec "$0" bootstrap --wait={START_SECONDS:g}s'
+    with subprocess.Popen(["sh", "-c", script, given.binary], env=ENVIRONMENT, stdout=subprocess.DEVNULL,
+                          stderr=subprocess.PIPE, text=True) as command:
+        while command.poll() is None and all(node.process.poll() is None for node in nodes):
+            time.sleep(0.05)
+        if command.poll():
+            print(command.stderr.read().splitlines()[-1], file=sys.stderr)
+        command.kill()
 
 
 def wait_ready(nodes: list[Node]) -> None:
@@ -120,7 +133,7 @@ def wait_ready(nodes: list[Node]) -> None:
 
 
 def explain(given: argparse.Namespace, nodes: list[Node]) -> None:
-    tls = shlex.quote(str(given.folder / "tls"))
+    tls = shlex.quote(str(given.folder / "init/admin"))
     print("\nThree members are running" + (":" if given.plain else " with TLS:"))
     for node in nodes:
         print(f"    n{node.number}  {node.url}  process {node.process.pid}  log {node.log_path}")
@@ -131,7 +144,8 @@ def explain(given: argparse.Namespace, nodes: list[Node]) -> None:
         print(f"    export ETCDCTL_CACERT={tls}/ca.pem "
               f"ETCDCTL_CERT={tls}/client.pem ETCDCTL_KEY={tls}/client.key")
     print("    etcdctl put greeting hello && etcdctl get greeting")
-    print("    etcdctl endpoint status --cluster -w table")
+    print(f"    {shlex.quote(str(given.binary))} status")
+    print(f"\nThe status page is at http://{HOST}:{nodes[0].metrics_port}/")
     print("\nTo kill a member and restart it (each member has such a script):")
     # Until it is gone it holds its data directory.
     print(f"    kill -9 {nodes[0].process.pid}; sleep 1")
@@ -170,25 +184,25 @@ def main() -> None:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", type=Path, default=ROOT / ".build/release/martlet")
     parser.add_argument("--folder", type=Path, default=Path("cluster.martlet"))
-    parser.add_argument("--port", type=int, default=23790, help="the first of six consecutive ports")
+    parser.add_argument("--port", type=int, default=23790, help="the first of nine consecutive ports")
     parser.add_argument("--plain", action="store_true", help="disable TLS")
     given = parser.parse_args()
     if not given.binary.exists():
         sys.exit(f"cluster: cannot find {given.binary}: run make build first, or pass --binary")
     given.binary, given.folder = given.binary.resolve(), given.folder.resolve()
     given.folder.mkdir(parents=True, exist_ok=True)
-    if not given.plain:
-        make_certificates(given.folder / "tls")
     nodes = [Node(given, number) for number in range(1, SIZE + 1)]
     if busy := [node.url for node in nodes if node.answers()]:
         sys.exit(f"cluster: already in use: {', '.join(busy)}; choose other ports with --port")
+    initialize(given, nodes)
     ended = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: ended.set())
     try:
         for node in nodes:
-            node.write_script(nodes)
-            node.start(nodes)
+            node.write_script()
+            node.start()
+        bootstrap(given, nodes)
         wait_ready(nodes)
         explain(given, nodes)
         watch(nodes, ended)

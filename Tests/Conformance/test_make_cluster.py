@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster import wait_until
 from etcdctl import TOOLS
 from server import HOST, PORTS, REPOSITORY, binary
 
@@ -39,7 +40,7 @@ def free_row(count: int) -> int:
 
 def test_the_printed_commands_work_and_ctrl_c_ends_every_node(tmp_path: Path):
     line = [sys.executable, str(REPOSITORY / "Tools/cluster.py"), f"--binary={binary()}",
-            f"--folder={tmp_path / 'nodes'}", f"--port={free_row(6)}"]
+            f"--folder={tmp_path / 'nodes'}", f"--port={free_row(9)}"]
     with subprocess.Popen(line, stdout=subprocess.PIPE, text=True) as script:
         try:
             said = []
@@ -58,6 +59,8 @@ def test_the_printed_commands_work_and_ctrl_c_ends_every_node(tmp_path: Path):
                     stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
             assert etcdctl("put", "greeting", "hello") == "OK\n"
             assert len(json.loads(etcdctl("endpoint", "status", "--cluster", "-w", "json"))) == 3
+            status = next(text for text in said if text.endswith(" status"))
+            wait_until(lambda: subprocess.run(["sh", "-c", f"{exports}\n{status}"]).returncode == 0, "no findings")
             script.send_signal(signal.SIGINT)
             assert script.wait(90) == 0
             assert not [node for node in nodes if Path("/proc", node).exists()]
