@@ -51,3 +51,13 @@ tests:
         exp_samples:
           - {labels: '{alertname="MartletBackupTooOld", job="old"}', value: 1}
           - {labels: '{alertname="MartletBackupNotCopied", job="old"}', value: 1}
+  - name: one certificate expires in ten days, another in twenty
+    interval: 1m
+    input_series:
+      - {series: 'martlet_certificate_expiry_timestamp_seconds{job="etcd", certificate="peer"}', values: 864000x30}
+      - {series: 'martlet_certificate_expiry_timestamp_seconds{job="etcd", certificate="server"}', values: 1728000x30}
+    promql_expr_test:
+      - expr: count by (alertname, certificate) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MartletCertificateExpiring", certificate="peer"}', value: 1}

@@ -83,6 +83,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} failed logins per second on {{ $labels.instance }}"
           advice: The log has the client address and user name of each attempt.
+      # 1209600 is 14 days. Lower it for certificates that are renewed later than that.
+      - alert: MartletCertificateExpiring
+        expr: martlet_certificate_expiry_timestamp_seconds - time() < 1209600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the {{ $labels.certificate }} certificate of {{ $labels.instance }} expires soon"
+          advice: New connections fail once it has expired. See Certificates.md, "Renew certificates".
       - alert: MartletBackupFailed
         expr: increase(martlet_backup_failure_total[1h]) > 0
         labels: {severity: warning}
