@@ -43,6 +43,7 @@ trap 'rm -f "$TABLE" "$PAGE.new"' EXIT
     }
     flag = ""; help = ""
   }
+  /^Commands/ { next }
   /^[A-Z].*:$/ { emit(); put(); printf "\n**%s**\n\n| flag | default | status | description |\n|---|---|---|---|\n", substr($0, 1, length($0) - 1); next }
   /^  --/ {
     emit(); flag = $1; standard = ""

@@ -17,7 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 FLAG = re.compile(
-    r"^  --(?P<name>\S+)(?: <?(?P<value>[^\s<>()]+)>?)?(?: \(default (?P<default>.*)\))?\n(?P<help>(?: {6,}.*\n)+)",
+    r"^  (?:-(?P<short>\w), )?--(?P<name>\S+)(?: <?(?P<value>[^\s<>()]+)>?)?(?: \(default (?P<default>.*)\))?\n"
+    r"(?P<help>(?: {6,}.*\n)+)",
     re.MULTILINE)
 
 FILES = """\
@@ -25,9 +26,13 @@ FILES = """\
 Every server flag has an environment variable, such as ETCD_DATA_DIR for \\-\\-data\\-dir. The flag takes precedence.
 .SH FILES
 .TP
-.I /etc/default/martlet
+.I /etc/martlet/martlet.env
 Environment variables for
-.BR martlet.service .
+.BR martlet.service ,
+as "martlet init" writes them.
+.TP
+.I /etc/default/martlet
+More variables, which override those.
 .TP
 .I /var/lib/martlet/default
 The default data directory of the service.
@@ -44,13 +49,14 @@ class Flag:
     value: str
     default: str
     help: str
+    short: str
 
     @property
     def takes(self) -> str:
         """What may stand behind it: "nothing", "folder", "file" or "text"."""
         if not self.value:
             return "nothing"
-        if self.name.endswith("-dir"):
+        if self.name.endswith("dir") or self.name == "out":
             return "folder"
         files = ("-file", "-audit-log", "cacert", "cert", "key", "output")
         return "file" if self.name.endswith(files) else "text"
@@ -63,11 +69,12 @@ class Section:
     title: str  # of a command its usage, "snapshot save FILE"
     text: str
     flags: list[Flag] = field(default_factory=list)
+    takes_all: bool = False  # of the server's flags
 
     @property
     def words(self) -> str:
         """Those that call a command: "snapshot save"."""
-        return re.match(r"[a-z]+( [a-z]+)*", self.title)[0]
+        return re.match(r"[a-z]+( [a-z][a-z-]*)*", self.title)[0]
 
     @property
     def summary(self) -> str:
@@ -109,7 +116,7 @@ def flags_in(text: str) -> list[Flag]:
         about = " ".join(match["help"].split())
         end = re.search(r" \(default (.*)\)$", about)
         flags.append(Flag(match["name"], match["value"] or "", match["default"] or (end[1] if end else ""),
-                          about[:end.start()] if end else about))
+                          about[:end.start()] if end else about, match["short"] or ""))
     return flags
 
 
@@ -119,14 +126,16 @@ def read(martlet: str) -> Program:
     head, *parts = re.split(r"^(?=[A-Z].*:\n  --)", text, flags=re.MULTILINE)
     groups = [Section(part.split(":\n")[0], "", flags_in(part)) for part in parts]
     version = re.search(r"martlet Version: (\S+)", said(martlet, "--version"))[1]
-    program = Program(version, head.strip().split("\n\n")[1:], groups, [])
+    program = Program(version, head.strip().split("\n\n")[2:], groups, [])
     known = {flag.name: flag for flag in program.flags}
-    for usage in re.findall(r"^  martlet (.*)$", parts[-1], re.MULTILINE):
+    for usage in re.findall(r"^  martlet (.*?)  ", head, re.MULTILINE):
         command = Section(usage, "")
         about, _, rest = said(martlet, *command.words.split(), "--help").partition("\nflags:\n")
         command.text = about.partition("\n\n")[2]
+        shared = rest.partition("the same as for the server:")[2]
+        command.takes_all = "all of its flags" in shared
         command.flags = flags_in(rest) + [
-            known[name] for name in re.findall(r"--(\S+)", rest.partition("the same as for the server:")[2])]
+            known[name] for name in (known if command.takes_all else re.findall(r"--(\S+)", shared))]
         program.commands.append(command)
     if not program.about or not program.commands or not all(group.flags for group in groups):
         sys.exit("manual.py: cannot parse the output of martlet --help")
@@ -154,11 +163,13 @@ def man_page(program: Program) -> str:
     def entry(flag: Flag) -> str:
         value = f" \\fI{plain(flag.value)}\\fR" if flag.value else ""
         default = f" (default {plain(flag.default)})" if flag.default else ""
-        return f".TP\n\\fB\\-\\-{plain(flag.name)}\\fR{value}{default}\n{plain(flag.help)}\n"
+        short = f"\\fB\\-{flag.short}\\fR, " if flag.short else ""
+        return f".TP\n{short}\\fB\\-\\-{plain(flag.name)}\\fR{value}{default}\n{plain(flag.help)}\n"
 
     def section(title: str, part: Section) -> str:
         text = plain(part.text) + "\n" if part.text else ""
-        return f".SS {plain(title)}\n{text}" + "".join(map(entry, part.flags))
+        return f".SS {plain(title)}\n{text}" + (
+            "It takes all flags of the server.\n" if part.takes_all else "".join(map(entry, part.flags)))
 
     return "".join([
         f'.TH MARTLET 1 "" "Martlet {program.version}" "User Commands"\n',
@@ -174,7 +185,8 @@ def man_page(program: Program) -> str:
 
 def bash_completion(program: Program) -> str:
     def names(flags: list[Flag], *takes: str) -> list[str]:
-        return sorted({f"--{flag.name}" for flag in flags if not takes or flag.takes in takes})
+        chosen = [flag for flag in flags if not takes or flag.takes in takes]
+        return sorted({f"--{flag.name}" for flag in chosen} | {f"-{flag.short}" for flag in chosen if flag.short})
 
     every = program.flags + [flag for command in program.commands for flag in command.flags]
     cases = "".join(
@@ -212,7 +224,8 @@ def zsh_completion(program: Program) -> str:
     def spec(flag: Flag) -> str:
         about = re.sub(r"([\[\]:\\])", r"\\\1", flag.help).replace("'", "'\\''")
         end = {"nothing": "", "folder": ":folder:_files -/", "file": ":file:_files", "text": f":{flag.value}: "}
-        return f"        '--{flag.name}{'=' if flag.value else ''}[{about}]{end[flag.takes]}'"
+        names = [f"--{flag.name}{'=' if flag.value else ''}"] + [f"-{flag.short}"] * bool(flag.short)
+        return "        " + " ".join(f"'{name}[{about}]{end[flag.takes]}'" for name in names)
 
     def call(flags: list[Flag], *rest: str) -> str:
         words = [*map(spec, flags), "        '--help'", *(f"        '{word}'" for word in rest)]
@@ -238,7 +251,8 @@ def fish_completion(program: Program) -> str:
 
     def line(condition: str, flag: Flag) -> str:
         takes = {"nothing": "", "folder": " -x -a '(__fish_complete_directories)'", "file": " -r -F", "text": " -x"}
-        return f"complete -c martlet -n {quoted(condition)} -l {flag.name}{takes[flag.takes]} -d {quoted(flag.help)}\n"
+        names = f"-l {flag.name}" + (f" -s {flag.short}" if flag.short else "")
+        return f"complete -c martlet -n {quoted(condition)} {names}{takes[flag.takes]} -d {quoted(flag.help)}\n"
 
     lines = ["# Completion for martlet, made from its --help.\n"]
     lines += [f"complete -c martlet -f -n __fish_use_subcommand -a {first} -d {quoted(', '.join(rest))}\n"
