@@ -21,7 +21,7 @@ extension KeyReader {
         while count <= limit {
             next.withUnsafeBytes { skip.bind(1, copying: $0) }
             let stepEnd = try skip.step() ? Array(skip.bytes(0)) : nil
-            skip.reset()
+            finish(skip)
             guard let stepEnd, end.isAfter(stepEnd) else {
                 let rest = next.withUnsafeBytes { next in
                     Result { () throws(StorageError) in
