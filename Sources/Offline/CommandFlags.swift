@@ -12,12 +12,16 @@ package struct CommandFlag: Sendable {
     /// One letter that stands for the name.
     let short: String?
     let isBoolean: Bool
+    /// Whether repeating it adds to a comma-separated list; otherwise the last value counts.
+    let isList: Bool
     let defaultText: String
     let help: String
 
     package init(
-        _ name: String, short: String? = nil, default defaultText: String, _ help: String
+        _ name: String, short: String? = nil, default defaultText: String, isList: Bool = false,
+        _ help: String
     ) {
+        self.isList = isList
         self.name = name
         self.short = short
         isBoolean = defaultText == "false" || defaultText == "true"
@@ -127,7 +131,12 @@ package struct CommandFlags {
                 guard let next = rest.popFirst() else { throw .usage("--\(name) needs a value") }
                 text = next
             }
-            if isShared { sharedArguments.append("--\(full)=\(text)") } else { texts[full] = text }
+            if isShared {
+                sharedArguments.append("--\(full)=\(text)")
+            } else {
+                let earlier = own?.isList == true ? texts[full] : nil
+                texts[full] = earlier.map { "\($0),\(text)" } ?? text
+            }
         }
         self.files = files
         self.wantsHelp = wantsHelp

@@ -20,8 +20,8 @@ enum CertCommand {
             usage: "cert list", purpose: "list certificates and their expiry dates",
             summary: """
                 Lists the certificates in the directory that "martlet init" wrote. The exit status is 1 if one of them
-                is unreadable, is not from this CA, or expires within 14 days. "martlet status" shows the certificates
-                that the members actually use.
+                is unreadable, does not fit its key, is not from this CA, or expires within 14 days. "martlet status"
+                shows the certificates that the members actually use.
                 """,
             fileCount: 0, flags: [folderFlag], shared: []),
         run: listAll)
@@ -29,30 +29,34 @@ enum CertCommand {
     private static func listAll(_ flags: CommandFlags) throws(OfflineError) {
         let folder = ClusterFolder(flags.text("dir"))
         let holders = try folder.holders()
-        let authority = try issuing { () throws(TransportError) in
-            try Certificate.first(in: folder.authorityFile)
-        }
-        let files =
-            [(ClusterFolder.authorityName, "CA", folder.authorityFile)]
-            + holders.map { ($0.name, $0.stem, folder.certificateFile(of: $0)) }
+        // The CA's key may be kept elsewhere until it is needed.
+        let authority =
+            InputFile.isFile("\(folder.path)/ca/ca.key")
+            ? try folder.authority().certificate
+            : try issuing { () throws(TransportError) in
+                try Certificate.first(in: folder.authorityFile)
+            }
         var rows = [["NAME", "KIND", "EXPIRES", "STATE", "HOSTS"]]
         var due: [String] = []
-        for (name, kind, file) in files {
+        for holder in [nil] + holders.map(Optional.some) {
+            let start = [holder?.name ?? ClusterFolder.authorityName, holder?.stem ?? "CA"]
             do throws(TransportError) {
-                let certificate = try Certificate.first(in: file)
+                var (certificate, fault) = (authority, String?.none)
+                if let holder {
+                    certificate = try Certificate.first(in: folder.certificateFile(of: holder))
+                    let key = try PrivateKey(in: folder.keyFile(of: holder))
+                    fault = Self.fault(of: certificate, key, holder, authority)
+                }
                 let left = Double(certificate.notAfter - WallClock.secondsSince1970)
-                let isOwn = certificate.isSigned(by: authority)
                 let state =
-                    !isOwn
-                    ? "from another CA"
-                    : left > 0 ? "\(Units.duration(seconds: left)) left" : "expired"
+                    fault ?? (left > 0 ? "\(Units.duration(seconds: left)) left" : "expired")
                 let hosts =
                     certificate.hosts.isEmpty ? "-" : certificate.hosts.joined(separator: ",")
-                rows.append([name, kind, Units.time(seconds: certificate.notAfter), state, hosts])
-                if !isOwn || left < CertificateReport.noticeSeconds { due.append(name) }
+                rows.append(start + [Units.time(seconds: certificate.notAfter), state, hosts])
+                if fault != nil || left < CertificateReport.noticeSeconds { due.append(start[0]) }
             } catch {
-                rows.append([name, kind, "\(error)"])
-                due.append(name)
+                rows.append(start + ["\(error)"])
+                due.append(start[0])
             }
         }
         Console.say(TextTable.lines(rows).joined(separator: "\n"))
@@ -61,6 +65,17 @@ enum CertCommand {
                 "renew \(due.joined(separator: ", ")): martlet cert renew --dir \(folder.path.shellWord)"
             )
         }
+    }
+
+    private static func fault(
+        of certificate: Certificate, _ key: PrivateKey, _ holder: ClusterFolder.Holder,
+        _ authority: Certificate
+    ) -> String? {
+        if !certificate.isSigned(by: authority) { return "from another CA" }
+        if certificate.commonName != holder.commonName {
+            return "issued to \(certificate.commonName)"
+        }
+        return certificate.belongs(to: key) ? nil : "does not fit its key"
     }
 
     // MARK: renew
@@ -90,6 +105,7 @@ enum CertCommand {
             throw .refused(
                 "\(folder.path) has no member or client named \"\(RowText.line(unknown))\"")
         }
+        if flags.files.isEmpty { try folder.share(hosts) }
         let renewsAuthority = !authority.lasts(days: days)
         if renewsAuthority { try authority.renew(days: days) }
         if !renewsAuthority, !flags.files.isEmpty {
@@ -152,7 +168,7 @@ enum CertCommand {
             Wrote \(folder.path.shellWord)/\(member.name). Copy its files, and start the service on that host:
                 \(InitCommand.copyCommand(folder, member, files: "*"))
                 systemctl restart --no-block martlet
-            Also copy the other members' martlet.env, which now lists \(member.name). They need no restart.
+            Also copy the updated files of the other folders. Running members need no restart.
             """)
     }
 

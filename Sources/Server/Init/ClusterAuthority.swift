@@ -25,13 +25,23 @@ struct ClusterAuthority {
 
     /// Reads a CA, whether or not it has expired.
     init(certificateFile: String, keyFile: String) throws(OfflineError) {
-        key = try issuing { () throws(TransportError) in try PrivateKey(in: keyFile) }
-        certificate = try issuing { () throws(TransportError) in
-            try Certificate.first(in: certificateFile)
+        let key = try issuing { () throws(TransportError) in try PrivateKey(in: keyFile) }
+        let all = try issuing { () throws(TransportError) in
+            try Certificate.all(in: certificateFile)
         }
-        guard certificate.belongs(to: key) else {
+        guard let own = all.first(where: { $0.belongs(to: key) }) else {
             throw .refused("\(keyFile) is not the key of \(certificateFile): nothing was changed")
         }
+        (self.key, certificate) = (key, own)
+    }
+
+    /// The text of a ca.pem: this CA, and the others that some files trust, as they do while a CA is rotated.
+    func bundle(keepingOthersIn files: [String]) -> String {
+        var texts = [certificate.pem]
+        for other in files.flatMap(readableCertificates) where !other.belongs(to: key) {
+            if !texts.contains(other.pem) { texts.append(other.pem) }
+        }
+        return texts.joined()
     }
 
     private static func selfSigned(_ name: String, _ key: PrivateKey, days: Int)
@@ -71,5 +81,14 @@ func issuing<Result>(_ body: () throws(TransportError) -> Result) throws(Offline
         return try body()
     } catch {
         throw .refused("\(error)")
+    }
+}
+
+/// The certificates in a file; none if it is missing or corrupt.
+func readableCertificates(in file: String) -> [Certificate] {
+    do throws(TransportError) {
+        return try Certificate.all(in: file)
+    } catch {
+        return []
     }
 }

@@ -1,8 +1,8 @@
 // ClusterFolder.swift: the directory that `martlet init` writes: the CA, and a folder for each member and client.
-// Belongs here: its layout, and writing it so that an interruption leaves nothing half done. Never here: what settings
-// and certificates say (MemberPlan.swift, ClusterAuthority.swift).
+// Belongs here: its layout. Never here: what settings and certificates say (MemberPlan.swift,
+// ClusterAuthority.swift), writing files atomically (ClusterFolder+Files.swift).
 //
-//   ca/      ca.pem  ca.key
+//   ca/      ca.pem  ca.key  san (further hosts for all members, one per line)
 //   MEMBER/  ca.pem  member.pem  member.key  martlet.env
 //   CLIENT/  ca.pem  client.pem  client.key  env
 //
@@ -35,7 +35,7 @@ struct ClusterFolder {
     private static let settingsName = "martlet.env"
 
     let path: String
-    private let disk = PosixDisk()
+    let disk = PosixDisk()
 
     init(_ path: String) {
         var trimmed = path[...]
@@ -45,6 +45,10 @@ struct ClusterFolder {
 
     var authorityFile: String { "\(path)/ca/ca.pem" }
 
+    private var hostsFile: String { "\(path)/ca/san" }
+
+    func keyFile(of holder: Holder) -> String { "\(path)/\(holder.name)/\(holder.stem).key" }
+
     func certificateFile(of holder: Holder) -> String {
         "\(path)/\(holder.name)/\(holder.stem).pem"
     }
@@ -53,7 +57,25 @@ struct ClusterFolder {
 
     func authority() throws(OfflineError) -> ClusterAuthority {
         try checkExists()
-        return try ClusterAuthority(certificateFile: authorityFile, keyFile: "\(path)/ca/ca.key")
+        let authority = try ClusterAuthority(
+            certificateFile: authorityFile, keyFile: "\(path)/ca/ca.key")
+        let trusted = try holders().flatMap {
+            readableCertificates(in: "\(path)/\($0.name)/ca.pem")
+        }
+        guard trusted.isEmpty || trusted.contains(where: { $0.belongs(to: authority.key) }) else {
+            throw .refused(
+                "\(path)/ca holds a CA that no other folder trusts, so nothing was changed: put this cluster's "
+                    + "CA back, or see \"Rotate the CA\" in Certificates.md")
+        }
+        return authority
+    }
+
+    /// The hosts that the certificates of all members have, such as a load balancer's.
+    func sharedHosts() throws(OfflineError) -> [String] {
+        guard InputFile.isFile(hostsFile) else { return [] }
+        return try MemberSeeds.words(of: try text("ca/san")).map { (word) throws(OfflineError) in
+            try MemberPlan.host(word)
+        }
     }
 
     /// The members and then the clients, by name.
@@ -70,12 +92,17 @@ struct ClusterFolder {
                 let variables = EnvironmentFile.variables(
                     in: try text("\(name)/\(Self.settingsName)"))
                 // A copy of a folder would list its member twice, and get a certificate in the copy's name.
-                guard variables["ETCD_NAME"] == name,
+                if let own = variables["ETCD_NAME"], own != name {
+                    throw .refused(
+                        "the folder \(path)/\(name) has the settings of \(RowText.line(own)): rename it, or move "
+                            + "it away if it is a copy")
+                }
+                guard variables["ETCD_NAME"] != nil,
                     let plan = MemberPlan(name: name, variables: variables)
                 else {
                     throw .refused(
-                        "\(path)/\(name)/\(Self.settingsName) lacks the name and the advertised URLs of a member "
-                            + "\(name): repair it, or move the folder away")
+                        "\(path)/\(name)/\(Self.settingsName) lacks the name or the advertised URLs of its member: "
+                            + "repair it, or move the folder away")
                 }
                 members.append(Holder(name: name, member: plan))
             } else if has("client.pem", "client.key") {
@@ -112,6 +139,7 @@ struct ClusterFolder {
     func create(_ members: [MemberPlan], hosts: [String], days: Int) throws(OfflineError) {
         let authority = try ClusterAuthority(days: days)
         var files = ["ca/ca.pem": authority.certificate.pem, "ca/ca.key": authority.key.pem]
+        if !hosts.isEmpty { files["ca/san"] = hosts.map { "\($0)\n" }.joined() }
         let token = authority.certificate.commonName.replacing("-ca-", with: "-")
         let holders =
             members.map { Holder(name: $0.name, member: $0) } + [
@@ -131,8 +159,10 @@ struct ClusterFolder {
         token: String = "",
         hosts: [String] = [], days: Int
     ) throws(OfflineError) {
-        let files = try files(
-            of: holder, authority, among: members, token: token, hosts: hosts, days: days)
+        var files = try files(
+            of: holder, authority, among: members, token: token, hosts: try sharedHosts() + hosts,
+            days: days)
+        files["ca.pem"] = authority.bundle(keepingOthersIn: [authorityFile])
         try createFolder("\(path)/\(holder.name)", mode: 0o755, files)
     }
 
@@ -140,7 +170,7 @@ struct ClusterFolder {
     func renew(_ holder: Holder, _ authority: ClusterAuthority, hosts: [String], days: Int)
         throws(OfflineError)
     {
-        let keyFile = "\(path)/\(holder.name)/\(holder.stem).key"
+        let keyFile = keyFile(of: holder)
         let hasKey = InputFile.isFile(keyFile)
         let key = try issuing { () throws(TransportError) in
             try hasKey ? PrivateKey(in: keyFile) : PrivateKey()
@@ -151,19 +181,30 @@ struct ClusterFolder {
             // Another's certificate, copied here by mistake, must not lend its hosts to this member.
             if former.commonName == holder.commonName { kept = former.hosts }
         } catch {
-            Console.warn("martlet: replacing \(error)")
+            Console.warn("martlet: \(error); it is replaced")
         }
-        let certificate = try issue(holder, key, authority, hosts: kept + hosts, days: days)
+        let certificate = try issue(
+            holder, key, authority, hosts: try kept + sharedHosts() + hosts, days: days)
+        let trusted = "\(path)/\(holder.name)/ca.pem"
         if !hasKey { try write(keyFile, key.pem) }
-        try write("\(path)/\(holder.name)/ca.pem", authority.certificate.pem)
+        try write(trusted, authority.bundle(keepingOthersIn: [trusted, authorityFile]))
         try write(certificateFile(of: holder), certificate.pem)
     }
 
     func store(_ authority: ClusterAuthority) throws(OfflineError) {
-        try write(authorityFile, authority.certificate.pem)
+        try write(authorityFile, authority.bundle(keepingOthersIn: [authorityFile]))
+    }
+
+    /// Adds to `sharedHosts`.
+    func share(_ hosts: [String]) throws(OfflineError) {
+        let known = try sharedHosts()
+        let all = known + hosts.filter { !known.contains($0) }
+        if all != known { try write(hostsFile, all.map { "\($0)\n" }.joined()) }
     }
 
     /// Makes the lists of members in all folders name the members that have a folder.
+    ///
+    /// A list that names none of them is the operator's own, such as a load balancer's URL, and stays.
     func updateLists() throws(OfflineError) {
         let holders = try holders()
         let members = holders.compactMap(\.member)
@@ -178,7 +219,14 @@ struct ClusterFolder {
             guard InputFile.isFile("\(path)/\(file)") else { continue }
             let former = try text(file)
             let updated = EnvironmentFile.setting(variable, to: value, in: former)
-            if updated != former { try write("\(path)/\(file)", updated) }
+            let lists = [former, updated].map {
+                MemberSeeds.words(of: EnvironmentFile.variables(in: $0)[variable] ?? "")
+            }
+            guard Set(lists[0]) != Set(lists[1]),
+                lists[0].contains(where: lists[1].contains)
+            else { continue }
+            try write("\(path)/\(file)", updated)
+            Console.say("Updated \(variable) in \(path.shellWord)/\(file).")
         }
     }
 
@@ -236,58 +284,5 @@ struct ClusterFolder {
             unset martlet_folder
 
             """
-    }
-
-    /// Writes files into a hidden folder, and renames that; an empty folder of that name is replaced.
-    ///
-    /// - Parameter files: by relative path, at most one folder deep.
-    private func createFolder(_ folder: String, mode: mode_t, _ files: [String: String])
-        throws(OfflineError)
-    {
-        let parent = DataDirectory.parent(of: folder)
-        let scratch = "\(parent)/.martlet-\(String(UInt64.random(in: 0 ... .max), radix: 16))"
-        guard mkdir(scratch, 0o700) == 0 else {
-            throw .refused("cannot create \(folder): \(String(cString: strerror(errno)))")
-        }
-        let folders = Set(files.keys.filter { $0.contains("/") }.map { $0.splitOnce(at: "/").0 })
-        do throws(OfflineError) {
-            for name in folders {
-                try onDisk { () throws(DiskError) in try disk.createDirectory("\(scratch)/\(name)")
-                }
-                // Copying a folder may copy its mode to /etc/martlet, which the service has to enter.
-                if name != Self.authorityName { chmod("\(scratch)/\(name)", 0o755) }
-            }
-            for (name, text) in files { try write("\(scratch)/\(name)", text) }
-            try onDisk { () throws(DiskError) in try disk.syncDirectory(scratch) }
-            guard chmod(scratch, mode) == 0, rename(scratch, folder) == 0 else {
-                let isTaken = [ENOTEMPTY, EEXIST, ENOTDIR, EBUSY, EINVAL].contains(errno)
-                throw .refused(
-                    isTaken
-                        ? "\(folder) exists: nothing was changed. Choose another name"
-                        : "cannot create \(folder): \(String(cString: strerror(errno)))")
-            }
-        } catch {
-            for name in files.keys.flatMap({ [$0, "\($0).new"] }) + folders + [""] {
-                remove("\(scratch)/\(name)")
-            }
-            throw error
-        }
-        try onDisk { () throws(DiskError) in try disk.syncDirectory(parent) }
-    }
-
-    /// Replaces a file; only its owner may read a key.
-    private func write(_ file: String, _ text: String) throws(OfflineError) {
-        try onDisk { () throws(DiskError) in try disk.replace(file, with: text) }
-        if !file.hasSuffix(".key") { chmod(file, 0o644) }
-    }
-
-    private func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(OfflineError)
-        -> Result
-    {
-        do throws(DiskError) {
-            return try body()
-        } catch {
-            throw .refused("\(error)")
-        }
     }
 }

@@ -21,7 +21,7 @@ enum InitCommand {
             fileCount: 0,
             flags: [
                 CommandFlag(
-                    "members", default: "",
+                    "members", default: "", isList: true,
                     "NAME=HOST of each member. HOST:PORT uses PORT for clients and the next two for peers and "
                         + "metrics, and HOST:PORT:PORT:PORT sets all three. The defaults are 2379, 2380 and 2381."
                 ),
@@ -30,7 +30,7 @@ enum InitCommand {
         run: run)
 
     static let hostsFlag = CommandFlag(
-        "san", default: "",
+        "san", default: "", isList: true,
         "More host names or addresses for members' certificates, such as a load balancer's.")
     static let daysFlag = CommandFlag(
         "days", default: "730", "Validity of the certificates in days.")
@@ -55,6 +55,9 @@ enum InitCommand {
         if let member = members.first(where: { reserved.contains($0.name.lowercased()) }) {
             throw .usage("a member cannot be named \"\(member.name)\"")
         }
+        if let local = members.first(where: \.isLoopback), !members.allSatisfy(\.isLoopback) {
+            throw .usage("members on other hosts cannot reach \(local.name) at \(local.peer.host)")
+        }
         try MemberPlan.check(together: members)
     }
 
@@ -69,6 +72,11 @@ enum InitCommand {
         try check(members)
         let folder = ClusterFolder(flags.text("out"))
         try folder.create(members, hosts: try hosts(flags), days: try days(flags))
+        for member in members where member.client.port == 2380 {
+            Console.warn(
+                "martlet: \(member.name) uses port 2380 for clients, and \(member.peer.port) for peers"
+            )
+        }
         if members.count < 3 {
             Console.warn(
                 "martlet: a cluster of \(Units.count(members.count, "member")) tolerates no failure"

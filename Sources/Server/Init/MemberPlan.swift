@@ -95,12 +95,15 @@ struct MemberPlan: Equatable {
         }
     }
 
+    var isLoopback: Bool {
+        peer.host.hasPrefix("127.") && IPAddressText.isV4(peer.host)
+            || ["localhost", "::1"].contains(peer.host)
+    }
+
     /// The hosts that its certificate has to be for.
     var hosts: [String] {
         // Connections to any loopback address come from 127.0.0.1, and peers check the source address.
-        let isLoopback =
-            peer.host.hasPrefix("127.") && IPAddressText.isV4(peer.host) || peer.host == "localhost"
-        return [client.host, peer.host] + (isLoopback ? ["127.0.0.1"] : [])
+        [client.host, peer.host] + (isLoopback ? ["127.0.0.1"] : [])
     }
 
     /// The value of ETCD_MARTLET_MEMBERS.

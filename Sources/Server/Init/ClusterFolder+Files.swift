@@ -1,0 +1,88 @@
+// ClusterFolder+Files.swift: writing the files of `martlet init` so that an interruption leaves nothing half done.
+// Belongs here: scratch names, modes and owners. Never here: which files there are (ClusterFolder.swift).
+
+internal import Etcd
+internal import Glibc
+internal import Member
+internal import Offline
+internal import Storage
+
+extension ClusterFolder {
+    /// Writes files into a hidden folder, and renames that; an empty folder of that name is replaced.
+    ///
+    /// - Parameter files: by relative path, at most one folder deep.
+    func createFolder(_ folder: String, mode: mode_t, _ files: [String: String])
+        throws(OfflineError)
+    {
+        let parent = DataDirectory.parent(of: folder)
+        let scratch = Self.scratchPath(in: parent)
+        guard mkdir(scratch, 0o700) == 0 else {
+            throw .refused("cannot create \(folder): \(String(cString: strerror(errno)))")
+        }
+        if folder != path { Self.inheritOwner(scratch) }
+        let folders = Set(files.keys.filter { $0.contains("/") }.map { $0.splitOnce(at: "/").0 })
+        do throws(OfflineError) {
+            for name in folders {
+                try onDisk { () throws(DiskError) in try disk.createDirectory("\(scratch)/\(name)")
+                }
+                // Copying a folder may copy its mode to /etc/martlet, which the service has to enter.
+                if name != Self.authorityName { chmod("\(scratch)/\(name)", 0o755) }
+            }
+            for (name, text) in files { try write("\(scratch)/\(name)", text) }
+            try onDisk { () throws(DiskError) in try disk.syncDirectory(scratch) }
+            guard chmod(scratch, mode) == 0, rename(scratch, folder) == 0 else {
+                let isTaken = [ENOTEMPTY, EEXIST, ENOTDIR, EBUSY, EINVAL].contains(errno)
+                throw .refused(
+                    isTaken
+                        ? "\(folder) exists: nothing was changed. Choose another name"
+                        : "cannot create \(folder): \(String(cString: strerror(errno)))")
+            }
+        } catch {
+            for name in Array(files.keys) + folders + [""] {
+                remove("\(scratch)/\(name)")
+            }
+            throw error
+        }
+        try onDisk { () throws(DiskError) in try disk.syncDirectory(parent) }
+    }
+
+    /// Replaces a file; only its owner may read a key.
+    func write(_ file: String, _ text: String) throws(OfflineError) {
+        let parent = DataDirectory.parent(of: file)
+        let scratch = Self.scratchPath(in: parent)
+        do throws(DiskError) {
+            let opened = try disk.open(scratch, create: true)
+            try opened.write(Array(text.utf8), at: 0)
+            if !file.hasSuffix(".key") { chmod(scratch, 0o644) }
+            Self.inheritOwner(scratch)
+            try opened.sync()
+            try disk.rename(scratch, to: file)
+            try disk.syncDirectory(parent)
+        } catch {
+            unlink(scratch)
+            throw .refused("\(error)".replacing(scratch, with: file))
+        }
+    }
+
+    /// A name that is none of the operator's files.
+    private static func scratchPath(in parent: String) -> String {
+        "\(parent)/.martlet-\(String(UInt64.random(in: 0 ... .max), radix: 16))"
+    }
+
+    /// Under sudo, what is added to a user's directory has to remain usable by that user.
+    private static func inheritOwner(_ path: String) {
+        var parent = stat()
+        guard geteuid() == 0, stat(DataDirectory.parent(of: path), &parent) == 0 else { return }
+        lchown(path, parent.st_uid, parent.st_gid)
+    }
+
+    func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(OfflineError)
+        -> Result
+    {
+        do throws(DiskError) {
+            return try body()
+        } catch {
+            throw .refused("\(error)")
+        }
+    }
+}
