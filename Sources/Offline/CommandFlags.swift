@@ -208,12 +208,22 @@ package struct CommandFlags {
 
     /// The server's settings as far as the command shares them: by its flags, or else by the server's variables.
     ///
-    /// Says which variables it uses, because they decide which files are changed.
+    /// Says which variables it uses, because they decide which files are changed. They describe one member, so none of
+    /// them counts if --data-dir or --name is not that member's.
     /// - Returns: also the names of the settings that were given in either way.
     func settings() throws(OfflineError) -> (configuration: Configuration, given: [String]) {
+        let environment = ProcessArguments.environment
+        let other = Configuration.flagOfAnotherMember(in: sharedArguments, environment: environment)
+        let variables = (form.shared + ["config-file"]).map(Flag.variable)
+        let ignored = variables.filter { environment[$0]?.isEmpty == false }
+        if let other, !ignored.isEmpty {
+            Console.warn(
+                "martlet: ignoring \(ignored.joined(separator: ", ")), because --\(other) names another member"
+            )
+        }
         do throws(ConfigurationError) {
             let (configuration, inherited) = try Configuration.load(
-                shared: sharedArguments, environment: ProcessArguments.environment,
+                shared: sharedArguments, environment: other == nil ? environment : [:],
                 only: form.shared)
             let labels = form.shared.compactMap { inherited[$0] }
             if !labels.isEmpty { Console.warn("martlet: using \(labels.joined(separator: ", "))") }

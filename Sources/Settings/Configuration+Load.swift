@@ -105,20 +105,8 @@ extension Configuration {
         shared arguments: [String], environment: [String: String], only names: [String]?
     ) throws(ConfigurationError) -> (Configuration, inherited: [String: String]) {
         let flags = try CommandLineFlags(arguments) { FlagTable.flag(named: $0) }
-        let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
-        var given = GivenSettings()
-        if let path = variables["ETCD_CONFIG_FILE"] {
-            try give(fileAt: path, ConfigurationFile.read, to: &given)
-        } else {
-            give(variables, try CommandLineFlags([]) { _ in nil }, to: &given)
-        }
-        var kept = (names ?? FlagTable.all.map(\.name)).filter { flags.text(of: $0) == nil }
-        // The WAL of the configured member does not belong to a copy of its data directory.
-        if let directory = flags.text(of: "data-dir"), let own = given.setting("data-dir"),
-            directory != own.text
-        {
-            kept.removeAll { $0 == "wal-dir" }
-        }
+        var given = try settings(in: environment)
+        let kept = (names ?? FlagTable.all.map(\.name)).filter { flags.text(of: $0) == nil }
         given.keep(only: kept)
         var inherited: [String: String] = [:]
         for name in kept { inherited[name] = given.setting(name)?.label }
@@ -127,6 +115,40 @@ extension Configuration {
         try configuration.apply(FlagTable.all, &given)
         try configuration.complete(with: &given, opensPorts: false)
         return (configuration, inherited)
+    }
+
+    /// The flag by which a command names another member than the one that the variables configure; nil for none.
+    package static func flagOfAnotherMember(in arguments: [String], environment: [String: String])
+        -> String?
+    {
+        func words(_ path: String?) -> [Substring]? {
+            path.map { [$0.prefix { $0 == "/" }] + $0.split(separator: "/").filter { $0 != "." } }
+        }
+        let names = ["data-dir", "name"].filter { name in
+            arguments.contains { $0.hasPrefix("--\(name)=") }
+        }
+        do throws(ConfigurationError) {
+            let flags = try CommandLineFlags(arguments) { FlagTable.flag(named: $0) }
+            let given = try settings(in: environment)
+            return names.first { words(flags.text(of: $0)) != words(given.setting($0)?.text) }
+        } catch {
+            // A configuration that cannot be read is not known to be that member's.
+            return names.first
+        }
+    }
+
+    /// What the variables set, or the configuration file that they name.
+    private static func settings(in environment: [String: String]) throws(ConfigurationError)
+        -> GivenSettings
+    {
+        let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
+        var given = GivenSettings()
+        if let path = variables["ETCD_CONFIG_FILE"] {
+            try give(fileAt: path, ConfigurationFile.read, to: &given)
+        } else {
+            give(variables, try CommandLineFlags([]) { _ in nil }, to: &given)
+        }
+        return given
     }
 
     private static func wantsVersion(_ text: String) throws(ConfigurationError) -> Bool {
