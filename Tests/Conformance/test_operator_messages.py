@@ -62,11 +62,26 @@ def test_offline_commands_read_the_servers_variables(tmp_path, monkeypatch):
     monkeypatch.setenv("ETCD_QUOTA_BACKEND_BYTES", "of no concern to it")
     assert "using ETCD_NAME, ETCD_DATA_DIR" in martlet("snapshot", "restore", tmp_path / "snapshot").stderr
     assert "from-variable" in martlet("recover", "--dry-run").stdout
-    (tmp_path / "config.yml").write_text(f"name: from-file\ndata-dir: {tmp_path}/unused\nwal-dir: {tmp_path}/wal\n")
-    monkeypatch.setenv("ETCD_CONFIG_FILE", str(tmp_path / "config.yml"))
-    martlet("snapshot", "restore", tmp_path / "snapshot", f"--data-dir={tmp_path}/copy")
-    assert "from-file" in martlet("recover", "--dry-run", f"--data-dir={tmp_path}/copy").stdout
-    assert not (tmp_path / "unused").exists() and not (tmp_path / "wal").exists()
+    assert "from-variable" in martlet("recover", "--dry-run", f"--data-dir={tmp_path}/data/").stdout
+
+    # The variables are about one member, so a command line about another one works as it does without them.
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("ETCD_WAL_DIR", str(tmp_path / "wal"))
+    monkeypatch.setenv("ETCD_INITIAL_CLUSTER", "from-variable=http://10.0.0.1:2380")
+    refused("recover", "--name=other", "--yes", saying="other.martlet")
+    assert "ignoring ETCD_" in martlet("snapshot", "restore", "snapshot", "--data-dir=copy").stderr
+    monkeypatch.setenv("ETCD_CONFIG_FILE", "config.yml")
+    martlet("snapshot", "restore", "snapshot", "--data-dir=second-copy")
+    assert not (tmp_path / "wal").exists()
+
+    (tmp_path / "config.yml").write_text("name: from-file\ndata-dir: configured\n")
+    martlet("snapshot", "restore", "snapshot")
+    assert "from-file" in martlet("recover", "--dry-run", "--data-dir=configured").stdout
+
+
+def test_scale_does_not_act_on_this_machine_while_etcdctl_points_elsewhere(monkeypatch):
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", "https://n1.invalid:2379")
+    refused("scale", "3", saying="ETCDCTL_ENDPOINTS names no member on this machine", status=2)
 
 
 @pytest.mark.cluster

@@ -36,6 +36,7 @@ struct MemberCaller {
         } catch {
             throw .usage("\(error)")
         }
+        if !isConfigured { try Self.checkEndpoints(include: configuration) }
         let wait = try flags.duration("wait")
         deadline = MonotonicClock.nanoseconds + UInt64(max(0, wait.milliseconds)) * 1_000_000
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
@@ -48,6 +49,18 @@ struct MemberCaller {
         } catch {
             throw .refused("\(error)")
         }
+    }
+
+    /// Refuses to act on this machine's cluster while etcdctl's variable points to another.
+    private static func checkEndpoints(include own: Configuration) throws(OfflineError) {
+        let words = MemberSeeds.words(of: ProcessArguments.environment["ETCDCTL_ENDPOINTS"] ?? "")
+        let urls = words.compactMap { EndpointURL(valid: $0.contains("://") ? $0 : "http://\($0)") }
+        let hosts = own.advertiseClientURLs.map(\.host) + ["localhost", "127.0.0.1", "::1"]
+        guard !urls.isEmpty, !urls.contains(where: { $0.scheme.isUnix || hosts.contains($0.host) })
+        else { return }
+        throw .usage(
+            "ETCDCTL_ENDPOINTS names no member on this machine, and this command cannot use it: it needs a member's "
+                + "certificate or join token. Run it on a member's machine, or unset the variable")
     }
 
     /// The member that a word leads to, and the first address at which it answers; nil if nobody does.
