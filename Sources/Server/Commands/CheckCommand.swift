@@ -47,6 +47,10 @@ enum CheckCommand {
             if certificate.isValid(at: now) { warnings.append(text) } else { errors.append(text) }
         }
         warnings += authorityWarnings(loaded.configuration)
+        if var service = ServiceCheck(member, loaded.configuration) {
+            service.run()
+            (errors, warnings) = (errors + service.errors, warnings + service.warnings)
+        }
         for warning in warnings { Console.say(RowText.line("warning: \(warning)")) }
         for error in errors { Console.say(RowText.line("error: \(error)")) }
         guard errors.isEmpty else {

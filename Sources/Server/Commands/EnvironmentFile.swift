@@ -28,6 +28,16 @@ enum EnvironmentFile {
         return variables
     }
 
+    /// The numbers of the lines that assign a variable for a shell or an editor, but not for systemd.
+    static func linesThatSystemdIgnores(in bytes: [UInt8]) -> [Int] {
+        bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated()
+            .compactMap { place, bytes in
+                let line = String(decoding: bytes, as: UTF8.self).drop(while: \.isWhitespace)
+                let isSetting = assignment(line)?.name.hasPrefix("ETCD_") ?? false
+                return isSetting && !line.hasPrefix("ETCD_") ? place + 1 : nil
+            }
+    }
+
     /// The text with another value in each line that assigns a variable.
     static func setting(_ name: String, to value: String, in text: String) -> String {
         text.split(separator: "\n", omittingEmptySubsequences: false).map { line in

@@ -16,6 +16,8 @@ struct LocalMember {
     var environment: [String: String]
     /// Where relative paths start; nil for the current directory.
     let directory: String?
+    /// For a package's service: the user that it runs as, and the files that systemd reads for it.
+    var service: (user: String, files: [String])?
 
     /// The variables of this process, if they configure a member.
     static var inEnvironment: LocalMember? {
@@ -45,15 +47,18 @@ struct LocalMember {
     private static var ofService: LocalMember? {
         guard
             var own = read(
-                ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet")
+                ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet",
+                as: "martlet")
         else {
-            return read(["/etc/default/etcd"], in: "/")
+            return read(["/etc/default/etcd"], in: "/", as: "etcd")
         }
         own.environment.merge(["ETCD_DATA_DIR": "/var/lib/martlet/default"]) { given, _ in given }
         return own
     }
 
-    private static func read(_ files: [String], in directory: String) -> LocalMember? {
+    private static func read(_ files: [String], in directory: String, as user: String)
+        -> LocalMember?
+    {
         var variables: [String: String] = [:]
         var sources: [String] = []
         for file in files where InputFile.isFile(file) {
@@ -66,7 +71,9 @@ struct LocalMember {
             }
         }
         return LocalMember(
-            source: sources.joined(separator: " and "), environment: variables, directory: directory
+            source: sources.joined(separator: " and "), environment: variables,
+            directory: directory,
+            service: (user, sources)
         ).ifSet
     }
 

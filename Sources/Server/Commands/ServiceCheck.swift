@@ -1,0 +1,105 @@
+// ServiceCheck.swift: what `martlet check` examines for a package's service: systemd's view, the user, and the host.
+// Belongs here: faults that root's own reading of the settings would miss. Never here: settings (CheckCommand.swift).
+
+internal import Etcd
+internal import Glibc
+internal import Member
+internal import NIOCore
+internal import Settings
+
+/// One examination, which gives up root's rights, so it is the last thing that a command does.
+struct ServiceCheck {
+    private(set) var errors: [String] = []
+    private(set) var warnings: [String] = []
+    private let user: String
+    private let files: [String]
+    private let configuration: Configuration
+
+    /// What martlet.service creates, or takes ownership of, before it starts the member.
+    private static let preparedFiles = ["member.key", "member.pem", "ca.pem"]
+    private static let preparedDirectories = ["default", "member", "backups"].map {
+        "/var/lib/martlet/\($0)"
+    }
+
+    /// Nil unless the member is that of a service.
+    init?(_ member: LocalMember, _ configuration: Configuration) {
+        guard let service = member.service else { return nil }
+        (user, files, self.configuration) = (service.user, service.files, configuration)
+    }
+
+    mutating func run() {
+        for file in files { checkSyntax(of: file) }
+        let urls =
+            configuration.listenClientURLs + configuration.listenPeerURLs
+            + configuration.listenMetricsURLs
+        for host in Set(urls.map(\.host)).sorted() where Self.isForeign(host) {
+            errors.append(
+                "this host does not have the address \(host): are these the files of another member?"
+            )
+        }
+        guard geteuid() == 0, let account = getpwnam(user)?.pointee else { return }
+        let present = Set(configuration.tlsFiles).sorted().filter { access($0, R_OK) == 0 }
+        guard initgroups(user, account.pw_gid) == 0, setgid(account.pw_gid) == 0,
+            setuid(account.pw_uid) == 0
+        else { return }
+        for file in present where access(file, R_OK) != 0 {
+            let text = "the user \(user) cannot read \(file)"
+            if user == "martlet", Self.preparedFiles.contains(file), Self.isRoots(file) {
+                warnings.append(
+                    "\(text) until the service starts, or you run: chown \(user) \(file)")
+            } else {
+                errors.append(text)
+            }
+        }
+        checkDirectories()
+    }
+
+    private mutating func checkSyntax(of file: String) {
+        do throws(ConfigurationError) {
+            let lines = EnvironmentFile.linesThatSystemdIgnores(
+                in: try ConfigurationFile.readBytes(file))
+            guard let first = lines.first else { return }
+            errors.append(
+                "systemd ignores \(Units.count(lines.count, "line")) of \(file), from line \(first): remove "
+                    + "\"export\" or the byte-order mark before the name")
+        } catch {
+            errors.append("\(error)")
+        }
+    }
+
+    private mutating func checkDirectories() {
+        let directories = [
+            configuration.dataDirectory, configuration.walDirectory, configuration.backup.directory,
+        ]
+        for directory in directories where !directory.isEmpty {
+            guard user != "martlet" || !Self.preparedDirectories.contains(directory) else {
+                continue
+            }
+            var existing = directory
+            while access(existing, F_OK) != 0, errno == ENOENT, existing.count > 1 {
+                existing = DataDirectory.parent(of: existing)
+            }
+            if access(existing, W_OK | X_OK) != 0 {
+                errors.append("the user \(user) cannot create or write \(directory)")
+            }
+        }
+    }
+
+    private static func isRoots(_ file: String) -> Bool {
+        var status = stat()
+        return lstat(file, &status) == 0 && status.st_uid == 0
+    }
+
+    /// Whether a host is an IP address that cannot be bound here.
+    private static func isForeign(_ host: String) -> Bool {
+        do {
+            return try SocketAddress(ipAddress: host, port: 0).withSockAddr { address, size in
+                let probe = socket(Int32(address.pointee.sa_family), Int32(SOCK_DGRAM.rawValue), 0)
+                defer { close(probe) }
+                return bind(probe, address, socklen_t(size)) != 0 && errno == EADDRNOTAVAIL
+            }
+        } catch {
+            return false
+        }
+    }
+}
