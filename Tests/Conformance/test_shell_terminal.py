@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import signal
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -79,6 +80,24 @@ def test_a_script_has_statements_of_one_line_or_of_several(server):
     done = martlet("shell", f"--endpoints={server.endpoint}", "-f", "csv", stdin=script, status=1)
     assert done.stdout.replace('"', "").split() == ["a", "1", "key", "/pods/a", "b", "2", "3"]
     assert done.stderr == "Error: bad command format, should be: .tables\n"
+
+
+def test_ctrl_c_cancels_a_query(server):
+    endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n;"
+    with Terminal("shell", f"--endpoints={server.endpoint}", "--timeout=60000") as terminal:
+        terminal.expect("martlet> ")
+        terminal.type(endless + "\n")
+        wait_until(lambda: subprocess.run(["pgrep", "-P", str(server.pid)], capture_output=True).stdout, "its worker")
+        terminal.type("\x03")
+        assert "canceled" in terminal.expect("martlet> ")
+        assert "\n7\n" in ask(terminal, "SELECT 3 + 4;")
+
+
+def test_ctrl_c_ends_the_password_prompt(server):
+    with Terminal("status", f"--endpoints={server.endpoint}", "--user=root") as terminal:
+        terminal.expect("Password of root: ")
+        terminal.type("half\x03")
+        assert terminal.process.wait(60) == 130
 
 
 def test_the_password_is_prompted_for():

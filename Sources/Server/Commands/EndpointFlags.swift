@@ -129,7 +129,23 @@ struct EndpointFlags {
 
     private static func promptForPassword(of name: String) -> String {
         guard isatty(STDIN_FILENO) == 1, !ShellCommand.isDqlite else { return "" }
-        return getpass("Password of \(RowText.line(name)): ").map { String(cString: $0) } ?? ""
+        var usual = termios()
+        tcgetattr(STDIN_FILENO, &usual)
+        // Ctrl-C ends the line instead of the process, which would leave the terminal without its echo.
+        let interrupt: UInt8 = 3
+        var silent = usual
+        silent.c_lflag &= ~tcflag_t(ECHO | ISIG)
+        withUnsafeMutableBytes(of: &silent.c_cc) { $0[Int(VEOL)] = interrupt }
+        tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent)
+        let prompt = Array("Password of \(RowText.line(name)): ".utf8)
+        _ = write(STDERR_FILENO, prompt, prompt.count)
+        var line = [UInt8](repeating: 0, count: 4096)
+        let typed = line.withUnsafeMutableBytes { read(STDIN_FILENO, $0.baseAddress, $0.count) }
+        tcsetattr(STDIN_FILENO, TCSANOW, &usual)
+        Console.warn("")
+        let bytes = line.prefix(max(0, typed))
+        if bytes.last == interrupt { _exit(128 + SIGINT) }
+        return String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
     }
 
     /// The same for one URL, which a member may have named.
@@ -177,8 +193,14 @@ struct EndpointFlags {
         do throws(ClientError) {
             return try body()
         } catch {
+            let anonymous = [EtcdError.userNameEmpty, .userNotFound].map {
+                ClientError.refused($0.status)
+            }
+            let hint =
+                anonymous.contains(error) && !ShellCommand.isDqlite
+                ? ". Authentication is on: pass --user, or the certificate of a user" : ""
             // A member's error may quote stored bytes, and older releases do not escape them.
-            throw .refused(RowText.line("\(error)"))
+            throw .refused(RowText.line("\(error)\(hint)"))
         }
     }
 }

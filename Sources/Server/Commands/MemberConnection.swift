@@ -2,7 +2,9 @@
 // Belongs here: connecting, logging in, and decoding responses. Never here: flags (EndpointFlags.swift), what is asked.
 
 internal import Etcd
+internal import Glibc
 internal import Offline
+internal import Synchronization
 internal import Transport
 
 /// A connection that is opened at its first use; confined to one thread.
@@ -13,11 +15,25 @@ final class MemberConnection {
     /// Of the last login; empty for none.
     private(set) var token: String
 
+    /// The socket of the call that Ctrl-C cancels; -1 if there is none, or it has been canceled.
+    private static let cancelable = Atomic<Int32>(-1)
+    private var isCancelable = false
+
     /// - Parameters:
     ///   - timeout: of each call, in milliseconds.
     ///   - token: of an earlier login, which spares another.
     init(_ endpoints: EndpointFlags, timeout: Int = 10_000, token: String = "") {
         (self.endpoints, self.timeout, self.token) = (endpoints, timeout, token)
+    }
+
+    /// From now on, Ctrl-C cancels this connection's call instead of ending the process.
+    func cancelCallsOnInterrupt() {
+        isCancelable = true
+        // A signal handler must not be the first to touch it.
+        Self.cancelable.store(-1, ordering: .relaxed)
+        signal(SIGINT) { _ in
+            shutdown(MemberConnection.cancelable.exchange(-1, ordering: .relaxed), Int32(SHUT_RDWR))
+        }
     }
 
     /// Makes a call, and hands over each message of its response.
@@ -29,17 +45,27 @@ final class MemberConnection {
                 try endpoints.connect(token: token)
             }
         token = ""
-        try EndpointFlags.asking { () throws(ClientError) in
-            try open.begin(
-                method.path, request.encoded(), token: valid, timeoutMilliseconds: timeout)
-            while let message = try open.next() {
-                do throws(WireError) {
-                    try body(message)
-                } catch {
-                    throw .foreign(reason: "the response cannot be read: \(error)")
+        if isCancelable { Self.cancelable.store(open.descriptor, ordering: .relaxed) }
+        var failure: OfflineError?
+        do throws(OfflineError) {
+            try EndpointFlags.asking { () throws(ClientError) in
+                try open.begin(
+                    method.path, request.encoded(), token: valid, timeoutMilliseconds: timeout)
+                while let message = try open.next() {
+                    do throws(WireError) {
+                        try body(message)
+                    } catch {
+                        throw .foreign(reason: "the response cannot be read: \(error)")
+                    }
                 }
             }
+        } catch {
+            failure = error
         }
+        let wasCanceled = isCancelable && Self.cancelable.exchange(-1, ordering: .relaxed) < 0
+        withExtendedLifetime(open) {}
+        if let failure { throw wasCanceled ? .refused("canceled") : failure }
+        guard !wasCanceled else { return }
         (client, token) = (open, valid)
     }
 

@@ -90,7 +90,7 @@ final class LineEditor {
     func read(_ prompt: String) -> ShellInput {
         guard clearsOnInterrupt else { return line(prompt).map(ShellInput.line) ?? .end }
         Self.wasInterrupted.store(false, ordering: .relaxed)
-        // Without SA_RESTART, so that the read ends. While a statement runs, Ctrl-C still ends the process.
+        // Without SA_RESTART, so that the read ends.
         var (action, usual) = (sigaction(), sigaction())
         action.__sigaction_handler.sa_handler = { _ in
             LineEditor.wasInterrupted.store(true, ordering: .relaxed)

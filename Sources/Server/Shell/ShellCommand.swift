@@ -26,8 +26,11 @@ enum ShellCommand {
                 try ShellCommand.run(flags)
             } catch {
                 ShellCommand.complain(error)
-                Console.warn(
-                    "usage: martlet shell [flags] [DATABASE] [COMMAND]; see martlet shell --help")
+                if isDqlite || error.exitStatus == 2 {
+                    Console.warn(
+                        "usage: martlet shell [flags] [DATABASE] [COMMAND]; see martlet shell --help"
+                    )
+                }
                 exit(1)
             }
         })
@@ -79,6 +82,7 @@ enum ShellCommand {
         let editor =
             isatty(STDIN_FILENO) == 1
             ? LineEditor(words: ShellSession.words, clearsOnInterrupt: !isDqlite) : nil
+        if editor != nil, !isDqlite { session.connection.cancelCallsOnInterrupt() }
         var reader = StatementReader()
         var hasFailed = false
         func run(_ statements: [String]) {

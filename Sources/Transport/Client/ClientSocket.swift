@@ -110,7 +110,7 @@ final class ClientSocket {
     /// often again with pauses of as many.
     private static let silenceSeconds: Int32 = 10
 
-    private let descriptor: Int32
+    let descriptor: Int32
     private var context: OpaquePointer?
     private var ssl: OpaquePointer?
 

@@ -63,6 +63,9 @@ public final class GRPCClient {
     /// What the server presented; nil without TLS.
     package var serverCertificate: Certificate? { socket.serverCertificate }
 
+    /// Its socket, which a signal handler may shut down to end a call.
+    package var descriptor: Int32 { socket.descriptor }
+
     /// Begins a call with its only message; the one before it has to be at its end.
     ///
     /// - Parameters:
