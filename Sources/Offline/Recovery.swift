@@ -163,7 +163,7 @@ final class Recovery {
             \(identity.clusterID.idText).
             Start it with its usual flags. Then, for each other member: etcdctl member add NAME \
             --peer-urls=URL, empty its data directory, and start it with \
-            --initial-cluster-state=existing.
+            --initial-cluster-state=existing. With --martlet-members, only empty its data directory and start it.
             """
     }
 

@@ -27,7 +27,8 @@ package enum ConfigurationError: Error, Equatable, CustomStringConvertible {
             let hint = suggestion.map { "; did you mean --\($0)?" } ?? "; see --help for the list"
             return "unknown flag --\(name)\(hint)"
         case .strayArgument(let text):
-            return "\"\(text)\" is not a flag; write boolean values as --flag=false"
+            return
+                "\"\(text)\" is not a flag or command; see \"martlet help\". Write boolean values as --flag=false"
         case .etcdCommand(let name):
             return
                 """

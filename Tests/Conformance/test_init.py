@@ -96,7 +96,7 @@ def test_from_init_to_a_healthy_cluster_that_grows_and_is_renewed(machines):
         machines.copy(number)
         assert "from /etc/martlet/martlet.env is valid" in machines.run(number, "check").stdout
         machines.start(number)
-    assert "martlet bootstrap" in machines.status()["findings"][0]["fix"]
+    wait_until(lambda: "martlet bootstrap" in machines.status()["findings"][0]["fix"], "the advice")
     assert "bootstrapped cluster" in machines.run(1, "bootstrap --wait=60s").stdout
     wait_until(lambda: machines.client("admin", binary(), "status").returncode == 0, "no findings")
     assert machines.client("admin", etcdctl, "put", "/a/b/c", "v").stdout == "OK\n"
@@ -128,13 +128,68 @@ def test_from_init_to_a_healthy_cluster_that_grows_and_is_renewed(machines):
     assert "permission denied" in machines.client("app", etcdctl, "put", "k", "v").stderr
 
 
+@pytest.mark.netns
+def test_check_sees_a_service_as_systemd_does(machines):
+    martlet("init", f"--members=n0={machines.hosts[0]},n1={machines.hosts[1]}", "--out", machines.out)
+    machines.copy(0)
+    etc = machines.folder / "host0/etc"
+    (etc / "passwd").write_text("martlet:x:64999:64999::/:/bin/false\n")
+    assert "warning: the user martlet cannot read member.key until" in machines.run(0, "check").stdout
+    settings = (etc / "martlet/martlet.env").read_text()
+    (etc / "martlet/member.key").rename(etc / "martlet/own.key")
+    for text, error in [
+        (settings.replace("member.key", "own.key"), "the user martlet cannot read own.key"),
+        (settings.replace("\nETCD_", "\nexport ETCD_"), "systemd ignores 19 lines of /etc/martlet/martlet.env"),
+        ("\ufeffETCD_NAME=n0\n" + settings, "systemd ignores 1 line of"),
+        (settings + "ETCD_WAL_DIR=/etc/wal/own\n", "the user martlet cannot create or write /etc/wal/own"),
+        ((machines.out / "n1/martlet.env").read_text(), f"this host does not have the address {machines.hosts[1]}"),
+    ]:
+        (etc / "martlet/martlet.env").write_text(text)
+        done = machines.run(0, "check")
+        assert done.returncode == 1 and f"error: {error}" in done.stdout, done
+
+
+def test_renewing_keeps_what_the_operator_added(tmp_path):
+    out, other = tmp_path / "out", tmp_path / "other"
+    martlet("init", THREE, "--out", out, "--san=lb.example", "--san=lb2.example")
+    martlet("init", THREE, "--out", other)
+    trusted = (out / "ca/ca.pem").read_text() + (other / "ca/ca.pem").read_text()
+    own = {"n1/ca.pem": trusted, "n1/member.pem.new": "mine",
+           "admin/env": "export ETCDCTL_ENDPOINTS=https://lb.example:2379\n"}
+    for name, text in own.items():
+        (out / name).write_text(text)
+    (out / "n2/member.pem").unlink()
+    martlet("cert", "renew", "--dir", out)
+    assert "Updated ETCD_MARTLET_MEMBERS" in martlet("cert", "add-member", "n4=10.0.0.4", "--dir", out).stdout
+    assert {name: (out / name).read_text() for name in own} == own
+    assert martlet("cert", "list", "--dir", out).stdout.count("lb.example,lb2.example") == 4
+
+
+def test_files_that_were_mixed_up_are_named(tmp_path):
+    out, other = tmp_path / "out", tmp_path / "other"
+    for folder in out, other:
+        martlet("init", THREE, "--out", folder)
+    shutil.copy(out / "n1/member.pem", out / "n2")
+    shutil.copy(out / "n1/member.key", out / "n3")
+    (out / "admin/client.key").write_text("")
+    listed = martlet("cert", "list", "--dir", out, status=1).stdout
+    assert re.search(r"n2 .*issued to n1.*\nn3 .*does not fit its key.*\nadmin .*it is empty", listed)
+    shutil.copytree(out / "n1", out / "n1.bak")
+    refused("cert", "renew", "--dir", out, saying="n1.bak has the settings of n1")
+    shutil.rmtree(out / "n1.bak")
+    shutil.copytree(other / "ca", out / "ca", dirs_exist_ok=True)
+    before = files(out)
+    refused("cert", "renew", "--dir", out, saying="a CA that no other folder trusts")
+    assert files(out) == before
+
+
 def test_the_folders(tmp_path):
     out = tmp_path / "out"
     said = martlet("init", THREE, "--out", f"{out}/", "--san=etcd.example").stdout
     assert f"scp {out}/n1/* root@10.0.0.1:/etc/martlet/" in said
     written = files(out)
     assert sorted(name for name in written if name.startswith(("n1/", "admin/", "ca/"))) == [
-        "admin/ca.pem", "admin/client.key", "admin/client.pem", "admin/env", "ca/ca.key", "ca/ca.pem",
+        "admin/ca.pem", "admin/client.key", "admin/client.pem", "admin/env", "ca/ca.key", "ca/ca.pem", "ca/san",
         "n1/ca.pem", "n1/martlet.env", "n1/member.key", "n1/member.pem"]
     assert [name for name, text in written.items() if written["ca/ca.key"] in text] == ["ca/ca.key"]
     assert {(out / name).stat().st_mode & 0o777 for name in written if name.endswith(".key")} == {0o600}
@@ -158,6 +213,7 @@ def test_the_folders(tmp_path):
 
 
 @pytest.mark.parametrize("members, words", [
+    ("n1=localhost,n2=10.0.0.2", "cannot reach n1 at localhost"),
     ("10.0.0.1", "NAME=HOST"), ("n1=https://a:2379", "without a scheme"), ("../x=a", "not a valid name"),
     ("a=h,b=h", "both use port 2379 of h"), ("a=0.0.0.0", "others can reach"), ("a=10.0.0.256", "others can reach"),
     ("a=h:65535", "one port"), ("a=h:x", "one port"), ("admin=h", "cannot be named"), ("a=$(id)", "others can reach")])

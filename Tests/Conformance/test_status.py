@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import signal
 import subprocess
 import time
 from pathlib import Path
@@ -87,10 +88,62 @@ def test_a_dead_member_and_then_a_lost_quorum(tmp_path):
         assert (document["verdict"], document["exit"]) == ("degraded, tolerates no failure", 1)
         second.kill()
         text, document = finding("quorum-lost", *flags_of(cluster))
-        assert f"{leader.name} has the newest data" in text and f'stop {leader.name} and run "martlet recover"' in text
+        assert f"{leader.name} has the newest data" in text and f'stop {leader.name} and run "martlet recover' in text
         assert (document["state"], document["exit"]) == ("unavailable", 2)
         leader.kill()
         assert (status(*flags_of(cluster))["state"], status(*flags_of(cluster))["exit"]) == ("unknown", 3)
+
+
+def test_an_earlier_report_is_not_reused(tmp_path):
+    with backed_up(tmp_path, *STEADY) as cluster:
+        leader = cluster.members[cluster.leader()]
+        healthy(f"--endpoints={leader.endpoint}")
+        for member in cluster.members:
+            if member is not leader:
+                member.kill()
+        assert requests.get(f"{leader.url}/status.json", timeout=30).json()["state"] == "unavailable"
+
+
+def test_a_member_that_keeps_restarting(tmp_path):
+    with backed_up(tmp_path, *STEADY) as cluster:
+        member = cluster.members[cluster.follower()]
+        for _ in range(4):
+            healthy(*flags_of(cluster))
+            member.restart(signal.SIGKILL)
+        finding("flapping", *flags_of(cluster), saying=f"{member.name} keeps restarting")
+
+
+def test_a_clone_and_swapped_data_directories(tmp_path):
+    with backed_up(tmp_path, *STEADY) as cluster:
+        one, other = (cluster.members[cluster.follower(nth)] for nth in (0, 1))
+        one.stop()
+        shutil.copytree(one.data_dir, tmp_path / "copy")
+        one.start()
+        with Server(data_dir=tmp_path / "copy", start=False) as clone:
+            clone.start(wait=False)
+            finding("clone", *flags_of(cluster), saying=f"claimed to be {one.name}")
+        for member in one, other:
+            member.stop()
+        one.data_dir, other.data_dir = other.data_dir, one.data_dir
+        for member in one, other:
+            member.start(wait=False)
+        wait_until(lambda: "whether data directories were swapped" in str(status(*flags_of(cluster))), "the advice")
+
+
+def test_a_learner_that_should_vote(tmp_path):
+    with Cluster(2) as cluster:
+        _, number = cluster.add(learner=True)
+        finding("learner", *flags_of(cluster), saying=f"etcdctl member promote {number:x}")
+
+
+def test_a_stale_member_is_not_advised_to_replace_the_recovered_one(tmp_path):
+    with backed_up(tmp_path) as cluster:
+        for member in cluster.members:
+            member.stop()
+        martlet("recover", "--yes", f"--data-dir={cluster.members[0].data_dir}")
+        cluster.members[0].start()
+        cluster.members[1].start(wait=False)
+        finding("quorum-lost", f"--endpoints={cluster.members[1].endpoint}", saying='do not run "martlet recover" here')
 
 
 @pytest.mark.timed
@@ -117,7 +170,7 @@ def test_partitions(tmp_path):
         _, document = finding("partition", *flags, saying="are running, but cannot reach each other")
         assert document["leader"] == leader
         cluster.network.heal()
-        healthy(*flags, "--ignore=slow-network,leader-changes")
+        healthy(*flags, "--ignore=slow-network,leader-changes,flapping")
 
 
 def test_a_member_that_only_connects_outward(tmp_path):
@@ -130,12 +183,12 @@ def test_a_member_that_only_connects_outward(tmp_path):
         assert "--listen-peer-urls" in text
 
 
-def test_a_slow_disk_and_the_lag_behind_it(tmp_path, shim):
+def test_a_slow_disk(tmp_path, shim):
     with backed_up(tmp_path, *STEADY, shim=shim) as cluster:
         member, client = cluster.members[cluster.follower()], cluster.client(cluster.leader())
         member.slow_disk(200)
-        for number in range(3):
-            client.put(b"k", b"%d" % number)
+        # The mean includes the fast calls of the start, so it takes several slow ones.
+        wait_until(lambda: client.put(b"k", b"v") and "slow-disk" in str(status(*flags_of(cluster))), "the finding")
         finding("slow-disk", *flags_of(cluster), saying=f"The disk of {member.name} is slow")
 
 
@@ -201,6 +254,7 @@ def test_what_is_wrong_with_an_endpoint_is_named(tmp_path, certificates):
             ([f"--endpoints={member.url}", ca], "needs a client certificate"),
             ([f"--endpoints={member.url}", ca, f"--cert={stranger.cert}", f"--key={stranger.key}"],
              "rejects the client"),
+            ([*flags_of(cluster), f"--key={tmp_path}/missing"], "Run this command as root"),
             ([*flags_of(cluster), f"--endpoints=https://localhost:{member.port}"], "is for 127.0.0.1, not for"),
             ([f"--endpoints={HOST}:{plain.peer_port}"], "usually port 2379"),
         ]:
@@ -266,6 +320,10 @@ def test_settings_urls_and_members_that_do_not_fit(tmp_path):
         member.start()
         leader = cluster.members[cluster.leader()]
         finding("client-url", f"--endpoints={leader.url}", saying=f"{member.name} is running")
+        member.stop()
+        member.flags.append(f"--advertise-client-urls={leader.url}")
+        member.start()
+        finding("client-url", *flags, saying="advertise the same client URL")
         cluster.change(lambda client: client.member_add(f"http://{HOST}:{free_port()}"))
         document = finding("member-down", *flags, saying="never started")[1]
         assert document["tolerated_failures"] == 1

@@ -165,6 +165,6 @@ extension ParticipantResponse {
         guard hasNoLeader else { return "\(name): \(reason)" }
         return
             "\(name) has data but no quorum: start the other members on their data, or, if a majority is lost, "
-            + "run \"martlet recover\" on \(name)"
+            + "run \"martlet recover --data-dir=DIR\" on \(name)"
     }
 }

@@ -110,7 +110,7 @@ final class PeerNetwork: @unchecked Sendable {
             isStopping = true
             probing?.cancel()
             for link in links { link.stop() }
-            links = []
+            (links, reports.observer) = ([], nil)
         }
         for listener in listeners { listener.close() }
         listeners = []
@@ -313,7 +313,10 @@ extension PeerNetwork: PeerHandler {
 
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
         let open = accepted.last { $0.member == hello.from && $0.channel == hello.channel }
-        return directory.admits(hello, showing: certificate, connectedFrom: open?.hello?.url)
+        let admission = directory.admits(
+            hello, showing: certificate, connectedFrom: open?.hello?.url)
+        if open != nil, case .refuse(.unknownMember, _) = admission { reports.refusedClone(hello) }
+        return admission
     }
 
     func peerConnected(_ connection: PeerConnection) {
@@ -343,8 +346,7 @@ extension PeerNetwork: PeerHandler {
         }
         switch connection.channel {
         case .log:
-            reports.leaderChanges.disconnected(
-                connection.member, now: MonotonicClock.now.milliseconds)
+            reports.closed(connection)
             inbox.add(.disconnected(connection.member))
         case .forward: if connection.isDialed { inbox.add(.forwardLost(connection.member)) }
         case .snapshot: snapshots.closed(connection)

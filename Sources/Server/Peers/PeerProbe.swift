@@ -22,6 +22,7 @@ struct PeerProbe {
     private let clocksDiffer: RateLimitedWarning
     /// The mean of the round trips, in nanoseconds; nil before the first.
     private(set) var mean: UInt64?
+    private var last: UInt64 = 0
     /// By how many nanoseconds the member's clock is ahead; 0 if it differs by less than a second.
     private(set) var clockLead: Int64 = 0
 
@@ -30,6 +31,11 @@ struct PeerProbe {
         self.counts = counts
         clocksDiffer = RateLimitedWarning(logger)
     }
+
+    /// In nanoseconds; 0 before the first.
+    ///
+    /// One outage stays in the mean for minutes, but not in this.
+    var recentRoundTrip: UInt64 { min(mean ?? 0, last) }
 
     /// What to ask any member.
     ///
@@ -71,7 +77,7 @@ struct PeerProbe {
     /// etcd shows the same, and its alert rule counts on it: of so few values a single slow one would ring it.
     private mutating func smoothed(_ roundTrip: UInt64) -> UInt64 {
         let next = mean.map { $0 - $0 / 8 + roundTrip / 8 } ?? roundTrip
-        mean = next
+        (mean, last) = (next, roundTrip)
         return next
     }
 

@@ -87,12 +87,18 @@ struct ClusterPoll {
         -> String
     {
         let text = "\(error)"
-        let fault = ConnectionFault(text)
-        if [.refused, .timedOut, .unknownName].contains(fault) { return text }
-        if case .refused = error { return "\(url): \(text)" }
         if case .tls = error {
             return "a certificate or key of this command cannot be used: \(text)"
         }
+        let fault = ConnectionFault(text)
+        if fault == .refused, url.port == 2379, !url.scheme.isUnix,
+            ClientTarget(host: url.host, port: 2380).takesConnections
+        {
+            return
+                "\(url) is closed but the peer port 2380 is open: that member probably is in no cluster yet"
+        }
+        if [.refused, .timedOut, .unknownName].contains(fault) { return text }
+        if case .refused = error { return "\(url): \(text)" }
         guard let served = target.servedCertificate() else {
             let isPlain = target.tls != nil && fault != .certificate
             return isPlain ? "\(url) does not speak TLS" : "\(url) does not speak gRPC, or: \(text)"

@@ -26,7 +26,7 @@ enum StatusCommand {
                     "format", short: "f", default: "table", "Output format: table or json."),
                 CommandFlag("timeout", default: "2s", "Time within which the command finishes."),
                 CommandFlag(
-                    "ignore", default: "",
+                    "ignore", default: "", isList: true,
                     "Comma-separated findings to leave out, such as no-backups."),
             ] + EndpointFlags.all, shared: []),
         failureStatus: 3, run: run)
@@ -75,8 +75,9 @@ enum StatusCommand {
         else { return }
         let queries: [Finding.Kind: String] = [
             .quota: """
-            SELECT printf('The prefix %s has %d keys, whose current values take %.1f MB.', prefix, keys, \
-            bytes / 1e6) FROM prefixes ORDER BY bytes DESC LIMIT 3
+            SELECT printf('The prefix %s has %d key%s, whose current values take %.1f MB.', \
+            iif(prefix = '', '(none)', prefix), keys, iif(keys = 1, '', 's'), bytes / 1e6) \
+            FROM prefixes ORDER BY bytes DESC LIMIT 3
             """,
             .busyClient: """
             SELECT 'It connects from ' || address || iif(user = '', '', ' as ' || user) || '.' FROM clients \

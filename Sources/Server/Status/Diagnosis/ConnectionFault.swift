@@ -4,15 +4,19 @@
 
 /// Why a connection could not be used.
 enum ConnectionFault {
-    case refused, timedOut, unknownName, certificate, scheme, starting, rejected, login, other
+    case refused, timedOut, unknownName, certificate, scheme, starting, misplaced, rejected, login,
+        ownFile,
+        other
 
     /// Phrases of each kind, in the order in which they are tried.
     private static let phrases: [(ConnectionFault, [String])] = [
-        (.starting, ["(busy)"]),
+        (.ownFile, ["of this command cannot be used"]),
+        (.starting, ["(busy)", "is in no cluster yet"]),
         (
             .login,
             ["user name is empty", "authentication failed", "permission denied", "auth token"]
         ),
+        (.misplaced, ["(wrongMember)"]),
         (
             .rejected,
             [
@@ -52,37 +56,48 @@ enum ConnectionFault {
         case .unknownName: "name not resolved"
         case .certificate: "certificate rejected"
         case .scheme: "wrong protocol"
-        case .starting: "starting"
+        case .starting: "starting or no data"
+        case .misplaced: "another member there"
         case .rejected: "rejected"
         case .login: "login needed"
-        case .other: "unreachable"
+        case .ownFile, .other: "unreachable"
         }
     }
 
     /// Whether something does listen there.
-    var isListening: Bool { [.certificate, .scheme, .starting, .rejected, .login].contains(self) }
+    var isListening: Bool {
+        [.certificate, .scheme, .starting, .misplaced, .rejected, .login].contains(self)
+    }
 
     /// What to do if a member cannot reach this one.
     func advice(forPeer name: String) -> String {
         switch self {
         case .refused:
-            "On \(name), run \"systemctl restart martlet\"; \"journalctl -u martlet -e\" shows why it stopped. If it "
-                + "is running, compare --listen-peer-urls with its peer URL in \"etcdctl member list\"."
-        case .timedOut, .other:
+            "On \(name), run \"systemctl restart martlet\"; \"journalctl -u martlet -e\" and \"martlet check\" show "
+                + "why it stopped. If it is running, compare --listen-peer-urls with its peer URL in "
+                + "\"etcdctl member list\"."
+        case .timedOut, .ownFile, .other:
             "Check that the host of \(name) is up, that the process is not stopped, and that firewalls allow its "
                 + "peer port in both directions."
         case .unknownName:
             "Repair the DNS record of \(name), or correct its peer URL with \"etcdctl member update\"."
         case .certificate:
             "Run \"martlet check\" on both hosts. Each needs a valid certificate for its own address, from the CA "
-                + "that the other trusts: \"martlet cert renew\" issues one."
+                + "that the other trusts: \"martlet cert renew\" issues one. If the certificate is another member's, "
+                + "also check that DNS leads to the right host."
         case .scheme:
-            "Make --listen-peer-urls of \(name) match its peer URL in \"etcdctl member list\", including http or https."
+            "Check with \"ss -ltnp\" that no other program has the peer port of \(name), and that its "
+                + "--listen-peer-urls matches its peer URL in \"etcdctl member list\", including http or https."
+        case .misplaced:
+            "Another member responds at the address of \(name). Check DNS and the peer URLs in \"etcdctl member "
+                + "list\", and whether data directories were swapped. Do not empty any of them."
         case .starting:
             "Its process runs, but has no usable data yet: \"journalctl -u martlet -e\" on \(name) shows what it "
                 + "waits for."
         case .rejected, .login:
-            "The evidence names what differs. To let \(name) rejoin, see \"Replace a failed member\" in Operations.md."
+            "The evidence names what differs. Before you empty any data directory, find out which side has the data to "
+                + "keep, such as a member that was recovered. Then let the other side rejoin: see \"Replace a failed "
+                + "member\" in Operations.md."
         }
     }
 
@@ -90,8 +105,8 @@ enum ConnectionFault {
     var adviceForClient: String {
         switch self {
         case .refused:
-            "Check --endpoints, and run \"systemctl status martlet\" on that host. A member opens its client port only "
-                + "once it has data: for a new cluster, run \"martlet bootstrap\" on one member."
+            "Check --endpoints, and run \"systemctl status martlet\" and \"martlet check\" on that host. A member "
+                + "opens its client port only once it is in a cluster, and logs what it waits for."
         case .timedOut, .other:
             "Check that the host is up, that the process is not stopped, and that firewalls allow the client port."
         case .unknownName: "Check the host name in --endpoints or --advertise-client-urls."
@@ -99,8 +114,13 @@ enum ConnectionFault {
             "Pass the cluster's CA and a valid client certificate (--cacert, --cert, --key), and run \"martlet check\" "
                 + "on the member. \"martlet cert renew\" renews certificates, also after they have expired."
         case .scheme: "Use a client URL, usually port 2379, with the right scheme: http or https."
+        case .ownFile:
+            "Run this command as root, or pass files that you can read with --cacert, --cert and --key."
         case .login: "Pass --user with a valid name and password."
-        case .starting, .rejected:
+        case .starting:
+            "These members wait for a cluster, and \"journalctl -u martlet -e\" shows what is missing. Start the other "
+                + "members. For a new cluster from \"martlet init\", run \"martlet bootstrap\" on one of them."
+        case .misplaced, .rejected:
             "Compare --endpoints and --advertise-client-urls with \"etcdctl member list\"."
         }
     }

@@ -14,7 +14,7 @@ struct Finding {
         case partition
         case peerRejected = "peer-rejected"
         case clientURL = "client-url"
-        case lagging, hung, corruption
+        case clone, flapping, learner, lagging, hung, corruption
         case diskFull = "disk-full"
         case slowDisk = "slow-disk"
         case slowNetwork = "slow-network"
@@ -76,8 +76,17 @@ struct Diagnosis {
         self.survey = survey
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.operationFindings
+        all += survey.memberFindings
         // An error in the log is news only where nothing else explains it.
-        if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
+        if all.allSatisfy({ $0.impact == .risk }) {
+            let isBackupFailing = survey.reporting.contains {
+                $0.report.has(.backupFailing) || $0.report.has(.uploadFailing)
+            }
+            all += survey.loggedErrors.filter {
+                !isBackupFailing || !$0.evidence[0].contains("backup")
+            }
+        }
+        for place in all.indices { all[place].evidence = all[place].evidence.map(survey.naming) }
         findings = [.critical, .degradation, .risk].flatMap { (impact: Finding.Impact) in
             all.filter { $0.impact == impact && !ignored.contains($0.kind) }
         }

@@ -24,7 +24,8 @@ extension Survey {
         let faults = strayFailures.map(ConnectionFault.init)
         let fault = faults.first(where: \.isListening) ?? faults.first ?? .other
         return Finding(
-            .unreachable, .critical, "No member could be asked.", evidence: strayFailures,
+            .unreachable, .critical, "No member could be asked.",
+            evidence: fault == .ownFile ? Array(strayFailures.prefix(1)) : strayFailures,
             fix: fault.adviceForClient)
     }
 
@@ -37,6 +38,17 @@ extension Survey {
         var evidence = [
             "\(present.count) of \(Units.count(voters.count, "voter")) responded, and a quorum is \(quorum)."
         ]
+        let rejected = voters.filter {
+            $0.report == nil && !isConnected($0) && outage(of: $0).fault == .rejected
+        }
+        guard foreign.isEmpty, rejected.isEmpty else {
+            return Finding(
+                .quorumLost, .critical, "These members have no quorum, so writes to them fail.",
+                evidence: evidence,
+                fix:
+                    "Others are running in another cluster, which may be the one to keep, so do not run \"martlet "
+                    + "recover\" here. Resolve the other findings.")
+        }
         guard present.count < quorum else {
             return Finding(
                 .quorumLost, .critical, "There is no leader, so writes fail.", evidence: evidence,
@@ -59,7 +71,8 @@ extension Survey {
             .quorumLost, .critical, "The quorum is lost, so writes fail.", evidence: evidence,
             fix:
                 "Bring back \(missing.joined(separator: " or ")) on its own data. Only if a majority is permanently "
-                + "lost, stop \(best) and run \"martlet recover\" on it: see \"Quorum loss\" in Operations.md."
+                + "lost, stop \(best) and run \"martlet recover --data-dir=DIR\" on it: see \"Quorum loss\" in "
+                + "Operations.md."
         )
     }
 
@@ -80,8 +93,9 @@ extension Survey {
             evidence: evidence,
             fix: isSplit
                 ? "Stop all members and copy their data directories: see \"Split brain\" in Operations.md."
-                : "Check --endpoints. If these members should be one cluster, stop the one that was bootstrapped "
-                    + "separately, and let it rejoin: see \"Replace a failed member\" in Operations.md."
+                : "Check --endpoints. If these members should be one cluster, keep the side that was recovered or "
+                    + "restored, or else the one with your data, and let the other rejoin: see \"Replace a failed "
+                    + "member\" in Operations.md."
         )
     }
 
@@ -151,7 +165,8 @@ extension Survey {
             .lagging, .degradation, "\(member.name) is lagging.", evidence: evidence,
             fix:
                 "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, or "
-                + "check its disk, its link to the leader, and \"journalctl -u martlet -e\" on it.")
+                + "check its disk, its link to the leader (firewalls, MTU), and \"journalctl -u martlet -e\" on it."
+        )
     }
 
     private func clientURL(_ member: Member) -> Finding? {
@@ -182,9 +197,11 @@ extension Survey {
     private typealias Reporter = (name: String, report: MemberReport)
 
     private func brokenLink(_ one: Reporter, _ other: Reporter) -> Finding? {
-        let directions = [(one, other), (other, one)].compactMap { from, to in
-            from.report.link(to: to.report.id).map { (from: from.name, to: to.name, link: $0) }
-        }
+        // The metrics of etcd and older releases do not say why a link is down, or whether it has been tried.
+        let directions = [(one, other), (other, one)].filter { !$0.0.report.has(.partial) }
+            .compactMap { from, to in
+                from.report.link(to: to.report.id).map { (from: from.name, to: to.name, link: $0) }
+            }
         let broken = directions.filter { !$0.link.isConnected }
         guard let first = broken.first else { return nil }
         var evidence = broken.map {

@@ -16,14 +16,16 @@ extension Survey {
         return Finding(
             .certificateAddress, .degradation,
             "A certificate of \(name) is not valid for its address.",
-            evidence: evidence, fix: "Check that \(name) has its own files. " + Self.renewal)
+            evidence: evidence,
+            fix: "Check that \(name) has its own files, and advertises its own address. "
+                + Self.renewal)
     }
 
     private func file(of name: String, _ report: MemberReport) -> Finding? {
         guard !report.fileFault.isEmpty else { return nil }
         return Finding(
             .certificateFile, .risk,
-            "\(name) cannot load its certificate files. It uses the previous ones, but could not restart.",
+            "\(name) cannot load its certificate files. It uses the previous ones, but may fail to restart.",
             evidence: [report.fileFault],
             fix:
                 "Repair the file or its permissions on \(name), and verify that with \"martlet check\"."

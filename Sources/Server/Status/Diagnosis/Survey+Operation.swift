@@ -63,13 +63,19 @@ extension Survey {
                     + "\(Units.duration(microseconds: $0.roundTripMicroseconds))."
             }
         }
-        guard !slow.isEmpty else { return nil }
+        let stalled = members.filter { $0.report?.has(.hung) == false }.flatMap { member in
+            links(to: member).filter(\.link.isUnresponsive).map {
+                "\($0.from) is connected to \(member.name), but got no response from it within half a second."
+            }
+        }
+        guard !slow.isEmpty || !stalled.isEmpty else { return nil }
         return Finding(
-            .slowNetwork, .degradation,
-            "The latency between members exceeds the heartbeat interval.", evidence: slow,
+            .slowNetwork, .degradation, "Messages between members are delayed or lost.",
+            evidence: stalled + slow,
             fix:
-                "Check the network with \"ping\", and the hosts for CPU overload. For distant members, raise "
-                + "--heartbeat-interval and --election-timeout.")
+                "Check the network with \"ping -M do -s 1472\", which also tests the MTU, then firewalls, and the "
+                + "hosts for CPU overload. For distant members, raise --heartbeat-interval and --election-timeout."
+        )
     }
 
     private var connectionLimit: Finding? {

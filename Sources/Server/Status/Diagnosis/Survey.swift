@@ -90,6 +90,14 @@ struct Survey {
 
     func name(of id: UInt64) -> String { members.first { $0.row.id == id }?.name ?? id.idText }
 
+    /// A message with the name after each member's ID.
+    func naming(_ text: String) -> String {
+        members.filter { !$0.row.name.isEmpty }.reduce(text) { text, member in
+            text.replacing(
+                " \(member.row.id.idText)", with: " \(member.row.id.idText) (\(member.name))")
+        }
+    }
+
     /// The leader of the newest term in which anybody knows one.
     var leader: Member? {
         let knowing = reporting.map(\.report).filter { $0.leader != 0 }.max { $0.term < $1.term }
@@ -107,8 +115,11 @@ struct Survey {
     /// Whether a member without a report takes part all the same: it runs etcd or an older release.
     func isConnected(_ member: Member) -> Bool {
         let isSilent = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
-        return !isSilent
-            && links(to: member).contains { $0.link.isConnected && !$0.link.sendsReports }
+        return reporting.contains { _, report in
+            guard let link = report.link(to: member.row.id) else { return false }
+            // The metrics of etcd count a frozen peer as active.
+            return link.isConnected && !link.sendsReports && !(isSilent && report.has(.partial))
+        }
     }
 
     /// Log entries that the leader has committed and a member has not applied; nil if that is not known.

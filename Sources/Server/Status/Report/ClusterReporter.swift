@@ -14,8 +14,8 @@ final class ClusterReporter: Sendable {
         var ended: Tick?
     }
 
-    /// Anybody may ask, so a result is reused for this long: peers get at most four requests a second.
-    private static let reuseMilliseconds: UInt64 = 250
+    /// Anybody may ask, so rounds are this far apart; a result is never reused, as a member may have died since.
+    private static let pauseMilliseconds: UInt64 = 100
     /// After this, the replica's loop counts as hung.
     private static let timeout = ReportExchange.timeout + .milliseconds(400)
 
@@ -30,14 +30,22 @@ final class ClusterReporter: Sendable {
     /// Passes on this member's report and then those of its peers, on the caller's loop.
     func gather(on loop: any EventLoop, _ done: @escaping ([MemberReport]) -> Void) {
         var begun: EventLoopPromise<[MemberReport]>?
+        var pause: UInt64 = 0
         let reports = latest.withLock { latest in
-            let age = latest?.ended.map(MonotonicClock.now.since) ?? 0
-            if let latest, age < Self.reuseMilliseconds { return latest.reports }
+            if let latest, latest.ended == nil { return latest.reports }
+            let age = latest?.ended.map(MonotonicClock.now.since) ?? .max
+            pause = Self.pauseMilliseconds - min(age, Self.pauseMilliseconds)
             let promise = loop.makePromise(of: [MemberReport].self)
             (begun, latest) = (promise, Gathering(reports: promise.futureResult))
             return promise.futureResult
         }
-        if let begun { begin(begun, on: loop) }
+        if let begun {
+            // This also runs if the loop shuts down first.
+            loop.scheduleTask(in: .milliseconds(Int64(pause))) {}.futureResult.whenComplete {
+                [self] result in
+                if case .success = result { begin(begun, on: loop) } else { begun.succeed([]) }
+            }
+        }
         reports.hop(to: loop).assumeIsolated().whenSuccess(done)
     }
 

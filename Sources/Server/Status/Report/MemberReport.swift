@@ -134,6 +134,12 @@ struct LinkReport: FieldMessage {
     var roundTripMicroseconds: Int64 = 0
     /// By how much the other member's clock is ahead; 0 if they differ by less than a second.
     var clockLeadMilliseconds: Int64 = 0
+    /// Whether it is connected, but the request for a report got no response in time.
+    var isUnresponsive = false
+    /// How often the connection broke in the last five minutes.
+    var breaks: Int64 = 0
+    /// The peer URL of a second process that claimed to be the other member in the last minute.
+    var cloneURL = ""
 
     static var empty: Self { Self() }
 
@@ -145,6 +151,9 @@ struct LinkReport: FieldMessage {
         try fields.field(5, &sendsReports)
         try fields.field(6, &roundTripMicroseconds)
         try fields.field(7, &clockLeadMilliseconds)
+        try fields.field(8, &isUnresponsive)
+        try fields.field(9, &breaks)
+        try fields.field(10, &cloneURL)
     }
 }
 

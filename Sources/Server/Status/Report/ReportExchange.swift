@@ -2,6 +2,7 @@
 // Belongs here: one round of requests, and what the connections tell of themselves. Never here: when a round begins
 // (ClusterReporter.swift). Nothing is sent unless somebody looks at the status.
 
+internal import Calls
 internal import Etcd
 internal import Machine
 internal import Member
@@ -22,11 +23,11 @@ struct ReportExchange {
     /// A busy peer responds within a batch; one that takes longer counts as unresponsive.
     static let timeout = TimeAmount.milliseconds(500)
 
-    /// Nil in tests of the network alone.
-    let observer: MemberObserver?
+    /// Nil once the network has stopped, and in tests of the network alone.
+    var observer: MemberObserver?
     var leaderChanges: LeaderChangeLog
-    /// The IP address from which each member last connected.
-    fileprivate var addresses: [UInt64: String] = [:]
+    /// By member.
+    fileprivate var histories: [UInt64: LinkHistory] = [:]
     fileprivate var round: Round?
     fileprivate var roundCount: UInt64 = 0
 
@@ -39,11 +40,29 @@ struct ReportExchange {
     mutating func note(_ connection: PeerConnection) {
         let host = connection.address.dropLast(
             connection.address.reversed().prefix { $0 != ":" }.count + 1)
-        addresses[connection.member] = host.filter { !"[]".contains($0) }
+        histories[connection.member, default: LinkHistory()].address = host.filter {
+            !"[]".contains($0)
+        }
+    }
+
+    /// A connection for Raft's messages has closed.
+    mutating func closed(_ connection: PeerConnection) {
+        let now = MonotonicClock.now.milliseconds
+        leaderChanges.disconnected(connection.member, now: now)
+        guard connection.isDialed else { return }
+        histories[connection.member, default: LinkHistory()].broke(now: now)
+    }
+
+    /// A process was refused although its ID is that of a connected member.
+    mutating func refusedClone(_ hello: PeerHello) {
+        histories[hello.from]?.refusedClone(at: hello.url, now: MonotonicClock.now.milliseconds)
     }
 
     fileprivate mutating func finishRound() {
-        guard let finished = round.take() else { return }
+        guard var finished = round.take() else { return }
+        for (place, link) in (finished.reports.first?.links ?? []).enumerated() {
+            finished.reports[0].links[place].isUnresponsive = finished.awaited.contains(link.member)
+        }
         finished.promise.succeed(finished.reports)
     }
 }
@@ -64,15 +83,17 @@ extension PeerNetwork {
             member.isLearner = row.isLearner
             return member
         }
-        reports.addresses = reports.addresses.filter { id, _ in links.contains { $0.member == id } }
+        reports.histories = reports.histories.filter { id, _ in links.contains { $0.member == id } }
         view.links = links.filter { !$0.isLeaving }.map { link in
             var report = LinkReport(member: link.member, isConnected: link.log.isConnected)
             report.failure = link.log.failure?.description ?? ""
             report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
-            report.roundTripMicroseconds = Int64(clamping: (link.probe.mean ?? 0) / 1000)
+            report.roundTripMicroseconds = Int64(clamping: link.probe.recentRoundTrip / 1000)
             report.clockLeadMilliseconds = link.probe.clockLead / 1_000_000
             let listed = link.urls.first.flatMap(EndpointURL.init(valid:))?.host
-            return (report, reports.addresses[link.member] ?? listed ?? "")
+            let history = reports.histories[link.member]
+            history?.add(to: &report, now: MonotonicClock.now.milliseconds)
+            return (report, history?.address ?? listed ?? "")
         }
         reports.observer?.note(view)
     }

@@ -1,0 +1,78 @@
+// Survey+Members.swift: findings about members that are up, but duplicated, unstable or without a vote.
+// Belongs here: these rules and their words. Never here: members that are down (Survey+Availability.swift).
+
+internal import Etcd
+
+extension Survey {
+    /// A rolling restart or two stay below this.
+    private static let breaksMax: Int64 = 4
+
+    var memberFindings: [Finding] {
+        members.compactMap(clone) + members.compactMap(flapping) + sharedClientURLs
+            + [idleLearners].compactMap { $0 }
+    }
+
+    private func clone(_ member: Member) -> Finding? {
+        let evidence = links(to: member).filter { !$0.link.cloneURL.isEmpty }.map {
+            "\($0.from) refused a second process with that ID, whose peer URL is \($0.link.cloneURL)."
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .clone, .risk, "Two processes claimed to be \(member.name) in the last minute.",
+            evidence: evidence,
+            fix:
+                "One runs on a copy of the data directory, or on a cloned machine. Run \"systemctl disable --now "
+                + "martlet\" there, and delete that copy.")
+    }
+
+    private func flapping(_ member: Member) -> Finding? {
+        guard let report = member.report, !report.has(.partial) else { return nil }
+        let broken = links(to: member).filter { $0.link.breaks >= Self.breaksMax }
+        guard !broken.isEmpty else { return nil }
+        let uptime = Units.duration(seconds: Double(max(2, report.uptimeSeconds)))
+        // A member that has just started has counted nothing itself.
+        let hasRestarted =
+            report.uptimeSeconds < 300 && report.links.allSatisfy { $0.breaks < Self.breaksMax }
+        return Finding(
+            .flapping, .risk,
+            hasRestarted
+                ? "\(member.name) keeps restarting."
+                : "The connections of \(member.name) keep breaking.",
+            evidence: broken.map {
+                "\($0.from) lost its connection to it \($0.link.breaks) times in the last five minutes."
+            } + ["It has been running for \(uptime)."],
+            fix:
+                "Read \"journalctl -u martlet -e\" on \(member.name), and look for the OOM killer in \"dmesg\" and "
+                + "for packet loss.")
+    }
+
+    private var sharedClientURLs: [Finding] {
+        members.indices.flatMap { place in
+            members[(place + 1)...].compactMap { other in
+                let member = members[place]
+                // All members may advertise one load balancer, or localhost.
+                guard
+                    let url = member.row.clientURLs.first(where: other.row.clientURLs.contains),
+                    !members.allSatisfy({ $0.row.clientURLs.contains(url) })
+                else { return nil }
+                return Finding(
+                    .clientURL, .degradation,
+                    "\(member.name) and \(other.name) advertise the same client URL.",
+                    evidence: [url],
+                    fix: "Correct --advertise-client-urls on one of them, and restart it.")
+            }
+        }
+    }
+
+    /// Learners whose votes would let the cluster tolerate more failures.
+    private var idleLearners: Finding? {
+        let ready = members.filter { $0.row.isLearner && isFollowing($0) && !isLagging($0) }
+        guard (voters.count + ready.count - 1) / 2 > (voters.count - 1) / 2 else { return nil }
+        return Finding(
+            .learner, .risk, "The cluster would tolerate more failures if its learners voted.",
+            evidence: ready.map { "\($0.name) has caught up, but is a learner." },
+            fix: "Run "
+                + ready.map { "\"etcdctl member promote \($0.row.id.idText)\"" }.joined(
+                    separator: " and ") + ".")
+    }
+}

@@ -1,0 +1,30 @@
+// LinkHistory.swift: what has recently happened to the connections with one member.
+// Belongs here: remembering it for a while. Never here: judging it (Status/Diagnosis).
+
+/// All moments are milliseconds of the monotonic clock.
+struct LinkHistory {
+    /// The IP address from which the member last connected.
+    var address: String?
+    private var breaks: [UInt64] = []
+    private var clone: (url: String, seen: UInt64)?
+
+    private static let breakMemoryMilliseconds: UInt64 = 300_000
+    private static let cloneMemoryMilliseconds: UInt64 = 60_000
+
+    /// The connection to the member has closed.
+    mutating func broke(now: UInt64) {
+        breaks = breaks.suffix(99) + [now]
+    }
+
+    /// A process with the member's ID was refused, because the member is connected already.
+    mutating func refusedClone(at url: String, now: UInt64) {
+        clone = (String(url.prefix(300)), now)
+    }
+
+    func add(to report: inout LinkReport, now: UInt64) {
+        report.breaks = Int64(breaks.count { now - $0 < Self.breakMemoryMilliseconds })
+        if let clone, now - clone.seen < Self.cloneMemoryMilliseconds {
+            report.cloneURL = clone.url
+        }
+    }
+}
