@@ -55,6 +55,7 @@ import Testing
         "Sources/Storage/WAL/LogStore.swift",
         "Sources/Transport/API/HTTPStream.swift",
         "Sources/Transport/API/RPCCall.swift",
+        "Sources/Transport/Certificates/Certificate.swift",
         "Sources/Transport/HTTP1/HTTP1Handler.swift",
         "Sources/Transport/HTTP1/WebSocketHandler.swift",
         "Sources/Transport/HTTP2/HTTP2Connection.swift",

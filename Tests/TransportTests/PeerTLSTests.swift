@@ -327,11 +327,13 @@ struct PeerTLSTests {
         #expect(throws: ClientError.self) {
             try BlockingClient(port: port, tls: ClientTLS(certificate: pair, protocols: ["h2"]))
         }
-        let raw = try BlockingClient(port: port, tls: ClientTLS(certificate: pair, protocols: []))
-        #expect(try raw.readToEnd().isEmpty)
-        // Both came from one address within one interval: the second is only counted.
-        #expect(two.events.has("no application protocol") || two.events.has("by ALPN"))
-        #expect(two.events.all.count == 1)
+        for _ in 0..<3 {
+            let tls = ClientTLS(certificate: pair, protocols: [])
+            #expect(try BlockingClient(port: port, tls: tls).readToEnd().isEmpty)
+        }
+        // All came from one address within one interval: repeats of a reason are only counted.
+        #expect(two.events.has("no application protocol") && two.events.has("by ALPN"))
+        #expect(two.events.all.count == 2)
         try two.stop()
     }
 

@@ -61,7 +61,7 @@ import Testing
         let methods = Method.allCases.filter {
             $0.access.place == .onArrival && $0.access.need != .nothing
         }
-        #expect(methods == [.defragment, .moveLeader, .downgrade])
+        #expect(methods == [.defragment, .moveLeader, .downgrade, .report])
     }
 
     @Test(
@@ -74,7 +74,7 @@ import Testing
         enableAuthAndWriteSecret(rig)
         #expect(!call.messages.contains { $0.contains(Self.secret) })
         switch method {
-        case .status, .hash, .hashKV, .defragment, .downgrade, .healthCheck, .healthList:
+        case .status, .hash, .hashKV, .defragment, .downgrade, .report, .healthCheck, .healthList:
             #expect(!waited, "it responds from the state that it was checked on")
         case .authStatus, .authenticate, .healthWatch:
             #expect(method.access.need == .nothing)
