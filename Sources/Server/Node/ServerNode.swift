@@ -170,9 +170,10 @@ final class ServerNode {
                 initialDelay: .seconds(1), delay: .seconds(Activity.intervalSeconds)
             ) { [activity, status] _ in activity.note(status.revision) }
             let interval = TimeAmount.seconds(LoadHistory.intervalSeconds)
+            // A repeated task outlives its loop, and must not keep the node's metrics and pages with it.
             group.next().scheduleRepeatedTask(initialDelay: interval, delay: interval) {
-                [observer] _ in
-                observer.sample()
+                [weak observer] _ in
+                observer?.sample()
             }
         case .checkpoints:
             checkpointer.start()
