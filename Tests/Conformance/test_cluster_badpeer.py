@@ -100,7 +100,8 @@ def test_bad_bytes_on_the_peer_port(cluster, kind):
 
 def test_a_refused_connection_is_logged(cluster):
     """With the address it came from, so that the operator finds who it was."""
-    member = cluster.members[0]
+    # Earlier refusals from this address would leave these only counted.
+    member = cluster.members[0].restart()
     before = len(member.log())
     for _ in range(3):
         with socket.create_connection((member.host, member.peer_port), timeout=5) as link:

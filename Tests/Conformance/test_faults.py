@@ -156,9 +156,15 @@ def test_lowering_the_format_pauses_before_the_disk_is_full(small_disk: Path) ->
             client.put(key, value)
         ballast = fill(small_disk, 64 << 20)
         refused("format", 1, f"--endpoints={server.endpoint}", saying="It is paused")
-        paused = client.status().dbSize
-        time.sleep(1)  # the leader tries again five times a second
-        assert client.status().dbSize == paused < 56 << 20
+
+        def is_paused() -> bool:
+            """A checkpoint releases the space that was reserved for it, so the conversion may resume for a while."""
+            before = client.status().dbSize
+            time.sleep(1)  # the leader tries again five times a second
+            return client.status().dbSize == before
+
+        wait_until(is_paused, "the conversion stays paused")
+        assert client.status().dbSize < 56 << 20
         client.put(b"small", b"v")
         ballast.unlink()
         wait_until(lambda: martlet("format", f"--endpoints={server.endpoint}").stdout.startswith("format 1"),

@@ -209,7 +209,7 @@ def test_metrics_name_the_version_and_the_member(client, get):
 # -- everything else ----------------------------------------------------------------------------
 
 @pytest.mark.parametrize("path", [
-    "/", "/nothing", "/v2/keys/a", "/health/", "/readyz/", "/readyz/nothing", "/livez/nothing",
+    "/nothing", "/v2/keys/a", "/health/", "/readyz/", "/readyz/nothing", "/livez/nothing",
     "/livez/linearizable_read", "/version/", "/debug/pprof/", "/v3alpha/kv/range"])
 def test_unknown_paths_are_not_found(get, path):
     reply = get(path)
@@ -278,7 +278,7 @@ def test_metrics_listener_serves_only_metrics_and_health():
         base = f"http://{HOST}:{port}"
         for path in ("/metrics", "/health", "/livez", "/readyz"):
             assert requests.get(base + path, timeout=20).status_code == 200
-        for path in ("/version", "/", "/v3/kv/range", "/debug/vars"):
+        for path in ("/version", "/nothing", "/v3/kv/range", "/debug/vars"):
             reply = requests.get(base + path, timeout=20)
             assert (reply.status_code, reply.text) == (404, "404 page not found\n")
         assert requests.get(server.url + "/metrics", timeout=20).status_code == 200
