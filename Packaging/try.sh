@@ -87,6 +87,25 @@ try_martlet() {
   passed 'upgraded, removed, reinstalled, purged'
   try_others
   halt
+  boot
+  try_member
+  halt
+}
+
+try_member() { # the files of "martlet init", copied before the package is installed
+  apt install ./martlet_*.deb
+  on_it martlet init --members=n1=127.0.0.1 --out cluster >"$WORK/log" 2>&1
+  apt purge martlet
+  on_it sh -c 'mkdir -p /etc/martlet; cp cluster/n1/* /etc/martlet'
+  apt install ./martlet_*.deb
+  sees enabled systemctl is-enabled martlet
+  on_it systemctl start --no-block martlet
+  on_it martlet bootstrap --wait=60s >"$WORK/log" 2>&1
+  on_it systemctl start martlet
+  sees OK sh -c '. cluster/admin/env; etcdctl put greeting hello'
+  sees 'Verdict: healthy, tolerates no failure' sh -c 'martlet status | grep Verdict'
+  sees 'the configuration of n1 from /etc/martlet/martlet.env is valid' martlet check
+  passed 'bootstrapped a member with mutual TLS'
 }
 
 try_others() { # the archive and the image; etcdctl is there, and the port is free
