@@ -35,8 +35,11 @@ extension Configuration {
             hasOthers: hasOthers)
         given.warnings += peerTLS.warnings(listening: listenPeerURLs, hasOthers: hasOthers)
         peerTLS.dropIneffective()
-        fastFailover = (given.setting("election-timeout")?.text ?? "").isEmpty
+        fastFailover =
+            (given.setting("election-timeout")?.text ?? "").isEmpty
+            || failoverTimeoutMilliseconds > 0
         try checkTimes()
+        try checkFailoverTimeout()
         try checkMemoryLimit()
         try checkBackups(given)
         warnOfLimits(in: &given)
@@ -233,6 +236,23 @@ extension Configuration {
                     "--election-timeout[\(electionTimeoutMilliseconds)ms] is too long, and should "
                     + "be set less than \(Self.electionTimeoutMillisecondsMax)ms")
         }
+    }
+
+    /// One late heartbeat must not start an election, and after the election timeout one starts anyway.
+    private func checkFailoverTimeout() throws(ConfigurationError) {
+        guard failoverTimeoutMilliseconds > 0 else { return }
+        guard preVote else {
+            throw .conflict(
+                text: "--martlet-failover-timeout needs pre-votes: remove --pre-vote=false")
+        }
+        let minimum = (5 * heartbeatIntervalMilliseconds + 1) / 2
+        guard !(minimum...electionTimeoutMilliseconds).contains(failoverTimeoutMilliseconds) else {
+            return
+        }
+        throw .conflict(
+            text:
+                "--martlet-failover-timeout=\(failoverTimeoutMilliseconds) must be from \(minimum) ms (2.5 times "
+                + "--heartbeat-interval) to \(electionTimeoutMilliseconds) ms (--election-timeout)")
     }
 
     /// A small number is most likely meant as megabytes.

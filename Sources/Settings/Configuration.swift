@@ -50,7 +50,9 @@ package struct Configuration: Sendable, Equatable {
     // Raft.
     package var heartbeatIntervalMilliseconds = 0
     package var electionTimeoutMilliseconds = 0
-    /// Whether a silent leader is replaced before that time is over: not where it was given.
+    /// The threshold of the failure detector; 0 to derive it from the heartbeat interval.
+    package var failoverTimeoutMilliseconds = 0
+    /// Whether an unresponsive leader is replaced before the election timeout: not if only that timeout was given.
     package var fastFailover = true
     /// Whether a member asks, before it campaigns, if it could win.
     package var preVote = true

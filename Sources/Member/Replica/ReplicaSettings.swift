@@ -13,6 +13,8 @@ package struct ReplicaSettings: Sendable {
     /// Whether members replace a leader that all of them miss for two and a half heartbeats, and a leader that misses
     /// its quorum for so long resigns; else both wait for the election timeout.
     package var fastFailover = true
+    /// Another threshold for that; 0 for none.
+    package var failoverTimeoutMilliseconds: UInt64 = 0
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
     package var compactionSleepMilliseconds: UInt64

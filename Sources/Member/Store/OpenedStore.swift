@@ -201,9 +201,10 @@ package struct OpenedStore {
             Int(settings.electionTimeoutMilliseconds / settings.tickMilliseconds))
         configuration.electionJitterTicks = configuration.electionTimeoutTicks
         // Shorter heartbeats make no leader quicker: a batch of requests may take a part of this time.
+        let given = Int(settings.failoverTimeoutMilliseconds)
+        let threshold = given > 0 ? given : ReplicaSettings.suspicionMillisecondsMin
         let suspicion = max(
-            ReplicaSettings.ticksPerHeartbeat * 5 / 2,
-            ReplicaSettings.suspicionMillisecondsMin / Int(settings.tickMilliseconds))
+            ReplicaSettings.ticksPerHeartbeat * 5 / 2, threshold / Int(settings.tickMilliseconds))
         if preVote, settings.fastFailover, suspicion <= configuration.electionTimeoutTicks {
             configuration.suspicionTicks = suspicion
         }

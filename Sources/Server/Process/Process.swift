@@ -178,6 +178,13 @@ private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (L
         "starting",
         metadata: ["version": "\(Product.version)", "served-version": "\(Product.etcdVersion)"])
     for warning in warnings { logger.warning("\(warning)") }
+    if !configuration.preVote {
+        logger.info("fast failover is off because of --pre-vote=false")
+    } else if !configuration.fastFailover {
+        logger.info(
+            "fast failover is off because --election-timeout is set; add --martlet-failover-timeout to have both"
+        )
+    }
     if access("/proc/self/stat", R_OK) != 0 {
         logger.warning(
             "/proc is not mounted: process metrics are 0, and CPU limits may not be detected")

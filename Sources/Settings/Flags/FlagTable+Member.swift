@@ -45,7 +45,15 @@ extension FlagTable {
             .integer(\.electionTimeoutMilliseconds, in: 1...Int(Int32.max)),
             """
             Election timeout in milliseconds. Setting this flag, even to its default, turns fast failover \
-            (about 250 ms) off: followers then wait one to two timeouts, as in etcd.
+            (about 250 ms) off unless --martlet-failover-timeout is set: followers then wait one to two timeouts, \
+            as in etcd.
+            """),
+        Flag(
+            "martlet-failover-timeout", default: "0", .member,
+            .integer(\.failoverTimeoutMilliseconds, in: 0...Int(Int32.max)),
+            """
+            Milliseconds of missed heartbeats after which fast failover replaces the leader, even if \
+            --election-timeout is set. 0 means 2.5 heartbeat intervals, and at least 250.
             """),
         Flag(
             "initial-election-tick-advance", default: "true", .member,

@@ -148,8 +148,9 @@ extension MemberReport {
     /// How this member detects that its leader has failed.
     var failureDetection: String {
         let heartbeat = "heartbeats every \(heartbeatMilliseconds) ms"
+        let threshold = failoverMilliseconds > 0 ? " from \(failoverMilliseconds) ms" : ""
         return has(.failsOverFast)
-            ? "adaptive (fast failover), \(heartbeat)"
+            ? "adaptive\(threshold) (fast failover), \(heartbeat)"
             : "fixed election timeout of \(electionMilliseconds) ms (fast failover is off), \(heartbeat)"
     }
 

@@ -49,7 +49,8 @@ extension Survey {
             },
             fix:
                 "Look for crashes with \"journalctl -u martlet -p warning\", and for CPU limits, swapping and packet "
-                + "loss. If stalls cannot be avoided, raise --election-timeout on all members.")
+                + "loss. If stalls cannot be avoided, raise --martlet-failover-timeout on all members."
+        )
     }
 
     private var slowNetwork: Finding? {
@@ -144,8 +145,8 @@ extension Survey {
             "Settings differ, so the cluster's behavior depends on which member leads.",
             evidence: evidence,
             fix:
-                "Give all members the same --quota-backend-bytes, --heartbeat-interval, --election-timeout and "
-                + "--auto-compaction-retention, and run \"systemctl restart martlet\" on one at a time."
+                "Give all members the same --quota-backend-bytes, --heartbeat-interval, --election-timeout, "
+                + "--martlet-failover-timeout and --auto-compaction-retention, and restart one at a time."
         )
     }
 

@@ -162,6 +162,7 @@ final class MemberObserver: Sendable {
         report.quotaBytes = configuration.quotaBackendBytes ?? 0
         report.heartbeatMilliseconds = Int64(configuration.heartbeatIntervalMilliseconds)
         report.electionMilliseconds = Int64(configuration.electionTimeoutMilliseconds)
+        report.failoverMilliseconds = Int64(configuration.failoverTimeoutMilliseconds)
         if metrics.backup != nil {
             report.backupIntervalSeconds = max(1, configuration.backup.interval.components.seconds)
         }

@@ -57,6 +57,8 @@ struct MemberReport: FieldMessage {
     var desiredSize: Int64 = 0
     var heartbeatMilliseconds: Int64 = 0
     var electionMilliseconds: Int64 = 0
+    /// The threshold of fast failover, if it was set.
+    var failoverMilliseconds: Int64 = 0
     var requestsPerSecond: Int64 = 0
     /// Those of the client that sends most, and a digest that is the same for that client on all members.
     var busiestPerSecond: Int64 = 0
@@ -118,6 +120,7 @@ struct MemberReport: FieldMessage {
         try fields.field(36, &busiestClient)
         try fields.field(37, &recentError)
         try fields.field(38, &round)
+        try fields.field(39, &failoverMilliseconds)
     }
 }
 
