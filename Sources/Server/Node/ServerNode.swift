@@ -170,7 +170,7 @@ final class ServerNode {
                 initialDelay: .seconds(1), delay: .seconds(Activity.intervalSeconds)
             ) { [activity, status] _ in activity.note(status.revision) }
             let interval = TimeAmount.seconds(LoadHistory.intervalSeconds)
-            // A repeated task outlives its loop, and must not keep the node's metrics and pages with it.
+            // Weak, so that a timer never keeps the metrics and pages of a stopped node.
             group.next().scheduleRepeatedTask(initialDelay: interval, delay: interval) {
                 [weak observer] _ in
                 observer?.sample()

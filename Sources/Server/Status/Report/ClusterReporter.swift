@@ -20,7 +20,8 @@ final class ClusterReporter: Sendable {
     private static let timeout = ReportExchange.timeout + .milliseconds(400)
 
     let observer: MemberObserver
-    private let peers: PeerNetwork
+    /// Weak, because the network can open the client ports, which hold this.
+    private weak let peers: PeerNetwork?
     private let latest = Mutex<Gathering?>(nil)
 
     init(_ observer: MemberObserver, peers: PeerNetwork) {
@@ -61,6 +62,6 @@ final class ClusterReporter: Sendable {
         promise.futureResult.whenComplete { [self] _ in
             latest.withLock { $0?.ended = MonotonicClock.now }
         }
-        peers.gatherReports(for: promise)
+        peers?.gatherReports(for: promise)
     }
 }
