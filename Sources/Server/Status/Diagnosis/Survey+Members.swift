@@ -21,8 +21,9 @@ extension Survey {
             .clone, .risk, "Two processes claimed to be \(member.name) in the last minute.",
             evidence: evidence,
             fix:
-                "One runs on a copy of the data directory, or on a cloned machine. Run \"systemctl disable --now "
-                + "martlet\" there, and delete that copy.")
+                "One runs on a copy of the data directory, or on a cloned machine. The other members log its source "
+                + "address with \"is connected already\". Run \"systemctl disable --now martlet\" there."
+        )
     }
 
     private func flapping(_ member: Member) -> Finding? {

@@ -4,12 +4,18 @@
 /// All moments are milliseconds of the monotonic clock.
 struct LinkHistory {
     /// The IP address from which the member last connected.
-    var address: String?
+    private(set) var address: String?
     private var breaks: [UInt64] = []
     private var clone: (url: String, seen: UInt64)?
 
     private static let breakMemoryMilliseconds: UInt64 = 300_000
     private static let cloneMemoryMilliseconds: UInt64 = 60_000
+
+    /// The member has connected.
+    mutating func connected(from address: String) {
+        // After a host's reboot, the member itself is refused until its old connection has timed out.
+        (self.address, clone) = (address, nil)
+    }
 
     /// The connection to the member has closed.
     mutating func broke(now: UInt64) {

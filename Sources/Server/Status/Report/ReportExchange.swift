@@ -40,9 +40,8 @@ struct ReportExchange {
     mutating func note(_ connection: PeerConnection) {
         let host = connection.address.dropLast(
             connection.address.reversed().prefix { $0 != ":" }.count + 1)
-        histories[connection.member, default: LinkHistory()].address = host.filter {
-            !"[]".contains($0)
-        }
+        histories[connection.member, default: LinkHistory()].connected(
+            from: host.filter { !"[]".contains($0) })
     }
 
     /// A connection for Raft's messages has closed.
