@@ -2,13 +2,16 @@
 // Belongs here: the threads and the wait. Never here: what is asked.
 // A thread that misses the deadline is left behind; its own timeouts end it, or the end of the process does.
 
-internal import Glibc
 internal import Machine
+internal import Storage
 internal import Synchronization
 
 /// Work on one thread each, whose results are collected.
 final class Parallel<Output: Sendable>: Sendable {
     private let slots = Mutex<[Output?]>([])
+    /// Held from a waiter's look at the results until it sleeps, so that it misses no signal.
+    private let monitor = Monitor()
+    private let finished = MonitorCondition()
 
     /// The results so far, in the order in which the work was started.
     var results: [Output?] { slots.withLock { $0 } }
@@ -21,6 +24,9 @@ final class Parallel<Output: Sendable>: Sendable {
         _ = SystemThread { [self] in
             let output = work()
             slots.withLock { $0[place] = output }
+            monitor.lock()
+            finished.signal()
+            monitor.unlock()
         }
     }
 
@@ -35,7 +41,11 @@ final class Parallel<Output: Sendable>: Sendable {
             if done > seen { follow(now) }
             seen = done
             if done == results.count { break }
-            usleep(2000)
+            monitor.lock()
+            if results.count(where: { $0 != nil }) == done {
+                finished.wait(monitor, untilNanoseconds: deadline)
+            }
+            monitor.unlock()
         }
         return results
     }
