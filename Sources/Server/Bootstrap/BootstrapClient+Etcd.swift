@@ -4,15 +4,9 @@
 
 internal import Etcd
 internal import Machine
-internal import Synchronization
 internal import Transport
 
 extension BootstrapClient {
-    private final class Finding: Sendable {
-        let isEtcd = Atomic(false)
-        let done = StopSignal()
-    }
-
     /// The request blocks for seconds on a host that is down, which must not delay a bootstrap for as long.
     private static let probeNanoseconds: UInt64 = 1_000_000_000
 
@@ -20,13 +14,8 @@ extension BootstrapClient {
     func findsEtcd(at url: EndpointURL) -> Bool {
         let target = ClientTarget(
             host: url.host, port: url.port, tls: url.scheme.isSecure ? tls?.clientTLS : nil)
-        let finding = Finding()
-        _ = SystemThread {
-            finding.isEtcd.store(Self.isEtcd(target), ordering: .releasing)
-            finding.done.give()
-        }
-        _ = finding.done.pause(until: MonotonicClock.nanoseconds + Self.probeNanoseconds)
-        return finding.isEtcd.load(ordering: .acquiring)
+        let deadline = MonotonicClock.nanoseconds + Self.probeNanoseconds
+        return Parallel.map([target], until: deadline) { Self.isEtcd($0) }[0] ?? false
     }
 
     private static func isEtcd(_ target: ClientTarget) -> Bool {
