@@ -55,6 +55,7 @@ kill "${helpers[0]}"
 until "$tools/etcdctl" --endpoints "$first" member remove "$id" >/dev/null 2>&1; do sleep 0.5; done
 
 shapes delete compact
-before=$(file_mb) cpu=$(cpu_ms)
-sleep 30
-echo "space returned in 30 s: $((before - $(file_mb))) of $before MB, with $(($(cpu_ms) - cpu)) ms of CPU"
+before=$(file_mb) cpu=$(cpu_ms) began=$(now)
+while [ "$(file_mb)" -gt $((before / 10)) ] && [ $(($(now) - began)) -lt 1800000 ]; do sleep 1; done
+echo "space returned in $((($(now) - began) / 1000)) s: $((before - $(file_mb))) of $before MB," \
+  "with $(($(cpu_ms) - cpu)) ms of CPU"
