@@ -31,18 +31,17 @@ public struct Configuration: Sendable {
     /// to the election timeout. Needs `preVote` and `checkQuorum`.
     public var suspicionTicks: Int?
 
+    /// A detector that decides the timeouts in place of the settings above; nil for the built-in one that they select.
+    ///
+    /// `electionTimeoutTicks` then still bounds a leadership transfer, and `electionJitterTicks` is the number of steps
+    /// into which the detector's jitter is divided.
+    public var failureDetector: (any FailureDetector)?
+
     /// A sole voter campaigns at the first tick: there is nobody to wait for.
     public var soleVoterCampaignsAtFirstTick = true
 
     /// The bounds.
     public var limits = Limits()
-
-    /// Every which heartbeat a member is to answer if nothing else depends on it.
-    ///
-    /// Three in an election timeout; every other one where a silence is to be noticed sooner.
-    var heartbeatsPerAnswer: Int {
-        suspicionTicks == nil ? max(1, electionTimeoutTicks / (3 * heartbeatTicks)) : 2
-    }
 
     /// Walk the whole log after every step to check it; for tests and simulation only.
     package var checksWholeLog = false
@@ -51,6 +50,12 @@ public struct Configuration: Sendable {
     public init(id: MemberID, seed: UInt64) {
         self.id = id
         self.seed = seed
+    }
+
+    func makeDetector() -> any FailureDetector {
+        if let failureDetector { return failureDetector }
+        guard let suspicionTicks else { return FixedTimeoutDetector(self) }
+        return FastFailoverDetector(self, suspicionTicks: suspicionTicks)
     }
 
     /// Traps if the settings contradict each other.

@@ -14,7 +14,7 @@ extension RaftNode {
         precondition(
             count >= 0 && count < ticksUntilDue, "\(count) ticks to skip, due in \(ticksUntilDue)")
         electionElapsed += count
-        silences.pass(ticks: count)
+        detector.observe(.ticksPassed(count))
         guard case .leader(var leader) = state else { return }
         leader.heartbeatElapsed += count
         leader.ticks += count
@@ -24,13 +24,13 @@ extension RaftNode {
 
     mutating func tick() {
         electionElapsed += 1
-        silences.pass(ticks: 1)
+        detector.observe(.ticksPassed(1))
         if case .leader = state { return tickLeader() }
         // A leader that made us the sole voter may still have to tell others of it.
         let isFirstOfSoleVoter =
             isAlone && configuration.soleVoterCampaignsAtFirstTick && role == .follower
             && leader == nil
-        let isOver = electionElapsed >= patience
+        let isOver = electionElapsed >= electionTimeout
         if mayStand, isFirstOfSoleVoter || isOver { return campaign(isHinted: false) }
         // One that has no vote can't ask for an election, but must not take for its leader for ever who leads
         // no more: the next one may be a member that it does not know yet, and takes in only without a leader.
@@ -41,13 +41,9 @@ extension RaftNode {
     /// Draws a new timeout, so that members which once campaigned together do not do so again.
     mutating func resetElectionTimer() {
         electionElapsed = 0
-        let jitter = generator.next(below: UInt64(configuration.electionJitterTicks))
-        electionTimeout = configuration.electionTimeoutTicks + Int(jitter)
+        jitterDraw = Int(generator.next(below: UInt64(configuration.electionJitterTicks)))
         #if SIMULATION
-            if RaftBug.timeoutDrawnOnce.isPlanted {
-                electionTimeout = configuration.electionTimeoutTicks
-            }
-            if RaftBug.standsLate.isPlanted { electionTimeout *= 4 }
+            if RaftBug.timeoutDrawnOnce.isPlanted { jitterDraw = 0 }
         #endif
     }
 
@@ -129,7 +125,7 @@ extension RaftNode {
 
     /// Whether a live leader is known, so that an election would only disturb.
     var hasLiveLeader: Bool {
-        leader != nil && electionElapsed < configuration.electionTimeoutTicks && !suspectsLeader
+        leader != nil && electionElapsed < timeouts.election && !suspectsLeader
     }
 
     mutating func receivePreVoteRequest(_ message: Message, last: EntryID) {

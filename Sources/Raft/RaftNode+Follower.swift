@@ -90,7 +90,7 @@ extension RaftNode {
             if leader == nil {
                 follow(sender, term: term)
             } else {
-                silences.note(electionElapsed, usual: electionElapsed)
+                detector.observe(.leaderHeard(afterTicks: electionElapsed))
                 electionElapsed = 0
             }
         case .preCandidate, .candidate:

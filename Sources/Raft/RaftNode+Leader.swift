@@ -53,7 +53,8 @@ extension RaftNode {
 
     mutating func tickLeader() {
         guard case .leader(var leader) = state else { return }
-        if electionElapsed >= configuration.electionTimeoutTicks {
+        let timeouts = timeouts
+        if electionElapsed >= timeouts.election {
             electionElapsed = 0
             if configuration.checkQuorum, !quorum.isMet(by: { isActive($0, among: leader.peers) }) {
                 return follow(nil, term: term)
@@ -63,7 +64,7 @@ extension RaftNode {
         }
         leader.heartbeatElapsed += 1
         leader.ticks += 1
-        let isDue = leader.heartbeatElapsed >= configuration.heartbeatTicks
+        let isDue = leader.heartbeatElapsed >= timeouts.heartbeat
         if isDue {
             leader.heartbeatElapsed = 0
             leader.heartbeatCount &+= 1

@@ -114,7 +114,7 @@ extension RaftNode {
 
     /// Whether it is a member's turn to answer, by its position among the peers.
     private func isTurn(of position: Int, in leader: LeaderState) -> Bool {
-        (leader.heartbeatCount + position) % configuration.heartbeatsPerAnswer == 0
+        (leader.heartbeatCount + position) % timeouts.heartbeatsPerAnswer == 0
     }
 
     /// Whether the answers of those whose turn it is are all that this leader needs.
@@ -122,8 +122,9 @@ extension RaftNode {
     /// If a silence is to be noticed soon they have to be a quorum, and no other may have missed its own turn: else
     /// the next one to be late would end this leadership.
     private func isTurnEnough(of leader: LeaderState) -> Bool {
-        guard configuration.suspicionTicks != nil else { return true }
-        let longest = configuration.heartbeatTicks * configuration.heartbeatsPerAnswer
+        let timeouts = timeouts
+        guard timeouts.suspicion != nil else { return true }
+        let longest = timeouts.heartbeat * timeouts.heartbeatsPerAnswer
         let isAnyLate = leader.peers.contains { leader.ticks - $0.heardAt > longest }
         guard !isAnyLate else { return false }
         return quorum.isMet { voter in

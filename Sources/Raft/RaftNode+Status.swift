@@ -97,7 +97,8 @@ extension RaftNode {
         guard case .leader(let leader) = state, let position = leader.position(of: member) else {
             return false
         }
-        let longest = configuration.heartbeatTicks * (configuration.heartbeatsPerAnswer + 1)
+        let timeouts = timeouts
+        let longest = timeouts.heartbeat * (timeouts.heartbeatsPerAnswer + 1)
         return leader.ticks - leader.peers[position].heardAt <= longest
     }
 
@@ -127,13 +128,16 @@ extension RaftNode {
     public var ticksUntilDue: Int {
         switch state {
         case .leader(let leader):
-            let heartbeat = configuration.heartbeatTicks - leader.heartbeatElapsed
-            let longest = max(electionElapsed, leader.transfer?.elapsedTicks ?? 0)
-            let due = min(heartbeat, configuration.electionTimeoutTicks - longest)
+            let timeouts = timeouts
+            var due = min(
+                timeouts.heartbeat - leader.heartbeatElapsed, timeouts.election - electionElapsed)
+            if let transfer = leader.transfer {
+                due = min(due, configuration.electionTimeoutTicks - transfer.elapsedTicks)
+            }
             return max(1, min(due, ticksUntilResignation ?? due))
         case .follower, .preCandidate, .candidate:
             if isAlone, configuration.soleVoterCampaignsAtFirstTick { return 1 }
-            let due = patience - electionElapsed
+            let due = electionTimeout - electionElapsed
             return max(1, min(due, ticksUntilSuspicion ?? due))
         }
     }

@@ -46,13 +46,13 @@ public struct RaftNode: Sendable {
     var uncommittedBytes = 0
     var unappliedBytes = 0
 
-    /// Ticks since the timer was reset, and the count at which a follower campaigns.
+    /// Ticks since the timer was reset, and the share of the jitter that was drawn then, of `electionJitterTicks`.
     var electionElapsed = 0
-    var electionTimeout = 0
+    var jitterDraw = 0
     var generator: SeededGenerator
 
-    /// How long others were silent lately that live.
-    var silences = HeartbeatGapHistory()
+    /// Decides all timeouts.
+    var detector: any FailureDetector
 
     /// What the others have answered since this member suspects its leader; nil once it has made way for another.
     var inquiry: Ballot?
@@ -77,6 +77,7 @@ public struct RaftNode: Sendable {
     public init(configuration: Configuration, restoring restored: Restored) {
         configuration.check()
         self.configuration = configuration
+        detector = configuration.makeDetector()
         history = MembershipHistory(asOf: restored.applied, restored.membership)
         quorum = JointQuorum(restored.membership)
         knownMembership = restored.membership
@@ -199,6 +200,7 @@ public struct RaftNode: Sendable {
         let view = leadershipView
         if view != knownLeadership {
             effects.leadership = view.change(since: knownLeadership)
+            if effects.leadership != nil { detector.observe(.leaderChanged) }
             knownLeadership = view
         }
         if let membership = effects.membership {

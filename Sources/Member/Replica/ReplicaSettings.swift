@@ -15,6 +15,8 @@ package struct ReplicaSettings: Sendable {
     package var fastFailover = true
     /// Another threshold for that; 0 for none.
     package var failoverTimeoutMilliseconds: UInt64 = 0
+    /// Makes a failure detector that replaces those rules; only the simulator and the lab set it.
+    var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
     package var compactionSleepMilliseconds: UInt64

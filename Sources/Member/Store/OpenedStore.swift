@@ -208,6 +208,7 @@ package struct OpenedStore {
         if preVote, settings.fastFailover, suspicion <= configuration.electionTimeoutTicks {
             configuration.suspicionTicks = suspicion
         }
+        configuration.failureDetector = settings.makeDetector?(configuration)
         configuration.limits.appendBytesMax = settings.appendBytesMax
         configuration.limits.retainedBytesMax = settings.memory.retainedEntryBytes
         configuration.limits.uncommittedBytesMax = ReplicaLimits.logQueueBytesMax

@@ -1,5 +1,5 @@
 // RaftNode+Suspicion.swift: a leader that nobody hears, or that hears nobody, is replaced before the election timeout.
-// Belongs here: who suspects whom, and what follows. Never here: votes (RaftNode+Election.swift).
+// Belongs here: who suspects whom, and what follows. Never here: for how long (FailureDetector.swift), votes.
 // Source: our own addition; the argument and the figures are in Documentation/Failover.md.
 //
 //   follower: hears ──half the time──▶ asks its leader ──all of it──▶ suspects, and asks all voters
@@ -8,19 +8,33 @@
 //   leader: hears a quorum ──misses it for the whole time──▶ asks a follower to campaign, and resigns
 
 extension RaftNode {
-    /// Ticks of silence after which others are suspected to be gone; nil to leave that to the election timeout.
-    ///
-    /// Half as long again as a silence that meant nothing, if there was one lately. Who has nothing to say but
-    /// heartbeats gets half of the time between two on top: so much of the silence was to be expected.
-    private var suspicionTimeout: Int? {
-        suspicionTimeout(expecting: min(silences.usual, configuration.heartbeatTicks) / 2)
+    /// What the failure detector asks for in this member's present state, within the bounds that the core needs.
+    var timeouts: Timeouts {
+        let situation: Timeouts.Situation =
+            switch state {
+            case .leader: .leading
+            case .follower(.some): .following
+            case .follower(nil), .preCandidate, .candidate: .leaderless
+            }
+        var timeouts = detector.timeouts(while: situation).clamped
+        if !configuration.preVote || !configuration.checkQuorum { timeouts.suspicion = nil }
+        return timeouts
     }
 
-    private func suspicionTimeout(expecting expected: Int) -> Int? {
-        guard let least = configuration.suspicionTicks else { return nil }
-        return min(
-            max(least + expected, silences.longest * 3 / 2), configuration.electionTimeoutTicks)
+    /// Tells the failure detector a round-trip time that the caller has measured; the built-in detectors need none.
+    ///
+    /// Like an input, it may change `ticksUntilDue`.
+    ///
+    /// - Parameters:
+    ///   - member: the other end; a follower heeds only its leader.
+    ///   - ticks: the time, with its fraction; nil if the probe was lost.
+    public mutating func noteRoundTrip(to member: MemberID, ticks: Double?) {
+        guard role == .leader || leader == member else { return }
+        detector.observe(.roundTrip(to: member, ticks: ticks))
     }
+
+    /// Ticks without a message after which others are suspected to be gone; nil to leave that to the election timeout.
+    private var suspicionTimeout: Int? { timeouts.suspicion }
 
     /// Whether the leader that this member follows has been silent for so long that it may be gone.
     var suspectsLeader: Bool {
@@ -30,16 +44,15 @@ extension RaftNode {
         return electionElapsed >= timeout
     }
 
-    /// Ticks without a word of a leader after which this member campaigns, whatever the others say.
-    ///
-    /// Without a leader there is nobody to disturb: who campaigned in vain tries again soon, though not before votes
-    /// can have come on ways that are known to be long.
-    var patience: Int {
-        guard let timeout = suspicionTimeout(expecting: 0), leader == nil else {
-            return electionTimeout
-        }
-        let jitter = electionTimeout - configuration.electionTimeoutTicks
-        return timeout + jitter * timeout / configuration.electionJitterTicks
+    /// Ticks without a message from a leader after which this member campaigns, whatever the others say.
+    var electionTimeout: Int {
+        let timeouts = timeouts
+        let ticks =
+            timeouts.election + jitterDraw * timeouts.jitter / configuration.electionJitterTicks
+        #if SIMULATION
+            if RaftBug.standsLate.isPlanted { return 4 * ticks }
+        #endif
+        return ticks
     }
 
     /// How often a member that suspects its leader asks the others.
@@ -116,7 +129,8 @@ extension RaftNode {
     mutating func hearsQuorum() -> Bool {
         let heard = heardFromQuorum
         if case .leader(var leader) = state, heard > leader.heardAt {
-            silences.note(heard - leader.heardAt, usual: leader.ticks - heard)
+            detector.observe(
+                .quorumHeard(afterTicks: heard - leader.heardAt, ticksAgo: leader.ticks - heard))
             leader.heardAt = heard
             state = .leader(leader)
         }
@@ -143,7 +157,7 @@ extension RaftNode {
         guard case .leader(let leader) = state else { return }
         let heard = heardFromQuorum
         // No answer ever came in its time: where ways are that long, each next leader has to be given more of it.
-        if heard == 0 { silences.note(leader.ticks, usual: silences.usual) }
+        if heard == 0 { detector.observe(.quorumNeverHeard(ticks: leader.ticks)) }
         effects.silent = leader.peers.filter { $0.heardAt <= heard }.map(\.member)
         var successor: Progress?
         for peer in leader.peers where membership.voters.contains(peer.member) {

@@ -1,11 +1,11 @@
 // HeartbeatGapHistory.swift: recent heartbeat gaps of members that turned out to be alive.
-// Belongs here: the longest gap and when it expires. Never here: the failure detector (RaftNode+Suspicion.swift).
+// Belongs here: the longest gap and when it expires. Never here: the failure detector (FastFailoverDetector.swift).
 // Why: with packet loss or busy CPUs, missed heartbeats are weaker evidence of a failure.
 
 /// The longest silence of a leader, or of a quorum, that ended by itself.
 struct HeartbeatGapHistory: Sendable {
-    /// A silence is forgotten after one to two of these, in ticks: minutes, with the ticks of a server.
-    private static let periodTicks = 2_400
+    /// A gap is forgotten after one to two of these, in ticks.
+    private let periodTicks: Int
 
     /// How long the others are silent between two messages at present, in ticks: hardly at all under load, and for a
     /// heartbeat's time without any.
@@ -14,6 +14,8 @@ struct HeartbeatGapHistory: Sendable {
     private var current = 0
     private var former = 0
     private var age = 0
+
+    init(periodTicks: Int) { self.periodTicks = periodTicks }
 
     /// The longest silence that is remembered, in ticks.
     var longest: Int { max(current, former) }
@@ -27,7 +29,7 @@ struct HeartbeatGapHistory: Sendable {
     /// Lets time pass.
     mutating func pass(ticks: Int) {
         age += ticks
-        guard age >= Self.periodTicks else { return }
+        guard age >= periodTicks else { return }
         // Nobody sleeps for a whole period.
         (former, current, age) = (current, 0, 0)
     }

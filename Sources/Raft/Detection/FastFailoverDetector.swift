@@ -1,0 +1,50 @@
+// FastFailoverDetector.swift: Martlet's default failure detector.
+// Belongs here: its thresholds. Never here: probing the leader and polling the others (RaftNode+Suspicion.swift).
+// Source: Documentation/Failover.md, "How fast failover works".
+
+/// Suspects a leader early, and waits longer after heartbeat gaps that turned out to be harmless.
+public struct FastFailoverDetector: FailureDetector {
+    private let fixed: Timeouts
+    private let suspicionTicksMin: Int
+    private var gaps: HeartbeatGapHistory
+
+    /// Makes a detector whose suspicion never exceeds the configuration's election timeout.
+    ///
+    /// - Parameters:
+    ///   - configuration: gives the election timeout, its jitter and the heartbeat interval.
+    ///   - suspicionTicks: the minimum time before a suspicion.
+    ///   - memoryTicks: a gap counts for one to two of these periods; the default is a minute of 25 ms ticks.
+    public init(_ configuration: Configuration, suspicionTicks: Int, memoryTicks: Int = 2_400) {
+        fixed = Timeouts(configuration)
+        suspicionTicksMin = suspicionTicks
+        gaps = HeartbeatGapHistory(periodTicks: memoryTicks)
+    }
+
+    /// Notes gaps that have ended, and forgets old ones.
+    public mutating func observe(_ event: DetectorEvent) {
+        switch event {
+        case .ticksPassed(let ticks): gaps.pass(ticks: ticks)
+        case .leaderHeard(let ticks): gaps.note(ticks, usual: ticks)
+        case .quorumHeard(let ticks, let age): gaps.note(ticks, usual: age)
+        // If the latency is that high, the next leader needs more time.
+        case .quorumNeverHeard(let ticks): gaps.note(ticks, usual: gaps.usual)
+        case .roundTrip, .leaderChanged: break
+        }
+    }
+
+    /// The configured timeouts with a suspicion, or shorter ones while there is no leader to disturb.
+    public func timeouts(while situation: Timeouts.Situation) -> Timeouts {
+        var timeouts = fixed
+        // An idle leader sends only heartbeats, so half an interval of the gap was to be expected.
+        timeouts.suspicion = threshold(adding: min(gaps.usual, fixed.heartbeat) / 2)
+        if situation == .leaderless {
+            timeouts.election = threshold(adding: 0)
+            timeouts.jitter = timeouts.election
+        }
+        return timeouts
+    }
+
+    private func threshold(adding expected: Int) -> Int {
+        min(max(suspicionTicksMin + expected, gaps.longest * 3 / 2), fixed.election)
+    }
+}
