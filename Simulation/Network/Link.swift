@@ -35,6 +35,8 @@ final class Link {
     var isUp = false
     /// The process that accepted it, and its member: the machine may run others by the time it breaks.
     var accepted = (process: 0, member: UInt64(0))
+    /// Whether that process refuses requests of other terms, which the first release does not.
+    var checksTerm = false
     /// How the dialer introduced itself.
     var hello: PeerHello?
     /// Where the dialer looks for the acceptor.

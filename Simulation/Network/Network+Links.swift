@@ -128,7 +128,12 @@ extension Network {
                 dialer.add(.connected(link.accepted.member))
                 acceptor.add(.connected(hello.from))
                 acceptor.add(.introduced(hello.from, lastIndex: hello.history.lastIndex))
-            case .forward: dialer.add(.forwardReady)
+            case .forward:
+                link.checksTerm = true
+                #if SIMULATION
+                    link.checksTerm = !acceptor.settings.isFirstRelease
+                #endif
+                dialer.add(.forwardReady(link.accepted.member, checksTerm: link.checksTerm))
             }
             dialBack(link)
             if acceptor.directory.isStranger(hello.from) {

@@ -91,7 +91,7 @@ final class Network {
             noteUnsent(message, .lost, from, to, "random loss")
             return world.faults.count(.messageLost)
         }
-        let stamp = process.status.stamp(for: message.to)
+        let stamp = process.status.stamp(for: message)
         let bytes = RaftMessageFields(message, stamp: stamp).encoded()
         world.noteMessage(message, from, to, bytes.count)
         let packet = Packet.raft(bytes, number: world.trace.newestMessage)
@@ -110,6 +110,9 @@ final class Network {
         let link = link(process.node.place, to, .forward)
         guard link.isUp, link.underWay < settings.capacity else {
             if link.isUp { world.faults.count(.pathFull) }
+            return process.add(.forwardRefused(requests.map(\.sequence)))
+        }
+        guard link.checksTerm || !requests.contains(where: \.needsTermCheck) else {
             return process.add(.forwardRefused(requests.map(\.sequence)))
         }
         let list = WireList(elements: requests.compactMap(ForwardedRequestFields.init))

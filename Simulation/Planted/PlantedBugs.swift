@@ -180,6 +180,22 @@ public struct PlantedBug: Sendable {
             ("answeredWithFormer", "A batch is acknowledged together with the previous one."),
             ("forwardedTwice", "A forwarded request is sent again after its connection breaks."),
             (
+                "otherTermExecuted",
+                "A leader executes a request that was forwarded in another term."
+            ),
+            (
+                "resentAtElection",
+                "A follower resends its requests before the log has decided them."
+            ),
+            ("receiptsIgnored", "A follower resends a request that a committed entry holds."),
+            ("missingReceiptsIgnored", "An entry without receipts counts as holding no request."),
+            ("receiptsMixedUp", "A follower answers a request with the response to another."),
+            (
+                "forwardedNeverResent",
+                "A follower fails requests that are known to have had no effect."
+            ),
+            ("committedOrphanRetried", "A deposed leader retries requests that were committed."),
+            (
                 "readBeforeApplied",
                 "A read does not wait until the member has applied its read index."
             ),

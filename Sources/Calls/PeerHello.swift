@@ -62,7 +62,7 @@ public struct PeerHistory: Equatable, Sendable {
 /// What a member that connects says about itself.
 public struct PeerHello: Equatable, Sendable {
     /// The versions of the protocol that this release speaks.
-    public static let versions: ClosedRange<UInt16> = 1...8
+    public static let versions: ClosedRange<UInt16> = 1...9
 
     /// The oldest protocol version it speaks.
     public var oldestVersion: UInt16

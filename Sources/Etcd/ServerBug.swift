@@ -153,6 +153,20 @@
         case treeKeyHalved
         /// A wait over API v2 that begins in the past hears of what comes alone.
         case treeWaitForgetsPast
+        /// A leader executes a request that was forwarded to it in another term.
+        case otherTermExecuted
+        /// A follower resends its requests when it learns of a new leader, before the log has decided them.
+        case resentAtElection
+        /// A follower resends a request although a committed entry has its receipt.
+        case receiptsIgnored
+        /// A follower takes an entry whose receipts it lacks for one without forwarded requests.
+        case missingReceiptsIgnored
+        /// A follower answers a request with the response to another one.
+        case receiptsMixedUp
+        /// A follower fails the requests that the log shows to have had no effect.
+        case forwardedNeverResent
+        /// A deposed leader retries requests whose entry was committed.
+        case committedOrphanRetried
 
         // Set before a world begins, and read by its one thread.
         package nonisolated(unsafe) static var planted: ServerBug?

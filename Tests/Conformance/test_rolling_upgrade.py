@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from cluster import Cluster
+from failovers import FAULTS, Failovers
 from history import Load
 from layout import served, write
 from migration import martlet
@@ -47,6 +48,23 @@ def test_nothing_is_lost(old, has_wal_dir):
                     load.recover()
         print(load.verify())
         cluster.check_same()
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+@pytest.mark.parametrize("old_members", [1, 2])
+def test_no_request_is_executed_twice_while_leaders_of_both_releases_fail(old, old_members):
+    with Cluster(3, network=True, fast_failover=True, flags=("--enable-v2",), start=False) as cluster:
+        for member in cluster.members:
+            member.executable = old if member.number < old_members else binary()
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members)
+        with Failovers(cluster) as load:
+            for leader in cluster.members:
+                for fault in FAULTS:
+                    cluster.hand_over(leader)
+                    load.fail_leaders(fault)
+        print(load.verify())
 
 
 @pytest.mark.parametrize("has_wal_dir", [False, True])

@@ -6,7 +6,7 @@
 // Whoever asked travels as a user's name, which the asking member has made sure of; tokens and passwords do not.
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
-//                                   9 modest  10 for API v2  11 for the format
+//                                   9 modest  10 for API v2  11 for the format  12 fence
 //   answers:  1 answer*    answer:  1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
 // Term and round are of the sender when it sends: to a leader an acknowledgement, as the answer to a heartbeat.
@@ -91,6 +91,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isV2 = false
     /// Whether it is a `FormatRequest`, which older releases refuse in the same way.
     var isFormat = false
+    var isFence = false
 
     package static var empty: Self { Self() }
 
@@ -108,6 +109,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 9: isModest = try reader.bool(field)
             case 10: isV2 = try reader.bool(field)
             case 11: isFormat = try reader.bool(field)
+            case 12: isFence = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -125,6 +127,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(9, isModest)
         writer.bool(10, isV2)
         writer.bool(11, isFormat)
+        writer.bool(12, isFence)
     }
 }
 
@@ -135,6 +138,7 @@ extension ForwardedRequestFields {
         term = request.sent.term
         round = request.sent.round
         isModest = request.isModest
+        isFence = request.isFence
         message = Bytes(request.encoded)
         if let caller = request.authority.caller {
             user = Bytes(caller.name)
@@ -206,6 +210,7 @@ extension ForwardedRequestFields {
             authority: authority)
         request.sent = SenderState(term: term, round: round)
         request.isModest = isModest
+        request.isFence = isFence
         return request
     }
 

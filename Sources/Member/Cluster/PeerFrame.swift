@@ -27,6 +27,9 @@ package enum PeerFrame: UInt8 {
     /// The version of the protocol from which channel log takes `reportRequest`.
     package static let logTakesReports: UInt16 = 8
 
+    /// The version of the protocol from which a leader refuses requests that were forwarded in another term.
+    package static let forwardChecksTerm: UInt16 = 9
+
     /// The newest format that a member with a version of the protocol can read.
     package static func newestFormat(ofVersion version: UInt16) -> StoreFormat {
         version >= 7 ? .encodedValues : .plain

@@ -3,7 +3,7 @@
 // (MessageFields.swift).
 // The format is that of Message+Bytes.swift, and behind it: 12 the cluster's incarnation  13 whether the disk is full
 // 14, 15 term and index of the last committed entry that the receiver acknowledged and then lost
-// 16 the newest format that the sender accepts, minus one
+// 16 the newest format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
 
 internal import Etcd
 package import Raft
@@ -19,6 +19,8 @@ package struct SenderStamp: Hashable, Sendable {
     var lostThrough = EntryID.zero
     /// The newest format to which it lets the cluster go.
     var acceptedFormat = StoreFormat.plain
+    /// The receipts that it has of the entries in the message.
+    var receipts: [EntryReceipts] = []
 }
 
 /// A message of the consensus core as it is sent: its fields, its entries, and the sender's stamp.
@@ -79,6 +81,7 @@ package struct RaftMessageFields: WireMessage, Hashable {
             case 16:
                 let version = UInt8(min(try reader.uint64(field), 254)) + 1
                 stamp.acceptedFormat = StoreFormat(version: version)
+            case 17: try reader.messages(field, into: &stamp.receipts)
             default: try reader.skip(field)
             }
         }
@@ -101,6 +104,7 @@ package struct RaftMessageFields: WireMessage, Hashable {
         writer.uint64(14, stamp.lostThrough.term.rawValue)
         writer.uint64(15, stamp.lostThrough.index.rawValue)
         writer.uint64(16, UInt64(stamp.acceptedFormat.version - 1))
+        for receipts in stamp.receipts { writer.message(17, receipts) }
     }
 }
 

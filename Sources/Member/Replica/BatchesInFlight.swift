@@ -4,7 +4,7 @@
 // Source: Architecture.md, "Invariants", 3. Invariant: answers come out only with their batch, the oldest first.
 //
 //   add --> in flight --(its commit)----------------------------> takeCommitted --> answers
-//              \--(leadership lost)--> orphan --(the log has it)--> takeOrphans --> answers, or they fail
+//              \--(leadership lost)--> orphan --(the log decides)-> takeOrphans --> answers, or retries
 
 internal import Raft
 internal import Storage
@@ -15,6 +15,8 @@ struct ProposedBatch {
     struct Answer {
         let origin: RequestOrigin
         let content: Content
+        /// Whether its request must not be executed again.
+        var mayHaveChangedState = false
 
         enum Content {
             case outcome(RequestOutcome)
@@ -22,8 +24,10 @@ struct ProposedBatch {
             case renewed(Int64)
         }
 
-        init(to origin: RequestOrigin, _ outcome: RequestOutcome) {
+        init(to origin: RequestOrigin, _ outcome: RequestOutcome, mayHaveChangedState: Bool = false)
+        {
             (self.origin, content) = (origin, .outcome(outcome))
+            self.mayHaveChangedState = mayHaveChangedState
         }
 
         init(to origin: RequestOrigin, renewing lease: Int64) {
@@ -125,21 +129,17 @@ struct BatchesInFlight {
         batches = []
     }
 
-    /// Takes the orphans up to an entry, oldest first, each with whether it is what the log has there.
-    mutating func takeOrphans(
-        through index: UInt64, isAgreed: (ProposedBatch) -> Bool
-    ) -> [(batch: ProposedBatch, isAgreed: Bool)] {
-        guard let first = orphans.first, first.index <= index else { return [] }
-        let count = orphans.firstIndex { $0.index > index } ?? orphans.count
-        defer { orphans.removeFirst(count) }
-        return orphans[..<count].map { ($0, isAgreed($0)) }
-    }
+    var hasOrphans: Bool { !orphans.isEmpty }
 
-    /// Takes the orphans that were cut off the log.
-    mutating func takeOrphans(after index: UInt64) -> [ProposedBatch] {
-        guard let last = orphans.last, last.index > index else { return [] }
-        defer { orphans.removeAll { $0.index > index } }
-        return orphans.filter { $0.index > index }
+    /// Takes the orphans that are committed, or never will be, once `last` is; oldest first.
+    ///
+    /// No entry of an earlier term can follow `last`.
+    mutating func takeOrphans(decidedBy last: EntryID) -> [ProposedBatch] {
+        let isDecided = { (batch: ProposedBatch) in
+            batch.index <= last.index.rawValue || batch.term < last.term.rawValue
+        }
+        defer { orphans.removeAll(where: isDecided) }
+        return orphans.filter(isDecided)
     }
 
     /// Takes the answers of all, which will not come.

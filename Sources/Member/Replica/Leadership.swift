@@ -36,6 +36,7 @@ struct Leadership {
     private(set) var heldUpSince: Tick?
     /// Entries that other members lack and that could not be read yet.
     var lateLoads = DeferredEntryReads()
+    var fences = Fences()
 
     init(termStart: LogIndex, since: Tick) {
         (self.termStart, self.since) = (termStart, since)

@@ -22,6 +22,9 @@ extension Replica {
         if ownStart < range.upperBound { publishOwn(through: range.upperBound.previous) }
         // The first leader draws it; that of a store which an older release began does so later.
         if status.incarnation == 0 { status.incarnation = try store.incarnation() }
+        settleOrphans(by: range)
+        settleForwarded(by: range)
+        resendFenced()
         releaseForwarded()
         releaseReads()
         try perform(node.step(.applied(through: range.upperBound.previous)))
@@ -64,7 +67,6 @@ extension Replica {
             if isWatched { try publishOther(through: last) }
         }
         if !isWatched, last != .zero { try publishOther(through: last) }
-        concludeOrphans(in: range)
         if changesMembers { try noteMembers() }
     }
 
@@ -127,7 +129,7 @@ extension Replica {
     }
 
     /// Tells what a batch did, for it is committed.
-    private func conclude(_ batch: ProposedBatch) {
+    func conclude(_ batch: ProposedBatch) {
         status.counts.add(batch.operations)
         if let leaseExpired { batch.expiries.forEach(leaseExpired) }
         for lease in batch.grants { tip?.executor.leases.begin(lease, now: now) }
@@ -196,34 +198,6 @@ extension Replica {
         for loop in publication.loops where publication.isWatched(by: loop) {
             output.post(.skipped(through: revision), to: loop)
         }
-    }
-
-    // MARK: batches of a lost leadership
-
-    /// Answers the orphaned batches that turned out to be committed; those that were replaced fail.
-    private func concludeOrphans(in range: Range<LogIndex>) {
-        let ended = inFlight.takeOrphans(through: range.upperBound.previous.rawValue) { batch in
-            #if SIMULATION
-                if ServerBug.orphanAnswered.isPlanted { return true }
-            #endif
-            let index = LogIndex(batch.index)
-            return index >= range.lowerBound
-                && node.entry(at: index).id.term.rawValue == batch.term
-        }
-        for (batch, isAgreed) in ended where !isAgreed { failOrphan(batch) }
-        for (batch, isAgreed) in ended where isAgreed { conclude(batch) }
-    }
-
-    /// Fails the orphaned batches that were cut off the log.
-    func failOrphans(after index: UInt64) {
-        #if SIMULATION
-            if ServerBug.orphanAnswered.isPlanted { return }
-        #endif
-        inFlight.takeOrphans(after: index).forEach(failOrphan)
-    }
-
-    private func failOrphan(_ batch: ProposedBatch) {
-        for answer in batch.answers { fail(answer.origin, .timeoutLeaderFailure) }
     }
 }
 

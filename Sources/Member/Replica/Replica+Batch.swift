@@ -128,10 +128,11 @@ extension Replica {
         }
         backlog.putBack(rest)
         if let payloads {
+            let begun = chunk.dropLast(rest.count)
+            // Before the proposal, which may end this leadership.
+            begun.forEach(keepForRetry)
             let isTaken = try propose(payloads, answers, from: executor)
-            if !isTaken {
-                failBatch(chunk.dropLast(rest.count), answers, EtcdError.leaderChanged.status)
-            }
+            if !isTaken { failBatch(begun, answers, EtcdError.leaderChanged.status) }
         } else {
             status.counts.add(executor.takeOperations())
             answer(answers)
@@ -170,6 +171,8 @@ extension Replica {
     private func run(
         _ request: ReplicaRequest, on executor: Executor, answers: inout [ProposedBatch.Answer]
     ) throws(RequestFailure) {
+        guard mayExecute(request) else { return refuse(request.origin) }
+        if request.isFence { return answers.append(run(fence: request)) }
         let operation = request.body.kind.operation
         if operation != nil { output.note(.executing) }
         var succeeded = false
@@ -179,7 +182,10 @@ extension Replica {
                 request.body, by: request.authority, answering: member(answering: request.origin))
             succeeded = true
             executor.noteAnswer(byteCount: bytes.count)
-            answers.append(ProposedBatch.Answer(to: request.origin, .message(bytes)))
+            answers.append(
+                ProposedBatch.Answer(
+                    to: request.origin, .message(bytes),
+                    mayHaveChangedState: executor.hasChangedKeys || !request.body.changesOnlyKeys))
         } catch .refused(let error) {
             answers.append(ProposedBatch.Answer(to: request.origin, .failure(error.status)))
             // Whatever was written can't be taken back alone: then nothing of this batch counts.
@@ -214,6 +220,7 @@ extension Replica {
         }
         let last = first.index.rawValue + UInt64(payloads.count - 1)
         pages.seal(index: last, term: first.term.rawValue)
+        issueReceipts(of: node.last, answers: answers)
         inFlight.add(
             ProposedBatch(
                 index: last, term: first.term.rawValue,
@@ -418,6 +425,7 @@ extension Replica {
             preconditionFailure("the first proposal was refused: \(effects.proposal as Any)")
         }
         pages.seal(index: first.index.rawValue, term: first.term.rawValue)
+        issueReceipts(of: first, answers: [])
         inFlight.add(
             ProposedBatch(
                 index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,

@@ -24,8 +24,6 @@ extension Replica {
         status.term = node.term.rawValue
         status.note(last: node.last)
         if let leadership = effects.leadership { try lead(leadership) }
-        // Only now: what a leader that is none any more had proposed may be among what was cut off.
-        if let index = effects.truncateAfter { failOrphans(after: index.rawValue) }
         if let membership = effects.membership { noteMembership(membership) }
         if let committed = effects.committed { try publish(committed) }
         noteReads(effects)
@@ -182,9 +180,7 @@ extension Replica {
         part = .follows(FollowerState())
         pages.discard(after: pages.committedState.index)
         inFlight.orphan()
-        for answer in background.followed() + reads.takeAnswers() {
-            turnAway(answer.origin, .leaderChanged)
-        }
+        for answer in background.followed() + reads.takeAnswers() { retry(answer.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()
     }

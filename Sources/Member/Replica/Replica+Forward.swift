@@ -3,8 +3,9 @@
 // Source: Replication.md, "Request forwarding"; Rules.md G7, G8, G20.
 //
 //   follower: backlog --(leader known)--> sent --answer--> ahead --(applied)--> call
-//                ^                         |  \--connection lost--> call fails: nobody knows
-//                '------- not taken -------'
+//                ^                         |  \--receipt in the log-----------> call
+//                '-- not taken, or not ----'  \--outcome stays unknown--------> call fails
+//                    in the log
 //
 // That a lease was kept alive is no matter of this member's state: such an answer is never ahead. That it is gone is:
 // whoever hears so must not find its keys here.
@@ -71,58 +72,72 @@ extension Replica {
         }
     }
 
-    /// The connection on which requests went to a member broke: nobody knows what became of them.
+    /// The connection on which requests went to a member broke: only the log can tell what became of them.
     package func forwardLost(to member: UInt64) {
         #if SIMULATION
             if ServerBug.forwardedTwice.isPlanted {
                 return backlog.append(contentsOf: forwards.takeAll(sentTo: member))
             }
         #endif
-        for request in forwards.takeAll(sentTo: member) {
-            if request.body.kind.isLeaseQuestion {
-                again(request)
-            } else {
-                fail(request.origin, .timeoutConnectionLost)
-            }
-        }
+        forwards.takeAll(sentTo: member, where: \.body.kind.isLeaseQuestion).forEach(again)
+        forwards.connectionLost(to: member, now: now)
     }
 
     /// Another member leads: it is asked what a former leader has not answered about leases.
     ///
-    /// That leader may be paused or gone, and its connections stand: clients would lose their leases by waiting, and
-    /// wait for nothing with all else (`giveUpOnFormerLeader`).
+    /// That leader may be paused or gone, and its connections stand: clients would lose their leases by waiting.
     func turnToNewLeader() {
         guard let leader = node.leader else { return }
+        #if SIMULATION
+            if ServerBug.resentAtElection.isPlanted {
+                backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term.rawValue))
+            }
+        #endif
         forwards.takeLeaseQuestions(exceptTo: leader.rawValue).forEach(again)
-        let patience = ReplicaLimits.formerLeaderHeartbeats * settings.heartbeatMilliseconds
-        forwards.leaderChanged(until: now.advanced(milliseconds: patience))
+        forwards.leaderChanged(
+            to: leader.rawValue, until: now.advanced(milliseconds: formerLeaderMilliseconds))
     }
 
-    /// Ends what a former leader took and does not answer: nobody knows what became of it.
-    func giveUpOnFormerLeader() {
-        let leader = node.leader?.rawValue ?? 0
-        for request in forwards.takeGivenUp(leader: leader, now: now) {
-            fail(request.origin, .timeoutLeaderFailure)
-        }
+    /// How long a response may still come after a leader change, and how long a fence may take.
+    var formerLeaderMilliseconds: UInt64 {
+        ReplicaLimits.formerLeaderHeartbeats * settings.heartbeatMilliseconds
+    }
+
+    /// Fails the requests whose outcome is unknown and will stay so.
+    func giveUpOnForwarded() {
+        for (origin, error) in forwards.takeGivenUp(now: now) { fail(origin, error) }
     }
 
     /// A connection for requests to a member stands.
-    package func forwardReady() {
+    ///
+    /// - Parameter checksTerm: whether that member's release refuses requests that were sent in another term.
+    package func forwardReady(to member: UInt64, checksTerm: Bool) {
+        forwards.connected(to: member, checksTerm: checksTerm)
         forwards.resume()
     }
 
     /// The leader has answered.
     package func answered(_ answer: ForwardedAnswer) {
-        guard let request = forwards.take(answer.sequence) else { return }
-        #if SIMULATION
-            if ServerBug.answerDropped.isPlanted, answer.sequence % 50 == 0 { return }
-        #endif
+        // Also if a receipt has answered the request already.
         if answer.sent.round > 0 {
             guarded { () throws(StorageError) in
                 try perform(
                     node.step(
                         .heard(ReadRound(answer.sent.round), in: Term(answer.sent.term))))
             }
+        }
+        if case .failure(let status) = answer.content,
+            status == EtcdError.timeoutLeaderFailure.status
+        {
+            return forwards.leaderFailed(answer.sequence, now: now)
+        }
+        guard let request = forwards.take(answer.sequence) else { return }
+        #if SIMULATION
+            if ServerBug.answerDropped.isPlanted, answer.sequence % 50 == 0 { return }
+        #endif
+        if request.isFence {
+            forwards.fenced(by: answer, in: request.sent.term)
+            return resendFenced()
         }
         if case .notTaken = answer.content { return takeBack(request) }
         // By its term the request proved that the leader led when it was sent. If this member is in another one by
@@ -139,8 +154,9 @@ extension Replica {
         }
     }
 
-    /// Begins anew with a request, for this member or for whoever leads.
-    private func again(_ request: ReplicaRequest) {
+    /// Starts over with a request that had no effect, for this member or for whoever leads.
+    func again(_ request: ReplicaRequest) {
+        guard request.expires > now, !request.isFence else { return drop(request) }
         if tip != nil { accept(request) } else { backlog.append(request) }
     }
 

@@ -10,6 +10,7 @@ extension Replica {
     func answerLeaseQuestion(_ request: ReplicaRequest) {
         guard let tip else { return fail(request.origin, .noLeader) }
         let executor = tip.executor
+        keepForRetry(request)
         guard mayAsk(for: request, on: executor) else { return }
         let header = executor.header(
             revision: publication.revision, answering: member(answering: request.origin))
@@ -78,7 +79,7 @@ extension Replica {
     ///
     /// The lease may have ended meanwhile, and if not it has its full time from now on.
     func confirmRenewal(of id: Int64, to origin: RequestOrigin) {
-        guard let executor = tip?.executor else { return turnAway(origin, .leaderChanged) }
+        guard let executor = tip?.executor else { return retry(origin) }
         guard let lease = renew(id, for: origin) else { return }
         // With its entry committed, renewing it needs no order of the log.
         if status.readsLocally, lease.entry <= status.applied { executor.leases.share(lease) }

@@ -4,6 +4,7 @@
 
 internal import Raft
 internal import Storage
+internal import Synchronization
 
 extension Replica {
     /// Ends a turn; true if it took so long that the other members have to be heard before the next one.
@@ -21,13 +22,14 @@ extension Replica {
         return true
     }
 
-    /// Empties the writer's SQLite cache periodically, so that it holds only the pages that are in use.
+    /// Empties the writer's SQLite cache periodically, and drops the receipts that an idle member still has.
     ///
-    /// They are copies of the page store's, and a busy leader refills the cache in a few milliseconds.
+    /// The cached pages are copies of the page store's, and a busy leader refills the cache in a few milliseconds.
     private func releaseCacheIfDue(now: Tick) {
         guard now >= nextCacheRelease else { return }
         nextCacheRelease = now.advanced(milliseconds: ReplicaLimits.cacheReleaseMilliseconds)
         tip?.connection.releaseCache()
+        status.receipts.withLock { $0.removeExpired(now: now) }
     }
 
     /// When `turn` has to be called next even if nothing comes in; nil for never.
@@ -40,7 +42,7 @@ extension Replica {
         var wake = Earliest()
         if isWaiting { wake.add(soon) }
         wake.add(gathered)
-        wake.add(forwards.formerLeaderEnd)
+        wake.add(forwards.nextDeadline)
         guard let tip else {
             wake.add(tick)
             return wake.tick

@@ -1,7 +1,7 @@
 // Replica.swift: Raft and Storage in the one loop that decides.
 // Belongs here: the loop's state and its inputs. Elsewhere: +Batch (requests into an entry), +Effects (what Raft
 // asks for), +Apply (committed entries), +Forward (requests for the leader), +Reads, +Membership, +Lease, +Handover,
-// +Room, +Damage, +Regression, +Wake, +Invariants; each value that it keeps has a file of its own.
+// +Room, +Damage, +Regression, +Wake, +Invariants, and ../Failover; each value that it keeps has a file of its own.
 // Never here: threads, clocks, sockets (Server/Loops), which hand in ticks, requests and messages.
 // Source: Architecture.md, "The write path" and what follows it.
 //
@@ -112,6 +112,8 @@ package final class Replica {
     var standstill = StallDetector()
     var reads: ReadRequests
     var forwards: ForwardTable
+    /// Requests of this member's own clients that it has begun as a leader and not answered; never iterated.
+    var begunCalls: [CallTicket: ReplicaRequest] = [:]
     var memberBook: PublishedMembers
     /// Logs that went backwards.
     var regression = LogRegression()
@@ -209,6 +211,7 @@ package final class Replica {
         if let stamp {
             diskRoom.note(message.from, isFull: stamp.isDiskFull)
             memberBook.note(stamp.acceptedFormat, of: message.from.rawValue)
+            keep(stamp.receipts)
         }
         guard checkRegression(message, stamp: stamp) else { return }
         // Nothing else brings entries, and to ask the core that takes a copy of it.
@@ -218,6 +221,7 @@ package final class Replica {
         // Entries that can't be written down are as good as lost: the leader sends them again.
         guard hasRoom(for: message.body) else { return }
         if case .readIndexRequest = message.body { reads.asked(now: now) }
+        if case .heartbeat = message.body { fenceIfNeeded(in: message.term) }
         guarded { () throws(StorageError) in try perform(node.step(.received(message))) }
     }
 
@@ -266,7 +270,7 @@ package final class Replica {
             lookForDamage()
             mend()
             lookForStandstill()
-            giveUpOnFormerLeader()
+            giveUpOnForwarded()
             if tip == nil {
                 forwardBacklog()
             } else if node.transferTarget == nil {
@@ -366,6 +370,7 @@ package final class Replica {
         checkAnswer(restingOn: index)
         switch origin {
         case .call(let ticket):
+            if !begunCalls.isEmpty { begunCalls[ticket] = nil }
             switch outcome {
             case .message(let bytes): output.post(.answer(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))

@@ -127,8 +127,12 @@ package enum ReplicaLimits {
     static let forwardedFramesMax = 2
     /// A frame without any answer for so long holds up the next no more, in milliseconds.
     static let forwardedFramePatienceMilliseconds: UInt64 = 25
-    /// Heartbeats after which nobody waits any more for what a former leader took.
+    /// Heartbeats after which nobody waits any more for what a former leader took, unless the log will decide it.
     static let formerLeaderHeartbeats: UInt64 = 3
+    /// Bytes of responses in the receipts of one entry: two values of the maximum default size.
+    static let receiptBytesPerEntryMax = 3 << 20
+    /// Bytes of entries and receipts in one message, whose frame may have 20 MiB.
+    static let appendBytesWithReceiptsMax = 39 << 19
     /// A leader's own reads wait so long for the questions of other members, if there was one within that time; in
     /// milliseconds.
     static let questionWaitMilliseconds: UInt64 = 4

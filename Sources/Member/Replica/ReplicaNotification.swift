@@ -22,7 +22,7 @@ package enum ReplicaNotification: Sendable {
     /// A member has made such a connection, and its log ended with this entry then.
     case introduced(UInt64, lastIndex: UInt64)
     /// The connection for requests to a member stands, broke, or did not take these requests.
-    case forwardReady
+    case forwardReady(UInt64, checksTerm: Bool)
     case forwardLost(UInt64)
     case forwardRefused([UInt64])
     /// The other initial members are founding too.
@@ -49,7 +49,7 @@ extension Replica {
         case .connected(let member): connected(member)
         case .disconnected(let member): disconnected(member)
         case .introduced(let member, let last): introduced(member, lastIndex: last)
-        case .forwardReady: forwardReady()
+        case .forwardReady(let member, let checks): forwardReady(to: member, checksTerm: checks)
         case .forwardLost(let member): forwardLost(to: member)
         case .forwardRefused(let sequences): forwardRefused(sequences)
         case .damaged(let error):

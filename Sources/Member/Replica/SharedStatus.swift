@@ -18,6 +18,8 @@ package final class SharedStatus: Sendable {
     private let atomicURLUnconfirmed = Atomic<Bool>(false)
     private let atomicHasLostEntries = Atomic<Bool>(false)
     private let lostEntries = Mutex<[LostEntries]>([])
+    /// Here because the host attaches them to messages as it encodes those.
+    let receipts = Mutex(ReceiptTable())
     private let atomicLastTerm = Atomic<UInt64>(0)
     private let atomicLastIndex = Atomic<UInt64>(0)
     private let atomicCommitted = Atomic<UInt64>(0)
@@ -231,12 +233,15 @@ package final class SharedStatus: Sendable {
         set { atomicAcceptedFormat.store(newValue.version, ordering: .relaxed) }
     }
 
-    /// The same for one member, which is also told of entries that it has lost.
-    package func stamp(for member: MemberID) -> SenderStamp {
+    /// The stamp of one message, with the receipts of its entries and the entries that its receiver has lost.
+    package func stamp(for message: Message) -> SenderStamp {
         var stamp = stamp
+        if case .append(_, let entries, _) = message.body, !entries.isEmpty {
+            stamp.receipts = receipts.withLock { $0.receipts(of: entries) }
+        }
         guard atomicHasLostEntries.load(ordering: .relaxed) else { return stamp }
         stamp.lostThrough =
-            lostEntries.withLock { $0.first { $0.member == member }?.through } ?? .zero
+            lostEntries.withLock { $0.first { $0.member == message.to }?.through } ?? .zero
         return stamp
     }
 

@@ -3,13 +3,26 @@
 // Invariant: a request is in the table from when it is sent until its fate is known, or nobody can tell.
 
 internal import DequeModule
+internal import Etcd
 internal import Raft
 
 /// What this member has forwarded and has no final word on.
 struct ForwardTable {
     private struct Sent {
         let request: ReplicaRequest
+        let sequence: UInt64
         let leader: UInt64
+        /// Whether the log will show what became of it (Replica+Receipts.swift).
+        var isTraceable: Bool
+        /// Set once the leader's response may never come: the client's error, and from when it is due.
+        var doubt: (error: EtcdError, due: Tick)?
+
+        /// When the client gets that error; a request that the log will decide waits as long as it can.
+        var deadline: Tick? { doubt.map { isTraceable ? request.expires : $0.due } }
+
+        func awaitsFence(in term: UInt64) -> Bool {
+            isTraceable && doubt != nil && request.sent.term == term && !request.isFence
+        }
     }
 
     private struct Ahead {
@@ -27,6 +40,7 @@ struct ForwardTable {
     /// What they cost in bytes.
     private var aheadBytes = 0
     private(set) var count = 0
+    private var traceableCount = 0
     /// What the requests that are counted cost in bytes.
     private var byteCount = 0
     /// The member that requests go to now, how many are without its answer, and what they cost.
@@ -35,8 +49,15 @@ struct ForwardTable {
     private var unanswered: [(last: UInt64, sent: Tick)] = []
     /// Nothing is forwarded before, since the last attempt met nobody who would take it.
     private var pausedUntil = Tick(milliseconds: 0)
-    /// How long a former leader may still answer what it took; nil if there was none since, or its time is over.
-    private(set) var formerLeaderEnd: Tick?
+    /// No request has to be given up before; nil if none is in doubt.
+    private(set) var nextDeadline: Tick?
+    /// The members that refuse requests of other terms, by their latest connections.
+    private var termCheckers: [UInt64] = []
+    /// The log has decided all traceable requests of earlier terms.
+    private var settledTerm: UInt64 = 0
+    /// A fence that the leader has executed (Replica+Fence.swift), and when another may be sent.
+    private var fence: (sequence: UInt64, term: UInt64, index: UInt64)?
+    private var nextFence = Tick(milliseconds: 0)
     /// The newest round that the leader was told to have been heard of, and its term.
     private var told = SenderState()
 
@@ -103,8 +124,11 @@ struct ForwardTable {
 
     mutating func add(_ request: ReplicaRequest, leader: UInt64) -> ForwardedRequest {
         let sequence = first + UInt64(sent.count)
-        sent.append(Sent(request: request, leader: leader))
+        let isTraceable = termCheckers.contains(leader)
+        sent.append(
+            Sent(request: request, sequence: sequence, leader: leader, isTraceable: isTraceable))
         count += 1
+        if isTraceable { traceableCount += 1 }
         byteCount += request.cost
         if leader == aim.leader {
             aim.count += 1
@@ -112,14 +136,23 @@ struct ForwardTable {
         }
         return ForwardedRequest(
             sequence: sequence, body: request.body, byteCount: request.byteCount,
-            encoded: request.encoded, authority: request.authority, isModest: request.isModest)
+            encoded: request.encoded, authority: request.authority, isModest: request.isModest,
+            isFence: request.isFence, needsTermCheck: isTraceable)
+    }
+
+    /// Notes what the process at the other end of a new connection does with requests of other terms.
+    mutating func connected(to member: UInt64, checksTerm: Bool) {
+        termCheckers.removeAll { $0 == member }
+        if checksTerm { termCheckers.append(member) }
+    }
+
+    private func place(of sequence: UInt64) -> Int? {
+        sequence >= first && sequence - first < UInt64(sent.count) ? Int(sequence - first) : nil
     }
 
     /// The request of a sequence, which then is no longer waited for.
     mutating func take(_ sequence: UInt64) -> ReplicaRequest? {
-        guard sequence >= first, sequence - first < UInt64(sent.count) else { return nil }
-        let place = Int(sequence - first)
-        guard let found = sent[place] else { return nil }
+        guard let place = place(of: sequence), let found = sent[place] else { return nil }
         sent[place] = nil
         forget(found)
         if let frame = unanswered.firstIndex(where: { $0.last >= sequence }) {
@@ -132,10 +165,12 @@ struct ForwardTable {
         return found.request
     }
 
-    /// All requests sent to a member.
-    mutating func takeAll(sentTo leader: UInt64) -> [ReplicaRequest] {
+    /// The requests sent to a member that are wanted.
+    mutating func takeAll(
+        sentTo leader: UInt64, where isWanted: (ReplicaRequest) -> Bool = { _ in true }
+    ) -> [ReplicaRequest] {
         unanswered = []
-        return takeSent { $0.leader == leader }
+        return takeSent { $0.leader == leader && isWanted($0.request) }
     }
 
     /// Questions about leases that went to members other than the one that leads now.
@@ -143,16 +178,96 @@ struct ForwardTable {
         takeSent { $0.leader != leader && $0.request.body.kind.isLeaseQuestion }
     }
 
-    /// Notes that another member leads: the former one has until `end` to answer.
-    mutating func leaderChanged(until end: Tick) {
-        formerLeaderEnd = count > 0 ? end : nil
+    // MARK: requests whose response may never come
+
+    /// Notes that another member leads: former leaders have until `end` to answer.
+    mutating func leaderChanged(to leader: UInt64, until end: Tick) {
+        update {
+            if $0.leader != leader, $0.doubt == nil { $0.doubt = (.timeoutLeaderFailure, end) }
+        }
     }
 
-    /// What members other than the one that leads now have not answered, once their time is over.
-    mutating func takeGivenUp(leader: UInt64, now: Tick) -> [ReplicaRequest] {
-        guard let end = formerLeaderEnd, end <= now else { return [] }
-        formerLeaderEnd = nil
-        return takeSent { $0.leader != leader }
+    /// Notes that the connection to a member broke.
+    mutating func connectionLost(to member: UInt64, now: Tick) {
+        update { if $0.leader == member { $0.doubt = (.timeoutConnectionLost, now) } }
+    }
+
+    /// Notes that a leader cannot tell what became of a request.
+    mutating func leaderFailed(_ sequence: UInt64, now: Tick) {
+        update(sequence) { $0.doubt = (.timeoutLeaderFailure, now) }
+    }
+
+    /// Whether requests of a term need a fence now; the next one is not due before `end`.
+    mutating func beginFence(in term: UInt64, now: Tick, until end: Tick) -> Bool {
+        guard nextDeadline != nil, now >= nextFence,
+            sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
+        else { return false }
+        nextFence = end
+        return true
+    }
+
+    /// Notes the leader's response to a fence that was sent in a term.
+    mutating func fenced(by answer: ForwardedAnswer, in term: UInt64) {
+        // The first one, so that a member that lags does not wait for ever newer ones.
+        if fence == nil, case .message = answer.content {
+            fence = (answer.sequence, term, answer.index)
+        }
+    }
+
+    /// The lost requests before a fence, once the log is applied up to its response: they had no effect.
+    mutating func takeFenced(applied: UInt64) -> [ReplicaRequest] {
+        guard let (sequence, term, index) = fence, index <= applied else { return [] }
+        fence = nil
+        return takeSent { $0.sequence < sequence && $0.awaitsFence(in: term) }
+    }
+
+    /// Notes that the log will not show what became of some requests.
+    mutating func loseTrace(where isLost: (ReplicaRequest) -> Bool) {
+        // While the leader has an older release, this is called for every entry.
+        guard traceableCount > 0 else { return }
+        update { if isLost($0.request) { $0.isTraceable = false } }
+    }
+
+    mutating func loseTrace(of sequence: UInt64) { update(sequence) { $0.isTraceable = false } }
+
+    /// The traceable requests of earlier terms, once an entry of `term` is applied: they had no effect.
+    mutating func takeUnexecuted(before term: UInt64) -> [ReplicaRequest] {
+        guard term > settledTerm else { return [] }
+        settledTerm = term
+        return takeSent { $0.isTraceable && $0.request.sent.term < term }
+    }
+
+    /// The requests whose outcome stays unknown, each with the error for its client.
+    mutating func takeGivenUp(now: Tick) -> [(origin: RequestOrigin, error: EtcdError)] {
+        guard let next = nextDeadline, next <= now else { return [] }
+        var givenUp: [(origin: RequestOrigin, error: EtcdError)] = []
+        var later = Earliest()
+        _ = takeSent { sent in
+            guard let doubt = sent.doubt, let deadline = sent.deadline else { return false }
+            if deadline > now { later.add(deadline) }
+            if deadline <= now { givenUp.append((sent.request.origin, doubt.error)) }
+            return deadline <= now
+        }
+        nextDeadline = later.tick
+        return givenUp
+    }
+
+    private mutating func update(_ change: (inout Sent) -> Void) {
+        nextDeadline = nil
+        for place in sent.indices { update(at: place, change) }
+    }
+
+    private mutating func update(_ sequence: UInt64, _ change: (inout Sent) -> Void) {
+        if let place = place(of: sequence) { update(at: place, change) }
+    }
+
+    private mutating func update(at place: Int, _ change: (inout Sent) -> Void) {
+        guard var found = sent[place] else { return }
+        let wasTraceable = found.isTraceable
+        change(&found)
+        if wasTraceable, !found.isTraceable { traceableCount -= 1 }
+        if let deadline = found.deadline { nextDeadline = min(nextDeadline ?? deadline, deadline) }
+        sent[place] = found
     }
 
     private mutating func takeSent(where isWanted: (Sent) -> Bool) -> [ReplicaRequest] {
@@ -168,6 +283,7 @@ struct ForwardTable {
 
     private mutating func forget(_ found: Sent) {
         count -= 1
+        if found.isTraceable { traceableCount -= 1 }
         byteCount -= found.request.cost
         guard found.leader == aim.leader else { return }
         aim.count -= 1
@@ -206,7 +322,7 @@ struct ForwardTable {
         let origins = sent.compactMap { $0?.request.origin } + ahead.map(\.request.origin)
         first += UInt64(sent.count)
         (sent, ahead, unanswered, count, byteCount, aheadBytes) = ([], [], [], 0, 0, 0)
-        (aim.count, aim.byteCount) = (0, 0)
+        (aim.count, aim.byteCount, traceableCount) = (0, 0, 0)
         return origins
     }
 }
@@ -216,5 +332,10 @@ enum StartNumber {
     /// Behind it are 2^32 numbers for one start; seeds that are near each other lead far apart.
     static func first(seed: UInt64) -> UInt64 {
         (seed &* 0x9e37_79b9_7f4a_7c15) >> 1 & ~0xffff_ffff
+    }
+
+    /// Whether a number was given out before another one, by the same start.
+    static func isEarlier(_ number: UInt64, than other: UInt64) -> Bool {
+        number < other && other - number < 1 << 31
     }
 }

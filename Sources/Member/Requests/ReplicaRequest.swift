@@ -54,6 +54,8 @@ package struct ReplicaRequest: Sendable {
     let encoded: [UInt8]
     /// What the member that passed it on was at then.
     var sent = SenderState()
+    /// Whether it only makes the leader refuse its sender's earlier requests (Replica+Fence.swift).
+    var isFence = false
 
     package init(
         origin: RequestOrigin, body: Body, byteCount: Int, authority: Authority = .nobody,

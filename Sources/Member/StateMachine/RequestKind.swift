@@ -89,6 +89,14 @@ extension ReplicaRequest.Body {
         }
     }
 
+    /// Whether it has no effect unless it changes a key.
+    var changesOnlyKeys: Bool {
+        switch self {
+        case .put, .deleteRange, .txn: true
+        default: false
+        }
+    }
+
     /// Whether it only gives a lease its time again.
     package var isKeepAlive: Bool {
         if case .leaseKeepAlive = self { true } else { false }

@@ -50,6 +50,9 @@ package struct MemoryBudget: Equatable, Sendable {
     /// Applied entries that stay in memory for members that lag a little; older ones are read from the log.
     var retainedEntryBytes: Int { share(8 << 20, ofLimit: 64) }
 
+    /// Receipts of recent entries: those of seven seconds at 30,000 forwarded puts per second.
+    var receiptBytes: Int { share(16 << 20, ofLimit: 64) }
+
     /// Free memory that the allocator keeps at the end of a heap.
     package var allocatorBytes: Int { share(64 << 20, ofLimit: 32) }
 

@@ -15,7 +15,7 @@ extension PeerNetwork {
         return messages.map {
             (
                 PeerFrame.raft.rawValue,
-                RaftMessageFields($0, stamp: status.stamp(for: $0.to)).encoded()
+                RaftMessageFields($0, stamp: status.stamp(for: $0)).encoded()
             )
         }
     }
@@ -64,8 +64,11 @@ extension PeerNetwork {
         let (fitting, large) = (
             fields.filter { $0.message.count <= limit }, fields.filter { $0.message.count > limit }
         )
-        var isSent = true
-        let compresses = link?.connection?.version ?? 0 >= PeerFrame.forwardTakesCompressed
+        let version = link?.connection?.version ?? 0
+        // The member may have been downgraded since the replica last heard of a connection.
+        var isSent =
+            version >= PeerFrame.forwardChecksTerm || !requests.contains(where: \.needsTermCheck)
+        let compresses = version >= PeerFrame.forwardTakesCompressed
         for (frame, sequences) in ForwardFrames.frames(of: fitting, compresses: compresses) {
             // Behind one that is not sent nothing is: requests keep their order.
             isSent = isSent && link?.send([frame]) ?? false

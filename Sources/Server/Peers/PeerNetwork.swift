@@ -321,7 +321,9 @@ extension PeerNetwork: PeerHandler {
 
     func peerConnected(_ connection: PeerConnection) {
         switch connection.channel {
-        case .forward where connection.isDialed: inbox.add(.forwardReady)
+        case .forward where connection.isDialed:
+            let checksTerm = connection.version >= PeerFrame.forwardChecksTerm
+            inbox.add(.forwardReady(connection.member, checksTerm: checksTerm))
         case .log, .forward:
             if connection.channel == .log { inbox.add(.connected(connection.member)) }
             guard !connection.isDialed else { return }

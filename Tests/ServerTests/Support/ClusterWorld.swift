@@ -77,10 +77,10 @@ final class ClusterWorld {
         for other in rigs.indices where other != place {
             guard let there = rigs[other] else { continue }
             there.replica.connected(ids[place])
-            there.replica.forwardReady()
+            there.replica.forwardReady(to: ids[place], checksTerm: true)
             rig.replica.connected(ids[other])
+            rig.replica.forwardReady(to: ids[other], checksTerm: true)
         }
-        rig.replica.forwardReady()
     }
 
     /// What a member says from its next start on that its client URL is.

@@ -43,7 +43,7 @@ final class RecordedOutput: ReplicaOutput {
     private var fetches: [UInt64] = []
 
     func send(_ message: Message) {
-        let fields = RaftMessageFields(message, stamp: status.stamp)
+        let fields = RaftMessageFields(message, stamp: status.stamp(for: message))
         traffic.append((message.to.rawValue, .message(fields.encoded())))
     }
 

@@ -116,7 +116,7 @@ import TestSupport
     }
 
     // Without this, they end with "server stopped", on members that go on.
-    @Test("failed disk: what others ask of a leader waits for the next one, unless it was begun")
+    @Test("failed disk: what others ask of a leader is answered under the next one, also if begun")
     func failedLeader() throws {
         let asked = cluster[(leader + 1) % 3]
         cluster[leader].disk.inject(.ioError, onNext: .sync)
@@ -130,10 +130,11 @@ import TestSupport
         cluster.kill(leader)
         _ = try #require(cluster.awaitLeader(not: leader))
         cluster.run(milliseconds: 500)
-        #expect(asked.output.outcome(of: begun) == .failure(EtcdError.timeoutLeaderFailure.status))
-        guard case .answer? = asked.output.outcome(of: waiting) else {
-            Issue.record("\(String(describing: asked.output.outcome(of: waiting)))")
-            return
+        for ticket in [begun, waiting] {
+            guard case .answer? = asked.output.outcome(of: ticket) else {
+                Issue.record("\(String(describing: asked.output.outcome(of: ticket)))")
+                return
+            }
         }
     }
 

@@ -135,9 +135,7 @@ import Transport
         #expect(cluster[leader].output.outcome(of: ticket) == nil)
         _ = try #require(cluster.awaitLeader(not: leader))
         cluster.run(milliseconds: 3000)
-        #expect(
-            cluster[leader].output.outcome(of: ticket)
-                == .failure(EtcdError.leaderChanged.status))
+        #expect(cluster[leader].output.outcome(of: ticket) == nil)
     }
 
     @Test("L5: a leader that is cut off lists its leases: that is its own view")

@@ -196,12 +196,13 @@ import TestSupport
         #expect(try cluster[next].content().keys["k"] != nil)
     }
 
-    @Test("a leader that lost its quorum steps down; what it could not commit fails or is agreed")
+    @Test(
+        "a leader that lost its quorum steps down; the next one executes what it could not commit")
     func orphans() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
         cluster.isolate(leader)
-        let ticket = cluster[leader].send(.put("lost", "1"))
+        let ticket = cluster[leader].send(.put("retried", "1"))
         let next = try #require(cluster.awaitLeader(not: leader))
         #expect(cluster[leader].output.outcome(of: ticket) == nil)
         guard case .answer? = cluster.ask(next, .put("kept", "1")) else {
@@ -210,10 +211,13 @@ import TestSupport
         }
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 1000)
-        #expect(
-            cluster[leader].output.outcome(of: ticket)
-                == .failure(EtcdError.timeoutLeaderFailure.status))
-        for place in 0..<3 { #expect(try cluster[place].content().keys.keys.sorted() == ["kept"]) }
+        guard case .answer? = cluster[leader].output.outcome(of: ticket) else {
+            Issue.record("no answer")
+            return
+        }
+        for place in 0..<3 {
+            #expect(try cluster[place].content().keys.keys.sorted() == ["kept", "retried"])
+        }
         try expectEqual(cluster)
     }
 

@@ -69,19 +69,23 @@ import Testing
         #expect(!batches.hasWindow(isAlone: false, now: later) && batches.nextWindow == nil)
     }
 
-    @Test("orphans: the log decides about them, and those that it lost are told apart")
+    @Test("orphans: an entry at their index decides them, and so does any entry of a later term")
     func orphans() {
         var batches = BatchesInFlight()
-        for index in 3...7 as ClosedRange<UInt64> { batches.add(Self.batch(index)) }
+        for index in 3...5 as ClosedRange<UInt64> { batches.add(Self.batch(index)) }
         batches.orphan()
         #expect(batches.isEmpty && batches.takeCommitted(through: 9)?.index == nil)
-        // The entries behind 6 are cut off
-        #expect(batches.takeOrphans(after: 6).map(\.index) == [7])
-        #expect(batches.takeOrphans(through: 2) { _ in true }.isEmpty)
-        let ended = batches.takeOrphans(through: 5) { $0.index != 4 }
-        #expect(
-            ended.map(\.batch.index) == [3, 4, 5] && ended.map(\.isAgreed) == [true, false, true])
-        #expect(Self.askers(batches.takeAnswers()) == [.newcomer(6)])
+        // A later leadership of the same member has used an index again
+        batches.add(Self.batch(5, term: 3))
+        batches.orphan()
+        func decided(term: UInt64, index: UInt64) -> [UInt64] {
+            batches.takeOrphans(decidedBy: EntryID(term: Term(term), index: LogIndex(index))).map(
+                \.index)
+        }
+        #expect(decided(term: 1, index: 2).isEmpty)
+        #expect(decided(term: 1, index: 3) == [3])
+        #expect(decided(term: 3, index: 4) == [4, 5])
+        #expect(Self.askers(batches.takeAnswers()) == [.newcomer(5)])
         #expect(batches.takeAnswers().isEmpty)
     }
 }

@@ -83,13 +83,13 @@ import Testing
         _ = table.add(Self.quarter, leader: 1)
         let answered = table.add(Self.quarter, leader: 1)
         let end = Tick(milliseconds: 300)
-        table.leaderChanged(until: end)
+        table.leaderChanged(to: 2, until: end)
         _ = table.add(Self.quarter, leader: 2)
-        #expect(table.takeGivenUp(leader: 2, now: Tick(milliseconds: 299)).isEmpty)
+        #expect(table.takeGivenUp(now: Tick(milliseconds: 299)).isEmpty)
         #expect(table.take(answered.sequence) != nil)
         // Then only what the present leader took is waited for, and nobody is woken for the rest again
-        #expect(table.takeGivenUp(leader: 2, now: end).count == 1)
-        #expect(table.count == 1 && table.formerLeaderEnd == nil)
+        #expect(table.takeGivenUp(now: end).count == 1)
+        #expect(table.count == 1 && table.nextDeadline == nil)
     }
 
     @Test("forwarding: what a former leader never answered is not in the way of the next one's")

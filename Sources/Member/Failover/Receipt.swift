@@ -1,0 +1,98 @@
+// Receipt.swift: which forwarded requests a log entry holds, with their responses.
+// Belongs here: the values and their bytes. Never here: how long they are kept (ReceiptTable.swift), what a follower
+// concludes from them (Replica+Receipts.swift).
+// Source: Replication.md, "Exactly-once forwarding".
+//
+//   entry's receipts: 1 term  2 index  3 list    list: 1 receipt*
+//   receipt: 1 member  2 sequence  3 response  4 whether the response was omitted
+
+internal import Etcd
+internal import Raft
+
+/// States that an entry holds the changes of a forwarded request.
+struct Receipt: WireMessage, Hashable {
+    /// The member that forwarded the request, and the number that it gave it.
+    var member: UInt64 = 0
+    var sequence: UInt64 = 0
+    var response = Bytes()
+    /// Whether the response was too large to be replicated.
+    var omitsResponse = false
+
+    static var empty: Self { Self() }
+
+    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: member = try reader.uint64(field)
+            case 2: sequence = try reader.uint64(field)
+            case 3: response = try reader.bytes(field)
+            case 4: omitsResponse = try reader.bool(field)
+            default: try reader.skip(field)
+            }
+        }
+    }
+
+    func encode(into writer: inout ProtoWriter) {
+        writer.uint64(1, member)
+        writer.uint64(2, sequence)
+        writer.bytes(3, response)
+        writer.bool(4, omitsResponse)
+    }
+}
+
+/// All receipts of one entry; an empty list proves that it holds no forwarded request.
+struct EntryReceipts: WireMessage, Hashable {
+    var entry = EntryID.zero
+    /// An encoded list of `Receipt`, which only a member with requests in flight decodes.
+    var list: [UInt8] = []
+
+    static var empty: Self { Self() }
+
+    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: entry = EntryID(term: Term(try reader.uint64(field)), index: entry.index)
+            case 2: entry = EntryID(term: entry.term, index: LogIndex(try reader.uint64(field)))
+            // A copy, because a slice would keep the whole message in memory.
+            case 3: list = try reader.bytes(field).array
+            default: try reader.skip(field)
+            }
+        }
+    }
+
+    func encode(into writer: inout ProtoWriter) {
+        writer.uint64(1, entry.term.rawValue)
+        writer.uint64(2, entry.index.rawValue)
+        writer.bytes(3, Bytes(list))
+    }
+}
+
+extension EntryReceipts {
+    /// The receipts for the responses of a batch.
+    init(of entry: EntryID, answers: [ProposedBatch.Answer]) {
+        var writer = ProtoWriter()
+        var bytesLeft = ReplicaLimits.receiptBytesPerEntryMax
+        for answer in answers where answer.mayHaveChangedState {
+            guard case .member(let member, let sequence) = answer.origin,
+                case .outcome(.message(let response)) = answer.content
+            else { continue }
+            let fits = response.count <= bytesLeft
+            if fits { bytesLeft -= response.count }
+            writer.message(
+                1,
+                Receipt(
+                    member: member, sequence: sequence, response: Bytes(fits ? response : []),
+                    omitsResponse: !fits))
+        }
+        self.init(entry: entry, list: writer.take())
+    }
+
+    /// The receipts of one member's requests; nil if the list is malformed.
+    func receipts(of member: UInt64) -> [Receipt]? {
+        do throws(WireError) {
+            return try WireList<Receipt>(decoding: list).elements.filter { $0.member == member }
+        } catch {
+            return nil
+        }
+    }
+}

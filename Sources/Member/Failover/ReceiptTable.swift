@@ -1,0 +1,50 @@
+// ReceiptTable.swift: the receipts of recent log entries, in memory.
+// Belongs here: keeping them within bounds, and finding those of a message. Never here: their content (Receipt.swift).
+// Source: Replication.md, "Exactly-once forwarding". Losing receipts is safe: it makes an outcome unknown, never wrong.
+
+internal import DequeModule
+internal import Raft
+
+/// Receipts by entry; an entry's ID determines them, whoever sent them and whether or not the entry is ever committed.
+struct ReceiptTable {
+    private var lists: [EntryID: [UInt8]] = [:]
+    private var oldestFirst = Deque<(entry: EntryID, expires: Tick)>()
+    private(set) var byteCount = 0
+
+    /// What an entry takes in the table besides its list.
+    private static let overheadBytes = 128
+
+    /// Keeps receipts until a moment, unless newer ones need their space.
+    mutating func add(_ receipts: EntryReceipts, until expires: Tick, bytesMax: Int) {
+        guard lists.updateValue(receipts.list, forKey: receipts.entry) == nil else { return }
+        oldestFirst.append((receipts.entry, expires))
+        byteCount += receipts.list.count + Self.overheadBytes
+        while byteCount > bytesMax { removeOldest() }
+    }
+
+    mutating func removeExpired(now: Tick) {
+        while let oldest = oldestFirst.first, oldest.expires <= now { removeOldest() }
+    }
+
+    private mutating func removeOldest() {
+        let list = lists.removeValue(forKey: oldestFirst.removeFirst().entry)
+        byteCount -= (list?.count ?? 0) + Self.overheadBytes
+    }
+
+    /// The receipts of an entry; nil if this member never had them, or has them no longer.
+    subscript(entry: EntryID) -> EntryReceipts? {
+        lists[entry].map { EntryReceipts(entry: entry, list: $0) }
+    }
+
+    /// The receipts to send with entries, as far as they fit into the same frame.
+    func receipts(of entries: [Entry]) -> [EntryReceipts] {
+        var bytesLeft = entries.reduce(ReplicaLimits.appendBytesWithReceiptsMax) {
+            $0 - $1.byteCount
+        }
+        return entries.compactMap { entry in
+            guard let found = self[entry.id], found.list.count <= bytesLeft else { return nil }
+            bytesLeft -= found.list.count
+            return found
+        }
+    }
+}

@@ -1,0 +1,92 @@
+// Replica+Receipts.swift: the committed log decides what became of the requests that this member forwarded.
+// Belongs here: making and keeping receipts, and the conclusions from them. Never here: forwarding
+// (Replica+Forward.swift), a deposed leader's own requests (Replica+Orphans.swift).
+// Source: Replication.md, "Exactly-once forwarding".
+//
+// A leader executes a forwarded request only in the term in which it was sent, and terms never decrease along the log.
+// A member that has applied an entry of a later term has therefore seen every entry that can hold the request. If it
+// had the receipts of all of them and none named the request, the request had no effect and never will.
+
+internal import Etcd
+internal import Raft
+internal import Storage
+internal import Synchronization
+
+extension Replica {
+    /// Whether this leader may execute a request; not if its sender may have given up on this attempt.
+    func mayExecute(_ request: ReplicaRequest) -> Bool {
+        #if SIMULATION
+            if settings.isFirstRelease || ServerBug.otherTermExecuted.isPlanted { return true }
+        #endif
+        guard case .member(let member, let sequence) = request.origin, request.sent.term != 0 else {
+            return true
+        }
+        return request.sent.term == node.term.rawValue
+            && part.leadership?.fences.refuse(sequence, of: member) == false
+    }
+
+    /// Makes the receipts that are replicated with an entry of this leader.
+    func issueReceipts(of entry: EntryID, answers: [ProposedBatch.Answer]) {
+        if !isAlone { keep([EntryReceipts(of: entry, answers: answers)]) }
+    }
+
+    /// Keeps receipts for as long as a client may wait for them: this member may be the next leader.
+    func keep(_ receipts: [EntryReceipts]) {
+        #if SIMULATION
+            if settings.isFirstRelease { return }
+        #endif
+        guard !receipts.isEmpty else { return }
+        let expires = now.advanced(milliseconds: settings.requestTimeoutMilliseconds)
+        status.receipts.withLock { table in
+            table.removeExpired(now: now)
+            for one in receipts {
+                table.add(one, until: expires, bytesMax: settings.memory.receiptBytes)
+            }
+        }
+    }
+
+    /// Answers the forwarded requests that newly published entries hold, and resends those that no entry can hold.
+    func settleForwarded(by published: Range<LogIndex>) {
+        guard forwards.count > 0 else { return }
+        let entries = node.entries(in: published)
+        // The receipts of a split batch come with its last part.
+        for entry in entries where entry.kind != .noop && !entry.isContinued {
+            settleForwarded(by: entry.id)
+        }
+        #if SIMULATION
+            if ServerBug.forwardedNeverResent.isPlanted {
+                return forwards.loseTrace { $0.sent.term < node.term.rawValue }
+            }
+        #endif
+        guard let last = entries.last else { return }
+        forwards.takeUnexecuted(before: last.id.term.rawValue).forEach(again)
+    }
+
+    private func settleForwarded(by entry: EntryID) {
+        let found = status.receipts.withLock { $0[entry] }
+        guard let receipts = found?.receipts(of: settings.identity.memberID) else {
+            #if SIMULATION
+                if ServerBug.missingReceiptsIgnored.isPlanted { return }
+            #endif
+            return forwards.loseTrace { $0.sent.term == entry.term.rawValue }
+        }
+        #if SIMULATION
+            if ServerBug.receiptsIgnored.isPlanted { return }
+            if ServerBug.receiptsMixedUp.isPlanted, receipts.count > 1,
+                let request = forwards.take(receipts[0].sequence)
+            {
+                deliver(.message(receipts[1].response.array), to: request.origin)
+            }
+        #endif
+        for receipt in receipts {
+            guard !receipt.omitsResponse else {
+                forwards.loseTrace(of: receipt.sequence)
+                continue
+            }
+            guard let request = forwards.take(receipt.sequence) else { continue }
+            deliver(
+                .message(receipt.response.array), to: request.origin,
+                restingOn: entry.index.rawValue)
+        }
+    }
+}
