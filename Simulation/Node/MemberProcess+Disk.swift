@@ -145,6 +145,7 @@ extension MemberProcess {
         case .written(let index, let pageCount):
             world.note(.checkpoint, node.place, index, UInt64(pageCount))
             world.marks.reach(.checkpointWritten)
+            node.isFileTorn = false
             scheduleHousekeeping()
         case .mended, .damaged: world.marks.reach(.scrubFoundDamage)
         case .looking, .failed, .unreadable: break

@@ -40,8 +40,8 @@ final class SimulatedNode {
     var isEmptied = false
     /// It has asked them for one, and starts once it has it.
     var awaitsIdentity = false
-    /// The last process left the database file in the midst of a checkpoint, or one did that was starting, perhaps of
-    /// a snapshot's installation; none has opened it since.
+    /// A process left the database file in the midst of a checkpoint, or one did that was starting, perhaps of
+    /// a snapshot's installation; no checkpoint has been completed since.
     var isFileTorn = false
     /// It is at another address than the table of members has.
     var isElsewhere = false

@@ -292,7 +292,6 @@ public final class World {
             }
             note(.started, node.place, UInt64(node.starts), process.store.log.lastIndex)
             invariants.started(process)
-            node.isFileTorn = false
             process.start()
         } catch {
             if node.disk.operationsLeft == 0 { return plan.losePowerAtStart(node) }
@@ -349,7 +348,9 @@ public final class World {
         close(process, end)
         node.process = nil
         // To the next start a checkpoint whose intent is on the disk was begun, whether it has written pages or not.
-        node.isFileTorn = process.checkpoints.isWritingFile || process.checkpoints.isRunning
+        if process.checkpoints.isWritingFile || process.checkpoints.isRunning {
+            node.isFileTorn = true
+        }
         clients.processEnded(process)
         for loop in process.loops { loop.close() }
         switch end {
