@@ -172,12 +172,14 @@ public final class ClientGroup {
     ) {
         var answer: [UInt8]?
         var isOver = false
+        let start = world.nodes[place].servingProcess
         let call = call(place, method, message, token: token) {
             answer = $0
-        } onEnd: { status in
+        } onEnd: { [world] status in
             guard !isOver else { return }
             isOver = true
             if status.code == .ok, let answer { return end(.message(answer)) }
+            world.judgeFailure(status, on: world.nodes[place], start: start)
             end(.status(status))
         }
         world.schedule(after: timeout) { [self] in
@@ -363,10 +365,12 @@ public final class ClientGroup {
             call = nil
             end(reply)
         }
+        let start = world.nodes[place].servingProcess
         call = self.call(place, .leaseKeepAlive, message) {
             finish(.message($0))
-        } onEnd: {
-            finish(.status($0))
+        } onEnd: { [world] status in
+            world.judgeFailure(status, on: world.nodes[place], start: start)
+            finish(.status(status))
         }
         world.schedule(after: timeout) { finish(.timeout) }
     }

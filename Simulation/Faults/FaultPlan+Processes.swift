@@ -4,8 +4,7 @@
 import Storage
 
 extension FaultPlan {
-    func pause(_ duration: UInt64) {
-        guard let node = victim() else { return }
+    func pause(_ node: SimulatedNode, _ duration: UInt64) {
         band(.pause, [node.place], duration)
         let end = world.now.after(microseconds: duration)
         node.pausedUntil = max(node.pausedUntil, end)

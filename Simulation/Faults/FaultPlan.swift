@@ -2,6 +2,8 @@
 // Belongs here: choosing victims. Elsewhere: +Disks (disks, and keeping a good copy of everything), +Processes
 // (processes and clocks), +Clients, +Lasting (what stays broken). Never here: what a fault does to a part.
 
+import Synchronization
+
 /// A fault while it lasts.
 struct FaultBand {
     let word: String
@@ -40,6 +42,8 @@ final class FaultPlan {
     var atlas = FaultAtlas()
     /// Machines whose turn it was in `roll`.
     var rolled = 0
+    /// Machines that the fault `leader` has struck, until they are back.
+    var failedLeaders: [Int] = []
 
     init(world: World) {
         self.world = world
@@ -55,6 +59,7 @@ final class FaultPlan {
     func heal() {
         isOver = true
         world.chances.isOver = true
+        world.setup.randomDetectors?.isHealed.store(true, ordering: .relaxed)
         let lasting = endings
         endings = []
         for item in lasting { item.end() }
@@ -109,7 +114,7 @@ final class FaultPlan {
     private func happen(_ word: FaultKeyword, _ duration: UInt64) {
         switch word {
         case .partition: partition(duration)
-        case .isolate: isolate(duration)
+        case .isolate: isolate(world.faultDice.below(world.nodes.count), duration)
         case .oneway: oneWay(duration)
         case .deaf: deafen(duration)
         case .flap: flap(duration)
@@ -118,6 +123,7 @@ final class FaultPlan {
         case .relocate: relocate(duration)
         case .crash: crash(duration)
         case .power: power(duration)
+        case .leader: failLeader(duration)
         case .blackout: blackout(duration)
         case .voter: awaitsVoter = duration
         case .winner: awaitsWinner = duration
@@ -126,7 +132,7 @@ final class FaultPlan {
         case .restart: restart(duration)
         case .roll: roll(duration)
         case .loop: restartLoop(duration)
-        case .pause: pause(duration)
+        case .pause: if let node = victim() { pause(node, duration) }
         case .slow: slow(duration)
         case .jump: jump(duration)
         case .freeze: freeze(duration)
@@ -188,8 +194,7 @@ final class FaultPlan {
         cut(ways, duration)
     }
 
-    private func isolate(_ duration: UInt64) {
-        let victim = world.faultDice.below(world.nodes.count)
+    func isolate(_ victim: Int, _ duration: UInt64) {
         var ways: [(from: Int, to: Int)] = []
         for other in world.nodes.indices where other != victim {
             ways += [(victim, other), (other, victim)]

@@ -22,6 +22,8 @@ enum FaultKeyword: String, CaseIterable {
     /// A process is killed, or its machine loses power, and starts again.
     case crash
     case power
+    /// The leader is killed, paused, isolated or loses its power, if a quorum remains.
+    case leader
     /// A member that has just voted, or won an election, crashes and is back at once.
     case voter, winner
     /// A member that has begun to write a checkpoint loses its power in the midst of it, and is back at once.
@@ -73,7 +75,8 @@ enum FaultKeyword: String, CaseIterable {
     var takesTime: Bool {
         switch self {
         case .partition, .isolate, .oneway, .deaf, .flap, .clog, .filter, .relocate, .crash,
-            .power, .voter, .winner, .checkpoint, .split, .blackout, .restart, .roll, .loop, .pause,
+            .power, .leader, .voter, .winner, .checkpoint, .split, .blackout, .restart, .roll,
+            .loop, .pause,
             .slow,
             .jump, .freeze, .slowdisk, .fulldisk, .baddisk, .misdirect, .clientcut, .clientslow,
             .clientpause:

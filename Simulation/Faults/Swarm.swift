@@ -65,16 +65,31 @@ enum Swarm {
         setup.rules = scenario.rules.filter { _ in
             dice.chance(percent: 60) || scenario.keepsAllRules
         }
-        if setup.rules.contains(where: { $0.word == .rot }) {
-            var end = RandomStream(seed: seed, .swarm, number: 2)
-            setup.endsInRuins = end.chance(percent: 10)
-        }
+        drawEnding(&setup)
         drawSpace(scenario, &setup)
         setup.comesFromEtcd = comesFromEtcd(scenario, seed)
         drawOrganisation(scenario, &setup)
         drawLoops(&setup)
         drawEncoding(&setup)
+        takeFailoverRules(scenario, &setup)
         return setup
+    }
+
+    private static func drawEnding(_ setup: inout WorldSetup) {
+        guard setup.rules.contains(where: { $0.word == .rot }) else { return }
+        var dice = RandomStream(seed: setup.seed, .swarm, number: 2)
+        setup.endsInRuins = dice.chance(percent: 10)
+    }
+
+    private static func takeFailoverRules(_ scenario: Scenario, _ setup: inout WorldSetup) {
+        if scenario.hasRandomDetector {
+            let healing = RandomDetector.Switch()
+            setup.randomDetectors = healing
+            setup.makeDetector = { RandomDetector($0, until: healing) }
+        }
+        setup.requiresResponses = scenario.requiresResponses
+        // A link that overflows loses messages, and then no deadline holds.
+        if setup.requiresResponses { setup.network.capacity = .max }
     }
 
     /// From which length values are encoded and batches are split: in many worlds even the smallest are.

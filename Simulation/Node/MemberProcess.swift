@@ -365,6 +365,7 @@ extension ReplicaSettings {
         leaseCheckpointMilliseconds = setup.leaseCheckpointMilliseconds
         appendBytesMax = setup.appendBytesMax
         fastFailover = setup.fastFailover
+        makeDetector = setup.makeDetector
     }
 }
 

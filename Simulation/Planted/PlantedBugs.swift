@@ -57,6 +57,14 @@ public struct PlantedBug: Sendable {
             (["orphanAnswered"], ["kv", "elections"]),
             (["readJoinsRound"], ["elections"]),
             (["forwardedTwice"], ["kv"]),
+            (["otherTermExecuted", "missingReceiptsIgnored"], ["reelection"]),
+            (
+                [
+                    "resentAtElection", "receiptsIgnored", "receiptsMixedUp",
+                    "forwardedNeverResent",
+                    "committedOrphanRetried",
+                ], ["failover"]
+            ),
             (
                 ["permissionOfOldRevision", "rangeEndIgnored", "nestedTxnUnchecked"], ["auth"]
             ),

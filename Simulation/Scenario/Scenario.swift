@@ -37,6 +37,9 @@ public struct Scenario {
     var rules: [FaultRule] = []
     /// Every rule is part of every run; otherwise each seed leaves some out.
     var keepsAllRules = false
+    var hasRandomDetector = false
+    /// No member may fail a request unless its own process ends.
+    var requiresResponses = false
 
     /// A scenario without workload and faults.
     public init() {}

@@ -14,6 +14,8 @@
 //   upgrade 50%                                     of the seeds begin on the first release
 //   etcd 100%                                       of the seeds begin with an etcd cluster's data
 //   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
+//   detector random                                 failure detectors answer at random
+//   require responses                               no running member may fail a request
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
 //   fault partition every 2s..10s last 1s..5s
 //   fault transfer every 2s..10s                    no `last` for what happens at once
@@ -105,10 +107,21 @@ public struct ScenarioParser {
         case "faults":
             guard try only(rest) == "all" else { throw error("`faults` takes the word `all`") }
             scenario.keepsAllRules = true
+        case "detector":
+            guard try only(rest) == "random" else {
+                throw error("`detector` takes the word `random`")
+            }
+            scenario.hasRandomDetector = true
+        case "require":
+            guard try only(rest) == "responses" else {
+                throw error("`require` takes the word `responses`")
+            }
+            scenario.requiresResponses = true
         default:
             throw error(
                 "unknown keyword `\(words[0])`: use members, duration, election, network, disk, clock, "
-                    + "log, store, buggify, upgrade, etcd, automatic-membership, workload, fault or faults"
+                    + "log, store, buggify, upgrade, etcd, automatic-membership, detector, require, workload, "
+                    + "fault or faults"
             )
         }
         guard (1...9).contains(scenario.members.lowerBound), scenario.members.upperBound <= 9 else {

@@ -1,6 +1,8 @@
 // WorldSetup.swift: everything that is fixed about a world before it begins.
 // Belongs here: plain settings. Never here: how a seed draws them (Faults/Swarm.swift).
 
+import Raft
+
 @testable import Member
 @testable import Services
 
@@ -63,6 +65,11 @@ struct WorldSetup {
     var hasEvenDisks = false
     /// As `ReplicaSettings` has it.
     var fastFailover = true
+    var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
+    /// Ends the random answers of the members' failure detectors; nil if they give none.
+    var randomDetectors: RandomDetector.Switch?
+    /// No member may fail a request unless its own process ends.
+    var requiresResponses = false
     /// What the fault `slowdisk` makes of a sync.
     var slowSync = Scenario().slow
     var rules: [FaultRule] = []

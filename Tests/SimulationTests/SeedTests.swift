@@ -14,10 +14,9 @@ enum ScenarioFiles {
 
     static let names = [
         "ahead", "auth", "automatic-membership", "behind", "bootstrap", "changes", "clients",
-        "compaction", "corruption", "disk", "elections", "etcd", "kv", "large", "lease", "members",
-        "network", "processes", "quota", "repair", "rolling", "single", "slow", "snapshot", "v2",
-        "values",
-        "watch",
+        "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "kv",
+        "large", "lease", "members", "network", "processes", "quota", "reelection", "repair",
+        "rolling", "single", "slow", "snapshot", "v2", "values", "watch",
     ]
 
     /// A scenario of the repository.
