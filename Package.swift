@@ -31,6 +31,8 @@ let package = Package(
     products: [
         .executable(name: "martlet", targets: ["martlet"]),
         .library(name: "Raft", targets: ["Raft"]),
+        // For experiments with a failure detector of another package: Documentation/Lab.md.
+        .library(name: "Lab", targets: ["Lab"]),
         // For tests of other packages, with clients and checks of their own: Documentation/Simulation.md.
         .library(name: "Simulation", targets: ["Simulation", "SimulationCommand"]),
     ],
@@ -171,7 +173,7 @@ let package = Package(
         // Experiments on failover. It needs the core alone, so that a researcher builds it in seconds.
         .target(
             name: "Lab", dependencies: ["Raft"], path: "Lab",
-            exclude: ["Experiments", "Processes", "Run"], swiftSettings: strict),
+            exclude: ["Example", "Experiments", "Processes", "Run"], swiftSettings: strict),
         .executableTarget(
             name: "martlet-lab", dependencies: ["Lab"], path: "Lab/Run", swiftSettings: strict),
         .target(

@@ -12,15 +12,20 @@ package typealias TrialRunner = (
 package enum LabCommand {
     /// Runs it; the status is 0 if all is as expected, 1 if not, 2 if the command line or an experiment can't be used.
     ///
-    /// - Parameter server: runs trials of world `server` in a program that has one.
-    package static func run(_ arguments: [String], server: TrialRunner? = nil) -> Int32 {
+    /// - Parameters:
+    ///   - server: runs trials of world `server` in a program that has one.
+    ///   - detectors: the program's own failure detectors.
+    package static func run(
+        _ arguments: [String], server: TrialRunner? = nil,
+        detectors: [String: DetectorFactory] = [:]
+    ) -> Int32 {
         do throws(LabError) {
             let options = try Options(arguments)
             guard let file = options.file else {
                 System.say(Options.help)
                 return 0
             }
-            var run = try LabRun(options, file: file, server: server)
+            var run = try LabRun(options, file: file, server: server, detectors: detectors)
             if let shown = options.shown {
                 try run.show(labels: shown.labels, seed: shown.seed)
                 return 0

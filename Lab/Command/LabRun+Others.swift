@@ -4,6 +4,11 @@
 extension LabRun {
     /// Has the simulator's program run a series: it has the whole server.
     mutating func askSimulator(_ place: Int, _ progress: String) throws(LabError) {
+        if let detector = experiment.series[place].settings.detector, detector.isCustom {
+            throw LabError(
+                "world server needs detector \(detector.name) and the simulator in one program; "
+                    + "see \"Write a failure detector\" in Documentation/Lab.md")
+        }
         System.progress(progress + ", in the simulator")
         let program = System.variable("MARTLET_SIM") ?? ".build-sim/release/martlet-sim"
         let labels = experiment.series[place].labels.map(\.description).joined(separator: ",")

@@ -12,11 +12,22 @@ struct LabRun {
     var timelines: [Timeline?]
     private let commit: String
 
-    init(_ options: Options, file: String, server: TrialRunner?) throws(LabError) {
+    init(
+        _ options: Options, file: String, server: TrialRunner?, detectors: [String: DetectorFactory]
+    ) throws(LabError) {
         self.options = options
         self.file = file
         self.server = server
         experiment = try ExperimentParser.parse(try System.read(file), file: file)
+        try experiment.resolve(detectors: detectors) { (name) throws(LabError) in
+            // A relative path begins at the experiment's directory.
+            let folder = file[
+                ..<(file.lastIndex(of: "/").map(file.index(after:)) ?? file.startIndex)]
+            let path = name.hasPrefix("/") ? name : folder + name
+            let trace = try LatencyTrace(try System.read(path), file: path)
+            if !options.isPart { System.say("\(path): \(trace.summary)") }
+            return trace
+        }
         if let world = options.world {
             guard !experiment.sweeps.contains("world") else {
                 throw LabError(
@@ -62,6 +73,10 @@ struct LabRun {
         }
         let summary = Summary(experiment, table.trials)
         if !options.isPart {
+            if experiment.hasCurve {
+                files.append(
+                    ("curve.csv", CurvePoint.csv(CurvePoint.groups(experiment, table.trials))))
+            }
             files += [
                 ("summary.txt", summary.text),
                 ("figure.svg", Figure.svg(experiment, table.trials, timelines)),

@@ -52,8 +52,27 @@ package enum System {
             let count = fread(&chunk, 1, chunk.count, file)
             guard count > 0 else { break }
             bytes += chunk[..<count]
+            guard bytes.count <= fileBytesMax else {
+                errno = EFBIG
+                return nil
+            }
         }
-        return ferror(file) == 0 ? String(decoding: bytes, as: UTF8.self) : nil
+        return ferror(file) == 0 ? text(of: bytes) : nil
+    }
+
+    private static let fileBytesMax = 1 << 30
+
+    /// Decodes UTF-8, or the UTF-16 that Windows programs save, without the byte order mark.
+    static func text(of bytes: [UInt8]) -> String {
+        guard bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) else {
+            let start = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0
+            return String(decoding: bytes[start...], as: UTF8.self)
+        }
+        let high = bytes[0] == 0xFF ? 1 : 0
+        let units = stride(from: 2, to: bytes.count - 1, by: 2).map {
+            UInt16(bytes[$0 + high]) << 8 | UInt16(bytes[$0 + 1 - high])
+        }
+        return String(decoding: units, as: UTF16.self)
     }
 
     /// Writes a file.

@@ -15,6 +15,11 @@ enum CoreEvent {
     case written(Int, run: Int)
     /// A fault begins, or the next part of it.
     case fault(FaultStep)
+    /// A process stalls, and continues.
+    case stall(Int)
+    case stallEnded(Int)
+    /// A member learns how long a probe took; nil if it was lost.
+    case roundTrip(at: Int, to: Int, microseconds: Int?)
     /// A client begins its next request.
     case ask(client: Int)
     /// A client tries again, if it still waits for that try.

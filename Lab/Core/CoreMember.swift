@@ -52,6 +52,7 @@ struct CoreMember {
         result.electionJitterTicks = max(1, ticks(settings.jitter))
         result.preVote = settings.prevote
         result.checkQuorum = settings.checkquorum
+        result.failureDetector = settings.detector?.make(result, tick: settings.tick)
         return result
     }
 

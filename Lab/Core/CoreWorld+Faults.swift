@@ -7,7 +7,7 @@ extension CoreWorld {
     /// How long the cluster has before the fault: every member has found its leader by then.
     private var warmUp: Int {
         4 * settings.heartbeatSpan.microseconds + 20 * settings.way.most.microseconds
-            + 10 * settings.save.most.microseconds + usualClients
+            + 10 * settings.save.most.microseconds + usualClients + settings.warmup.microseconds
     }
 
     /// Clients show what is usual before it changes.
@@ -55,6 +55,7 @@ extension CoreWorld {
 
     /// Waits until the cluster is as the fault wants it, and picks whom it hits.
     private mutating func prepareFault() {
+        endWarmUp()
         guard let leader, members.allSatisfy({ $0.node.leader == members[leader].node.id }) else {
             agenda.add(at: now + settings.heartbeatSpan.microseconds, .fault(.begin))
             return

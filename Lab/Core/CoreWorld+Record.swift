@@ -20,6 +20,11 @@ struct CoreRecord {
         var place: Int
     }
 
+    /// The term of the first leader, and the heartbeats so far.
+    var firstTerm: Term?
+    var heartbeats = 0
+    /// What happened before the fault was due.
+    var warmUp: (terms: Int, heartbeats: Int)?
     var fault: Moment?
     var noticed: Int?
     var led: Int?
@@ -45,6 +50,7 @@ extension CoreWorld {
         if node.role != role {
             picture?.note(at: now, place, "\(node.role), term \(node.term.rawValue)")
         }
+        if record.firstTerm == nil, node.role == .leader { record.firstTerm = node.term }
         guard let fault = record.fault else { return }
         if now < fault.time {
             let isHeartbeat = effects.sendNow.contains {
@@ -72,9 +78,20 @@ extension CoreWorld {
         }
     }
 
+    /// Notes what the warm-up has seen, when the fault is first due.
+    mutating func endWarmUp() {
+        guard record.warmUp == nil else { return }
+        let term = members.map { $0.node.term.rawValue }.max() ?? 0
+        record.warmUp = (Int(term - (record.firstTerm?.rawValue ?? 0)), record.heartbeats)
+    }
+
     /// Makes the row.
     mutating func finish() -> (trial: Trial, timeline: Timeline?, picture: TrialPicture?) {
         var trial = Trial(seed: seed)
+        if settings.warmup > .zero {
+            trial[.spurious] = record.warmUp?.terms
+            trial[.heartbeats] = record.warmUp?.heartbeats
+        }
         guard let fault = record.fault, fault.time <= now else {
             return (trial, record.timeline, picture)
         }

@@ -18,9 +18,12 @@ package struct CoreWorld {
     /// When the last message on a way arrives: none overtakes another.
     private var arrivals: [[Int]]
     /// Chance of the network, of the disks, and of all else: one more draw in one disturbs no other.
-    private var networkDice: SeededGenerator
+    var networkDice: SeededGenerator
     private var diskDice: SeededGenerator
     var faultDice: SeededGenerator
+    var stallDice: SeededGenerator
+    /// Nil if links have nothing but their latency.
+    var network: NetworkModel?
     /// What each write to a disk takes longer.
     var diskDelays: [Int]
     /// The last entry that a follower is sent before the fault, if their logs are to differ.
@@ -45,6 +48,10 @@ package struct CoreWorld {
         faultDice = SeededGenerator(seed: root.next())
         let places = 0..<settings.members
         members = places.map { CoreMember($0, settings, &root) }
+        stallDice = SeededGenerator(seed: root.next())
+        if settings.conditions.affectsNetwork {
+            network = NetworkModel(settings.conditions, seed: root.next())
+        }
         reaches = places.map { _ in places.map { _ in true } }
         arrivals = places.map { _ in places.map { _ in 0 } }
         diskDelays = places.map { _ in 0 }
@@ -55,7 +62,10 @@ package struct CoreWorld {
 
     /// Runs the trial to its end.
     package mutating func run() -> (trial: Trial, timeline: Timeline?, picture: TrialPicture?) {
-        for place in members.indices { schedule(place) }
+        for place in members.indices {
+            schedule(place)
+            scheduleStall(place)
+        }
         // Any member may be the first to lead; the others follow before anything is measured.
         hear(Int(faultDice.next(below: UInt64(members.count))), .campaign)
         agenda.add(at: faultTime(), .fault(.begin))
@@ -93,6 +103,10 @@ package struct CoreWorld {
             hear(place, .saved(number))
             write(place)
         case .fault(let step): go(step)
+        case .stall(let place): beginStall(place)
+        case .stallEnded(let place): endStall(place)
+        case .roundTrip(let place, let other, let time):
+            noteRoundTrip(at: place, to: other, microseconds: time)
         case .ask(let client): ask(client)
         case .retry(let client, let number): if waits(client, number) { ask(client) }
         case .forwarded(let client, let number, let place):
@@ -129,11 +143,11 @@ package struct CoreWorld {
         schedule(place)
     }
 
-    private mutating func pass(_ place: Int) {
+    mutating func pass(_ place: Int) {
         while members[place].pass(now: now) { step(place, .tick) }
     }
 
-    private mutating func schedule(_ place: Int) {
+    mutating func schedule(_ place: Int) {
         let due = members[place].due
         guard due < members[place].wakeAt else { return }
         members[place].wakeAt = due
@@ -169,14 +183,27 @@ package struct CoreWorld {
         {
             return
         }
-        let time = arrival(from: from, to: to)
+        if case .heartbeat = message.body {
+            record.heartbeats += 1
+            if settings.detector?.usesRoundTrips == true { probe(from: from, to: to) }
+        }
+        guard let delay = network == nil ? 0 : network?.delay(from: from, to: to, now: now) else {
+            picture?.sent(message, at: now, arrives: nil)
+            return
+        }
+        let time = arrival(from: from, to: to, delay: delay)
         picture?.sent(message, at: now, arrives: reaches[from][to] ? time : nil)
         if reaches[from][to] { agenda.add(at: time, .message(message)) }
     }
 
-    /// When something that leaves now comes.
+    /// When something that leaves now, and cannot be lost, comes.
     mutating func arrival(from: Int, to: Int) -> Int {
-        let time = max(arrivals[from][to], now + settings.way.draw(&networkDice))
+        let delay = network?.delay(from: from, to: to, now: now, isReliable: true)
+        return arrival(from: from, to: to, delay: delay ?? 0)
+    }
+
+    private mutating func arrival(from: Int, to: Int, delay: Int) -> Int {
+        let time = max(arrivals[from][to], now + settings.way.draw(&networkDice) + delay)
         arrivals[from][to] = time
         return time
     }

@@ -18,6 +18,32 @@ package struct Experiment: Sendable {
     /// How long a slice of the timeline is; nil if none is wanted.
     package var slice: Span?
 
+    /// Whether failover time is plotted against false elections.
+    package var hasCurve = false
+
+    /// The columns of trials.csv.
+    var columns: [Column] {
+        let hasWarmup = series.contains { $0.settings.warmup > .zero }
+        return Column.allCases.filter { hasWarmup || ($0 != .spurious && $0 != .heartbeats) }
+    }
+
+    /// Finds the detectors and reads the traces that the series name.
+    ///
+    /// - Parameter readTrace: is called once for each file.
+    mutating func resolve(
+        detectors: [String: DetectorFactory] = [:],
+        readTrace: (_ path: String) throws(LabError) -> LatencyTrace
+    ) throws(LabError) {
+        var traces: [String: LatencyTrace] = [:]
+        for place in series.indices {
+            let settings = series[place].settings
+            try series[place].settings.detector?.resolve(among: detectors, settings)
+            guard let path = settings.conditions.tracePath else { continue }
+            if traces[path] == nil { traces[path] = try readTrace(path) }
+            series[place].settings.conditions.trace = traces[path]
+        }
+    }
+
     /// The series that have all these labels.
     package func series(with labels: [Label]) -> [Int] {
         let wanted = Set(labels.map(\.canonical))

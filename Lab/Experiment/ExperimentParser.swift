@@ -72,6 +72,9 @@ package struct ExperimentParser {
                 }
                 experiment.shown.append(column)
             }
+        case "curve":
+            guard rest.isEmpty else { throw LabError("\"curve\" takes no value") }
+            experiment.hasCurve = true
         case "timeline":
             guard rest.count == 1 else {
                 throw LabError("\"timeline\" takes one interval, such as 20ms")
@@ -187,7 +190,13 @@ package struct ExperimentParser {
                 throw LabError("\(file): no series matches \"as \(labels)\"")
             }
         }
-        if experiment.shown.isEmpty { experiment.shown = shownByDefault }
+        if experiment.hasCurve {
+            guard experiment.sweeps.contains("detector"),
+                series.allSatisfy({ $0.settings.warmup > .zero })
+            else { throw LabError("\(file): \"curve\" needs \"sweep detector\" and a \"warmup\"") }
+        } else if experiment.shown.isEmpty {
+            experiment.shown = shownByDefault
+        }
         return experiment
     }
 

@@ -31,6 +31,12 @@ package struct Settings: Sendable, Equatable {
     package var jitter = Span.milliseconds(1000)
     /// How long a leader, or its quorum, is silent before it is suspected; nil to wait for the timeout.
     package var suspicion: Span?
+    /// A failure detector that replaces those rules.
+    package var detector: DetectorChoice?
+    /// How the network and the processes misbehave throughout.
+    package var conditions = Conditions()
+    /// How long the cluster runs before the fault, beyond what it needs to settle; its elections are false ones.
+    package var warmup = Span.zero
     /// Members ask whether they could win before they campaign.
     package var prevote = true
     /// A leader that hears from no quorum steps down.
@@ -83,11 +89,13 @@ package struct Settings: Sendable, Equatable {
     }
 
     /// The words that set something, in the order in which errors list them.
-    package static let names = [
-        "world", "members", "latency", "fsync", "tick", "heartbeat", "timeout", "detection",
-        "prevote",
-        "checkquorum", "logs", "fault", "clients", "reads", "pace", "length",
-    ]
+    package static let names =
+        [
+            "world", "members", "latency", "fsync", "tick", "heartbeat", "timeout", "detection",
+            "prevote",
+            "checkquorum", "logs", "fault", "clients", "reads", "pace", "length", "detector",
+            "warmup",
+        ] + Conditions.names
 
     /// Sets what a line names.
     package mutating func set(_ name: Substring, _ words: [Substring]) throws(LabError) {
@@ -95,6 +103,7 @@ package struct Settings: Sendable, Equatable {
         case "latency": way = try Spread(words)
         case "fsync": save = try Spread(words)
         case "fault": fault = try Fault(words)
+        case _ where Conditions.names.contains(String(name)): try conditions.set(name, words)
         default:
             guard words.count == 1, let word = words.first else {
                 throw LabError("\"\(name)\" takes one value")
@@ -120,6 +129,8 @@ package struct Settings: Sendable, Equatable {
         case "clients": clients = try Self.count(word, 0...100)
         case "reads":
             readsByLease = try Self.choice(word, of: [("quorum", false), ("lease", true)])
+        case "detector": detector = try DetectorChoice(word)
+        case "warmup": warmup = try Span(word)
         case "pace": pace = try Span(word)
         case "length": length = try Span(word)
         default:
@@ -180,6 +191,17 @@ package struct Settings: Sendable, Equatable {
                     "\"detection\" must be over two heartbeats and at most the timeout, with prevote and checkquorum on"
                 )
             }
+        }
+        guard detector == nil || suspicion == nil else {
+            throw LabError("\"detector\" replaces \"detection\"; set only one of them")
+        }
+        guard
+            world != .processes
+                || (detector == nil && conditions == Conditions() && warmup == .zero)
+        else {
+            throw LabError(
+                "world processes supports none of detector, warmup, "
+                    + Conditions.names.joined(separator: ", "))
         }
         guard fault.kind != .replace || world == .server && members > 2 else {
             throw LabError(

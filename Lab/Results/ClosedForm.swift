@@ -24,7 +24,7 @@ package struct ClosedForm: Sendable {
         let isHinted = settings.fault.kind == .kill && settings.prevote
         guard isGone, !isHinted, settings.fault.target == .leader, settings.fault.lasts == nil,
             !settings.logsDiffer, settings.suspicion == nil, settings.members > 2,
-            settings.jitter > .zero
+            settings.jitter > .zero, settings.detector == nil, settings.conditions == Conditions()
         else { return nil }
         let followers = settings.members - 1
         let votes = settings.members / 2

@@ -41,6 +41,10 @@ package enum Column: String, Sendable, CaseIterable {
     case candidacies
     /// Terms of these that nobody came to lead.
     case splits
+    /// Terms begun during the warm-up, when the leader was alive.
+    case spurious
+    /// Heartbeats sent during the warm-up.
+    case heartbeats
 
     /// What a column counts in.
     package enum Unit: Sendable {
@@ -75,7 +79,7 @@ package enum Column: String, Sendable, CaseIterable {
     package var unit: Unit {
         switch self {
         case .unwritable: .share
-        case .terms, .candidacies, .splits: .count
+        case .terms, .candidacies, .splits, .spurious, .heartbeats: .count
         default: .time
         }
     }

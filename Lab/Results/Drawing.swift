@@ -164,7 +164,8 @@ struct Panel {
         value == value.rounded()
             ? String(Int(value))
             : Decimal.text(
-                thousandths: Int((value * 1000).rounded()), digits: abs(value) < 0.1 ? 2 : 1)
+                thousandths: Int((value * 1000).rounded()),
+                digits: Int((value * 100).rounded()) % 10 == 0 && abs(value) >= 0.1 ? 1 : 2)
     }
 
     func line(
@@ -172,6 +173,13 @@ struct Panel {
         isDashed: Bool = false
     ) {
         drawing.line(points.map(point), colour, dash: isDashed ? "5 4" : "")
+    }
+
+    func bar(
+        _ drawing: inout Drawing, _ start: (Double, Double), _ end: (Double, Double),
+        _ colour: String
+    ) {
+        drawing.line([point(start), point(end)], colour, width: 0.6)
     }
 
     func cross(_ drawing: inout Drawing, _ value: (Double, Double), _ colour: String) {

@@ -38,6 +38,9 @@ package struct Figure {
         for column in experiment.shown {
             if places.count <= Self.curvesMax { drawCurves(column) } else { drawRows(column) }
         }
+        for group in CurvePoint.groups(experiment, trials) {
+            drawing.addCurves(group, colours: Self.colours)
+        }
         if places.contains(where: { timelines[$0] != nil }) { drawTimeline() }
     }
 

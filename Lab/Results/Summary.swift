@@ -18,6 +18,9 @@ package struct Summary: Sendable {
         self.experiment = experiment
         self.trials = trials
         for column in experiment.shown { add(column) }
+        for group in CurvePoint.groups(experiment, trials) {
+            text += Self.table(CurvePoint.rows(group)) + "\n"
+        }
         addOutcomes()
         addExpectations()
     }

@@ -4,6 +4,7 @@
 /// All trials of an experiment, by series.
 package struct TrialTable: Sendable {
     private let experiment: Experiment
+    private let columns: [Column]
     /// Which program ran them: the commit of its sources.
     private let commit: String
     /// The trials of each series, in the order in which they came.
@@ -13,6 +14,7 @@ package struct TrialTable: Sendable {
     package init(_ experiment: Experiment, commit: String) {
         self.experiment = experiment
         self.commit = commit
+        columns = experiment.columns
         trials = experiment.series.map { _ in [] }
     }
 
@@ -22,7 +24,7 @@ package struct TrialTable: Sendable {
     /// The first line.
     package var header: String {
         (["experiment", "world", "commit"] + ownSweeps.map(\.name) + ["seed", "fault", "outcome"]
-            + Column.allCases.map(\.rawValue)).joined(separator: ",")
+            + columns.map(\.rawValue)).joined(separator: ",")
     }
 
     /// World and fault have a column of their own, swept or not.
@@ -38,7 +40,7 @@ package struct TrialTable: Sendable {
         var cells = [experiment.name, one.settings.world.rawValue, commit]
         cells += ownSweeps.map { one.labels[$0.place].value }
         cells += [String(trial.seed), one.settings.fault.text, trial.outcome.rawValue]
-        cells += Column.allCases.map { column in
+        cells += columns.map { column in
             trial[column].map { column.unit.text($0) } ?? ""
         }
         return cells.joined(separator: ",")

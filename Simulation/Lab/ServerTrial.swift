@@ -15,6 +15,9 @@ package final class ServerTrial {
     var log = ClientLog()
     var clients: [LabClient] = []
     var lease: Int64 = 0
+    var stallDice: SeededGenerator
+    /// Heartbeats since the conditions began.
+    var heartbeats = 0
     /// The member that a client watches on.
     var watched: Int?
     var isWatchTold = false
@@ -59,7 +62,12 @@ package final class ServerTrial {
         setup.heartbeatMilliseconds = UInt64(settings.heartbeatSpan.microseconds / 1000)
         setup.preVote = settings.prevote
         setup.hasEvenDisks = true
-        setup.fastFailover = settings.suspicion != nil
+        setup.fastFailover = settings.suspicion != nil || settings.detector != nil
+        if let detector = settings.detector {
+            let tick = max(1, Int(setup.heartbeatMilliseconds) / ReplicaSettings.ticksPerHeartbeat)
+            setup.makeDetector = { detector.make($0, tick: .milliseconds(tick)) }
+        }
+        stallDice = SeededGenerator(seed: ~seed)
         setup.network.delayMicroseconds = 0
         setup.disk.syncMicroseconds = UInt64(settings.save.mean.microseconds)
         // Little is written, and nothing of it needs to be in the file.
@@ -87,9 +95,12 @@ package final class ServerTrial {
         world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in isLed }
         guard isLed else { return (trial, timeline) }
         beginClients()
+        beginConditions()
+        warmUp(&trial)
         let heartbeat = UInt64(settings.heartbeatSpan.microseconds)
         let usual = UInt64(settings.pace.microseconds) * 20 + 4 * heartbeat
         wait(usual + world.faultDice.within(0...heartbeat))
+        world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in isLed }
         guard let leader = world.clients.operators.leader, let core = leader.process?.replica.node
         else { return (trial, timeline) }
         let others = world.faultDice.reordered(world.nodes.filter { $0 !== leader })
@@ -104,6 +115,16 @@ package final class ServerTrial {
             writers: 0..<clientCount, timeline: &timeline)
         trial.outcome = outcome(fault)
         return (trial, timeline)
+    }
+
+    /// Counts the elections and heartbeats of the time without a fault.
+    private func warmUp(_ trial: inout Trial) {
+        guard settings.warmup > .zero else { return }
+        func term() -> UInt64 { world.nodes.compactMap { $0.process?.status.term }.max() ?? 0 }
+        let first = term()
+        world.run(until: world.now.after(microseconds: UInt64(settings.warmup.microseconds)))
+        trial[.spurious] = Int(term() - first)
+        trial[.heartbeats] = heartbeats
     }
 
     /// Whether all members follow one leader.

@@ -2,6 +2,7 @@
 // Belongs here: links, delivery. Elsewhere: +Links (dialling, breaking), +Faults (ways), +Trace (lines). Never here:
 // when faults happen (Faults/). Everything passes the production codec, as on real connections.
 
+import Lab
 import Raft
 import Storage
 
@@ -39,6 +40,9 @@ final class Network {
     var delays = [UInt64](repeating: 0, count: 64 * 64)
     /// Kinds of messages that don't get through, by way.
     var filters = [[MessageFilter]](repeating: [], count: 64 * 64)
+    /// The lab's delays and losses, and what it does beside each heartbeat.
+    var model: NetworkModel?
+    var onHeartbeat: ((_ from: Int, _ to: Int) -> Void)?
 
     init(world: World, settings: NetworkSettings, dice: RandomStream) {
         self.world = world
@@ -76,6 +80,7 @@ final class Network {
         let world = world
         let from = process.node.place
         guard let to = world.place(of: message.to.rawValue) else { return }
+        if let onHeartbeat, case .heartbeat = message.body { onHeartbeat(from, to) }
         let link = link(from, to, .log)
         guard link.isUp else { return noteUnsent(message, .lost, from, to, "no connection") }
         guard link.underWay < settings.capacity else {
@@ -146,7 +151,16 @@ final class Network {
             noteFate(of: packet, .lost, from, to)
             return breakLink(link)
         }
-        let arrival = arrival(of: packet, on: link, isThere, latency(from: from, to: to))
+        var latency = latency(from: from, to: to)
+        if model != nil {
+            let now = Int(world.now.microseconds)
+            guard
+                let delay = model?.delay(
+                    from: from, to: to, now: now, isReliable: link.channel != .log)
+            else { return noteFate(of: packet, .lost, from, to) }
+            latency += UInt64(delay)
+        }
+        let arrival = arrival(of: packet, on: link, isThere, latency)
         link.underWay += 1
         world.trace.mix(packet.bytes)
         world.schedule(

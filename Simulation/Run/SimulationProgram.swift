@@ -3,7 +3,7 @@
 // System.swift (files, the wall clock). Never here: the world (library Simulation).
 
 import Glibc
-import Lab
+public import Lab
 public import Simulation
 
 /// A program that runs seeds and says what came out.
@@ -27,6 +27,14 @@ public enum SimulationProgram {
             System.complain("\(name): \(error)")
             exit(2)
         }
+    }
+
+    /// Runs the failover lab's experiment that the command line names, also in world `server`, and ends the process.
+    ///
+    /// - Parameter detectors: additional values for the setting `detector`, by name.
+    public static func runLab(detectors: [String: DetectorFactory]) -> Never {
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        exit(LabCommand.run(arguments, server: ServerTrial.run, detectors: detectors))
     }
 
     private static func perform(

@@ -15,7 +15,9 @@ import Testing
         let files = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
         return try files.map { file in
             let text = try String(contentsOf: folder.appending(path: file), encoding: .utf8)
-            return try ExperimentParser.parse(text, file: file)
+            var experiment = try ExperimentParser.parse(text, file: file)
+            try experiment.resolve { (path) throws(LabError) in throw LabError(path) }
+            return experiment
         }
     }
 
@@ -37,6 +39,7 @@ import Testing
             for series in experiment.series.prefix(2) where series.settings.world == .core {
                 var settings = series.settings
                 settings.length = min(settings.length, .seconds(3))
+                settings.warmup = min(settings.warmup, .seconds(3))
                 settings.pace = max(settings.pace, .milliseconds(50))
                 let trials = (0..<2).map { _ in
                     var world = CoreWorld(settings, seed: 9)

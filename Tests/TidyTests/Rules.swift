@@ -20,7 +20,8 @@ enum Rules {
         "Simulation/World", "Simulation/Disk", "Simulation/Network",
         "Simulation/Node", "Simulation/Clients", "Simulation/Faults", "Simulation/Scenario",
         "Simulation/Report", "Simulation/History", "Simulation/Checkers", "Simulation/Responses",
-        "Simulation/Figures", "Lab/Core", "Lab/Experiment", "Lab/Results",
+        "Simulation/Figures", "Lab/Core", "Lab/Experiment", "Lab/Results", "Lab/Conditions",
+        "Lab/Detectors",
     ]
 
     /// Draws marks for a log that lies apart from its data directory, as no simulated one does.

@@ -1,0 +1,122 @@
+// Conditions.swift: how the network and the processes misbehave throughout a trial, and the words that set it.
+// Belongs here: the settings. Never here: drawing from them (NetworkModel.swift), the one fault (Fault.swift).
+
+package import Raft
+
+/// The disturbances of a series; the default has none.
+package struct Conditions: Sendable, Equatable {
+    /// Pauses of each process, at the times of a Poisson process and with log-normal lengths.
+    package struct Stalls: Sendable, Equatable {
+        let median: Span
+        let sigma: Double
+        let every: Span
+
+        /// Draws the time until the next one, in microseconds.
+        package func interval(_ dice: inout SeededGenerator) -> Int {
+            Conditions.microseconds(Double(every.microseconds) * dice.exponential())
+        }
+
+        /// Draws the length of one, in microseconds.
+        package func length(_ dice: inout SeededGenerator) -> Int {
+            Conditions.microseconds(Double(median.microseconds) * dice.logNormal(sigma: sigma))
+        }
+    }
+
+    /// A Pareto-distributed delay of each message.
+    struct Tail: Equatable {
+        let scale: Span
+        let alpha: Double
+    }
+
+    /// Lost messages: independent ones, or all during outages of a mean length.
+    struct Loss: Equatable {
+        let share: Double
+        let burst: Span?
+    }
+
+    /// A delay that rises from zero and falls again, in each period.
+    struct Ramp: Equatable {
+        let height: Span
+        let period: Span
+    }
+
+    var tail: Tail?
+    var loss: Loss?
+    var ramp: Ramp?
+    /// The first retransmission timeout; nil if lost messages stay lost.
+    var retransmit: Span?
+    /// The file of a recorded trace, as the experiment names it, and its content once it is read.
+    var tracePath: String?
+    var trace: LatencyTrace?
+    /// Pauses of processes.
+    package var stalls: Stalls?
+
+    /// The settings that this type reads.
+    static let names = ["tail", "loss", "retransmit", "ramp", "stalls", "trace"]
+
+    /// Whether messages are delayed or lost.
+    package var affectsNetwork: Bool { tail != nil || loss != nil || ramp != nil || trace != nil }
+
+    /// A drawn time as a whole number, from a microsecond to a day.
+    static func microseconds(_ value: Double) -> Int { Int(min(max(value, 1), 86_400e6)) }
+
+    /// Sets what a line names; `off` clears it.
+    mutating func set(_ name: Substring, _ words: [Substring]) throws(LabError) {
+        guard let first = words.first else { throw LabError("\"\(name)\" needs a value, or off") }
+        let isOff = words == ["off"]
+        switch name {
+        case "trace":
+            tracePath = isOff ? nil : words.joined(separator: " ").filter { $0 != "\"" }
+        case "retransmit":
+            _ = try Self.options(of: name, words, [])
+            retransmit = isOff ? nil : try Self.positive(first)
+        case "tail":
+            let alpha = try Self.options(of: name, words, ["alpha"])[0] ?? "1.5"
+            tail = isOff ? nil : Tail(scale: try Span(first), alpha: try Self.number(alpha))
+        case "ramp":
+            let period = try Self.options(of: name, words, ["period"])[0] ?? "1m"
+            ramp = isOff ? nil : Ramp(height: try Span(first), period: try Self.positive(period))
+        case "stalls":
+            let options = try Self.options(of: name, words, ["every", "sigma"])
+            guard !isOff else { return stalls = nil }
+            stalls = Stalls(
+                median: try Self.positive(first), sigma: try Self.number(options[1] ?? "1"),
+                every: try Self.positive(options[0] ?? "1m"))
+        default:
+            let burst = try Self.options(of: name, words, ["burst"])[0]
+            guard !isOff else { return loss = nil }
+            let percent = try Percent.read(first)
+            guard percent < 100 else { throw LabError("\"loss\" must be below 100%") }
+            loss = Loss(share: percent / 100, burst: try burst.map(Self.positive))
+        }
+    }
+
+    /// The values of the `name=value` words after the first word, in the order of their names.
+    private static func options(
+        of setting: Substring, _ words: [Substring], _ names: [Substring]
+    ) throws(LabError) -> [Substring?] {
+        var values: [Substring?] = names.map { _ in nil }
+        for word in words.dropFirst() {
+            let parts = word.split(separator: "=")
+            guard parts.count == 2, let place = names.firstIndex(of: parts[0]) else {
+                let known = names.map { " and \($0)=" }.joined()
+                throw LabError("unexpected \"\(word)\": \"\(setting)\" takes one value\(known)")
+            }
+            values[place] = parts[1]
+        }
+        return values
+    }
+
+    private static func positive(_ word: Substring) throws(LabError) -> Span {
+        let span = try Span(word)
+        guard span >= .milliseconds(1) else { throw LabError("\"\(word)\" must be at least 1ms") }
+        return span
+    }
+
+    private static func number(_ word: Substring) throws(LabError) -> Double {
+        guard let number = Double(String(word)), (0.01...100).contains(number) else {
+            throw LabError("\"\(word)\" is not a number from 0.01 to 100")
+        }
+        return number
+    }
+}

@@ -1,0 +1,57 @@
+// LatencyTrace.swift: recorded latencies and losses of a link, from a CSV file.
+// Belongs here: the columns, their units, and the replay. Never here: the syntax of CSV (Spreadsheet.swift).
+// Source: Documentation/Lab.md, "Recorded traces".
+
+/// A recording that repeats; each sample holds until the next.
+struct LatencyTrace: Sendable, Equatable {
+    /// Microseconds since the first sample, ascending.
+    private(set) var times: [Int] = []
+    /// One-way latencies in microseconds; nil where messages were lost.
+    private(set) var latencies: [Int?] = []
+    /// Microseconds after which it repeats.
+    private(set) var length = 0
+
+    /// The one-way latency at a time; nil if messages are lost then.
+    func latency(at time: Int) -> Int? {
+        let time = time % length
+        var (low, high) = (0, times.count)
+        while high - low > 1 {
+            let middle = (low + high) / 2
+            if times[middle] <= time { low = middle } else { high = middle }
+        }
+        return latencies[low]
+    }
+
+    /// Describes what was read, so that a misread unit shows.
+    var summary: String {
+        let known = latencies.compactMap { $0 }.sorted()
+        func text(_ value: Int) -> String { Decimal.text(thousandths: value) }
+        return
+            "\(times.count) samples over \(text(length / 1000)) s, \(times.count - known.count) lost, "
+            + "one-way latency: median \(text(known[known.count / 2])) ms, maximum \(text(known[known.count - 1])) ms"
+    }
+
+    /// Reads a file's text; errors name its line.
+    init(_ text: String, file: String) throws(LabError) {
+        guard let columns = TraceColumns(in: text) else {
+            throw LabError(
+                "\(file): no header line names a time column and a column called rtt or latency, "
+                    + "as in \"time_s,rtt_ms\"")
+        }
+        var samples = try columns.samples(in: text, file: file)
+        samples.sort { $0.time < $1.time }
+        guard let first = samples.first?.time, let last = samples.last?.time, last - first >= 1,
+            samples.contains(where: { $0.latency != nil })
+        else {
+            throw LabError("\(file): a trace needs rows at two different times, and one latency")
+        }
+        guard last - first < 366 * 86_400e6 else {
+            throw LabError(
+                "\(file): the trace spans more than a year; name the unit of time, as in time_ms")
+        }
+        times = samples.map { Int(($0.time - first).rounded()) }
+        latencies = samples.map(\.latency)
+        let span = times[times.count - 1]
+        length = span + max(1, span / (times.count - 1))
+    }
+}

@@ -1,0 +1,100 @@
+// NetworkModel.swift: what the conditions of a series do to each message, in any world.
+// Belongs here: delays and losses. Never here: the base latency and the order of messages (the worlds).
+
+import Raft
+
+/// The state of the links during one trial; both directions of a link share their outages and their trace.
+package struct NetworkModel {
+    private struct Link {
+        /// Where in the trace this link begins.
+        var traceOffset: Int
+        /// Outages that are not over, in order; they are drawn when a message needs them.
+        var outages: [Range<Int>] = []
+        var drawnUntil = 0
+    }
+
+    private let conditions: Conditions
+    private var dice: SeededGenerator
+    private var links: [Link] = []
+    private let rampOffset: Int
+
+    /// A replaced member has a new number, so there may be more of these than members.
+    private static let machinesMax = 16
+    /// The maximum delay from the tail, and from retransmissions.
+    private static let delayMax = 60_000_000
+    /// What TCP waits at first, for messages that cannot be lost.
+    private static let usualRetransmit = Span.milliseconds(200)
+
+    /// Starts each link at a random point of the ramp and the trace.
+    package init(_ conditions: Conditions, seed: UInt64) {
+        self.conditions = conditions
+        dice = SeededGenerator(seed: seed)
+        rampOffset = Int(dice.next(below: UInt64(conditions.ramp?.period.microseconds ?? 1)))
+        for _ in 0..<Self.machinesMax * Self.machinesMax {
+            let offset = dice.next(below: UInt64(conditions.trace?.length ?? 1))
+            links.append(Link(traceOffset: Int(offset)))
+        }
+    }
+
+    /// The microseconds that a message takes beyond the base latency; nil if it is lost.
+    ///
+    /// - Parameters:
+    ///   - now: when it is sent; never earlier than for the previous message.
+    ///   - isReliable: whether it is retransmitted even if the conditions drop messages.
+    package mutating func delay(from: Int, to: Int, now: Int, isReliable: Bool = false) -> Int? {
+        let link = min(from, to) * Self.machinesMax + max(from, to)
+        links[link].outages.removeAll { $0.upperBound <= now }
+        var timeout = (conditions.retransmit ?? Self.usualRetransmit).microseconds
+        var waited = 0
+        while waited < Self.delayMax {
+            if let delay = attempt(on: link, at: now + waited) { return waited + delay }
+            guard isReliable || conditions.retransmit != nil else { return nil }
+            waited += timeout
+            timeout *= 2
+        }
+        return waited
+    }
+
+    /// The microseconds that a probe and its response take beyond the base latency; nil if one is lost.
+    package mutating func roundTrip(from: Int, to: Int, now: Int) -> Int? {
+        guard let there = delay(from: from, to: to, now: now),
+            let back = delay(from: to, to: from, now: now)
+        else { return nil }
+        return there + back
+    }
+
+    private mutating func attempt(on link: Int, at time: Int) -> Int? {
+        guard !isLost(on: link, at: time) else { return nil }
+        var delay = 0
+        if let trace = conditions.trace {
+            guard let recorded = trace.latency(at: time + links[link].traceOffset) else {
+                return nil
+            }
+            delay += recorded
+        }
+        if let ramp = conditions.ramp {
+            let period = ramp.period.microseconds
+            let phase = Double((time + rampOffset) % period) / Double(period)
+            delay += Int(Double(ramp.height.microseconds) * 2 * min(phase, 1 - phase))
+        }
+        if let tail = conditions.tail {
+            let drawn = Double(tail.scale.microseconds) * min(dice.pareto(alpha: tail.alpha), 1e9)
+            delay += min(Conditions.microseconds(drawn), Self.delayMax)
+        }
+        return delay
+    }
+
+    /// With bursts this is Gilbert's model: a link alternates between working and outages, for exponential times.
+    private mutating func isLost(on link: Int, at time: Int) -> Bool {
+        guard let loss = conditions.loss, loss.share > 0 else { return false }
+        guard let burst = loss.burst else { return dice.unit() <= loss.share }
+        let outage = Double(burst.microseconds)
+        while links[link].drawnUntil <= time {
+            let working = outage * (1 - loss.share) / loss.share * dice.exponential()
+            let start = links[link].drawnUntil + Conditions.microseconds(working)
+            links[link].drawnUntil = start + Conditions.microseconds(outage * dice.exponential())
+            links[link].outages.append(start..<links[link].drawnUntil)
+        }
+        return links[link].outages.contains { $0.contains(time) }
+    }
+}

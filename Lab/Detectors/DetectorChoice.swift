@@ -1,0 +1,132 @@
+// DetectorChoice.swift: the failure detector of a series, by name, and how each member's instance is made.
+// Belongs here: the names and their parameters. Never here: a detector's rule.
+
+public import Raft
+
+/// What the lab gives a failure detector when a member starts.
+public struct DetectorSetup: Sendable {
+    /// The member's ID and seed, and the experiment's `timeout` and `heartbeat` in ticks.
+    public let configuration: Configuration
+    /// The length of a tick.
+    public let tickMilliseconds: Double
+    /// The value after the colon in `detector NAME:VALUE`; a duration is converted to ticks.
+    public let parameter: Double?
+}
+
+/// Makes one member's failure detector.
+public typealias DetectorFactory = @Sendable (DetectorSetup) -> any FailureDetector
+
+/// The value of the setting `detector`.
+package struct DetectorChoice: Sendable, Equatable {
+    private enum Parameter: Equatable {
+        case number(Double)
+        case duration(Span)
+    }
+
+    /// The name without the parameter.
+    package let name: String
+    private let parameter: Parameter?
+    private var factory: DetectorFactory?
+    /// Whether the program that runs the lab has defined it.
+    package private(set) var isCustom = false
+
+    private static let builtInNames = ["dynatune", "etcd", "martlet", "phi"]
+
+    /// Reads `phi`, `phi:8` or `etcd:500ms`.
+    init(_ word: Substring) throws(LabError) {
+        let parts = word.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+        name = String(parts[0])
+        guard parts.count == 2 else {
+            parameter = nil
+            return
+        }
+        if let number = Double(String(parts[1])), number.isFinite {
+            parameter = .number(number)
+        } else if parts[1].first?.isNumber == true {
+            parameter = .duration(try Span(parts[1]))
+        } else {
+            throw LabError("\"\(word)\" needs a number or a duration after the colon")
+        }
+    }
+
+    /// Compares what the experiment file says.
+    package static func == (left: Self, right: Self) -> Bool {
+        left.name == right.name && left.parameter == right.parameter
+    }
+
+    /// Whether a world has to measure round-trip times for it.
+    package var usesRoundTrips: Bool { isCustom || name == "dynatune" }
+
+    /// Makes the instance of one member; `resolve` has succeeded before.
+    package func make(_ configuration: Configuration, tick: Span) -> any FailureDetector {
+        guard let factory else { preconditionFailure("detector \(name) was not resolved") }
+        let value: Double? =
+            switch parameter {
+            case .number(let number): number
+            case .duration(let span): Double(span.microseconds) / Double(tick.microseconds)
+            case nil: nil
+            }
+        return factory(
+            DetectorSetup(
+                configuration: configuration, tickMilliseconds: Double(tick.microseconds) / 1000,
+                parameter: value))
+    }
+
+    /// Finds the factory by its name, and checks a built-in detector's parameter.
+    mutating func resolve(
+        among custom: [String: DetectorFactory], _ settings: Settings
+    ) throws(LabError) {
+        isCustom = custom[name] != nil
+        switch name {
+        case _ where isCustom: factory = custom[name]
+        case "etcd":
+            try checkDuration(from: settings.heartbeatSpan, to: nil)
+            factory = Self.etcd
+        case "martlet":
+            try checkDuration(from: settings.heartbeatSpan, to: settings.timeout)
+            guard settings.prevote, settings.checkquorum else {
+                throw LabError("detector martlet needs prevote and checkquorum on")
+            }
+            factory = Self.martlet
+        case "phi":
+            try checkNumber(in: 0.5...100)
+            factory = { PhiAccrualDetector($0.configuration, threshold: $0.parameter ?? 8) }
+        case "dynatune":
+            try checkNumber(in: 0...1000)
+            factory = { DynatuneDetector($0.configuration, safetyFactor: $0.parameter ?? 2) }
+        default:
+            let names = (Self.builtInNames + custom.keys).sorted().joined(separator: ", ")
+            throw LabError("\"\(name)\" is not a detector; this program has \(names)")
+        }
+    }
+
+    private func checkDuration(from minimum: Span, to maximum: Span?) throws(LabError) {
+        guard let parameter else { return }
+        if case .duration(let span) = parameter, span > minimum, span <= maximum ?? span { return }
+        throw LabError(
+            "detector \(name) takes a duration above the heartbeat interval \(minimum)"
+                + (maximum.map { " and at most the timeout \($0)" } ?? ""))
+    }
+
+    private func checkNumber(in range: ClosedRange<Double>) throws(LabError) {
+        guard let parameter else { return }
+        if case .number(let number) = parameter, range.contains(number) { return }
+        throw LabError(
+            "detector \(name) takes a number from \(range.lowerBound) to \(range.upperBound)")
+    }
+
+    private static let etcd: DetectorFactory = { setup in
+        var configuration = setup.configuration
+        if let ticks = setup.parameter.map({ Int($0.rounded()) }) {
+            (configuration.electionTimeoutTicks, configuration.electionJitterTicks) = (ticks, ticks)
+        }
+        return FixedTimeoutDetector(configuration)
+    }
+
+    private static let martlet: DetectorFactory = { setup in
+        FastFailoverDetector(
+            setup.configuration,
+            suspicionTicks: Int((setup.parameter ?? 250 / setup.tickMilliseconds).rounded()),
+            memoryTicks: Int(60_000 / setup.tickMilliseconds))
+    }
+}

@@ -1,0 +1,47 @@
+// PhiAccrualDetector.swift: the phi accrual failure detector, as a Raft election timeout.
+// Belongs here: that rule. Never here: its name in experiments (DetectorChoice.swift).
+// Source: Hayashibara, Défago, Yared and Katayama, "The φ Accrual Failure Detector" (SRDS 2004).
+
+import Glibc
+import Raft
+
+/// Campaigns when the present heartbeat gap has become improbable, by a normal distribution of recent gaps.
+///
+/// The paper's phi is `-log10` of the probability of a longer gap, so a threshold on it is a timeout of the mean plus a
+/// fixed number of standard deviations. The paper has no elections: the jitter of half a timeout is ours.
+struct PhiAccrualDetector: FailureDetector {
+    private let fixed: Timeouts
+    private let deviations: Double
+    private var gaps = SampleWindow(capacity: 1000)
+
+    private static let samplesMin = 10
+    /// Gaps are counted in whole ticks, so equal gaps do not prove a deviation of zero.
+    private static let deviationMin = 1.0
+
+    init(_ configuration: Configuration, threshold: Double) {
+        fixed = Timeouts(configuration)
+        deviations = Self.deviations(forPhi: threshold)
+    }
+
+    /// How many standard deviations above the mean a gap has this phi.
+    static func deviations(forPhi phi: Double) -> Double {
+        var (low, high) = (0.0, 30.0)
+        for _ in 0..<50 {
+            let middle = (low + high) / 2
+            let probability = erfc(middle / 2.0.squareRoot()) / 2
+            if -log10(probability) < phi { low = middle } else { high = middle }
+        }
+        return high
+    }
+
+    mutating func observe(_ event: DetectorEvent) {
+        if case .leaderHeard(let ticks) = event { gaps.add(Double(ticks)) }
+    }
+
+    func timeouts(while situation: Timeouts.Situation) -> Timeouts {
+        guard situation != .leading, gaps.count >= Self.samplesMin else { return fixed }
+        let timeout = gaps.mean + deviations * max(gaps.deviation, Self.deviationMin)
+        let ticks = Int(timeout.rounded(.up))
+        return Timeouts(election: ticks, jitter: ticks / 2, heartbeat: fixed.heartbeat)
+    }
+}

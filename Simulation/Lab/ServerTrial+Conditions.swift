@@ -1,0 +1,64 @@
+// ServerTrial+Conditions.swift: stalls, disturbed links and round-trip probes in a trial of whole members.
+// Belongs here: bringing the lab's conditions about. Never here: their distributions (Lab/Conditions).
+
+import Lab
+import Raft
+
+@testable import Member
+
+extension ServerTrial {
+    /// Lets the conditions of the series act from now on.
+    func beginConditions() {
+        if settings.conditions.affectsNetwork {
+            world.network.model = NetworkModel(settings.conditions, seed: stallDice.next())
+        }
+        world.network.onHeartbeat = { [unowned self] leader, follower in
+            heartbeats += 1
+            if settings.detector?.usesRoundTrips == true { probe(from: leader, to: follower) }
+        }
+        world.nodes.forEach(scheduleStall)
+    }
+
+    private func scheduleStall(_ node: SimulatedNode) {
+        guard let stalls = settings.conditions.stalls else { return }
+        world.schedule(after: UInt64(stalls.interval(&stallDice))) { [self] in
+            let end = world.now.after(microseconds: UInt64(stalls.length(&stallDice)))
+            node.pausedUntil = max(node.pausedUntil, end)
+            world.schedule(at: end) { [self] in
+                world.resume(node)
+                scheduleStall(node)
+            }
+        }
+    }
+
+    /// As in world `core`: the leader learns the time with the response, and the follower after that.
+    private func probe(from leader: Int, to follower: Int) {
+        let network: Network = world.network
+        let base =
+            network.latency(from: leader, to: follower)
+            + network.latency(from: follower, to: leader)
+        let now = Int(world.now.microseconds)
+        let extra =
+            network.model == nil
+            ? 0 : network.model?.roundTrip(from: leader, to: follower, now: now)
+        let isAnswered =
+            network.isOpen(from: leader, to: follower) && network.isOpen(from: follower, to: leader)
+            && world.nodes[follower].isAwake(at: world.now)
+        let time = isAnswered ? extra.map { base + UInt64($0) } : nil
+        tell(leader, of: follower, time, after: time ?? base)
+        guard network.isOpen(from: leader, to: follower) else { return }
+        tell(follower, of: leader, time, after: (time ?? base) * 3 / 2)
+    }
+
+    private func tell(_ place: Int, of other: Int, _ microseconds: UInt64?, after delay: UInt64) {
+        world.schedule(after: delay) { [self] in
+            guard world.nodes[place].isAwake(at: world.now),
+                let process = world.nodes[place].process
+            else { return }
+            let tick = Double(process.settings.tickMilliseconds * 1000)
+            process.replica.node.noteRoundTrip(
+                to: MemberID(world.nodes[other].identity.memberID),
+                ticks: microseconds.map { Double($0) / tick })
+        }
+    }
+}

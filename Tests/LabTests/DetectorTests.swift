@@ -1,0 +1,129 @@
+// DetectorTests.swift: the baseline detectors, the conditions that they run under, and the curve.
+// Belongs here: their numbers. Never here: trace files (LatencyTraceTests.swift).
+
+import Raft
+import Testing
+
+@testable import Lab
+
+@Suite struct DetectorTests {
+    private static var configuration: Configuration {
+        var configuration = Configuration(id: MemberID(1), seed: 1)
+        (configuration.electionTimeoutTicks, configuration.heartbeatTicks) = (1000, 100)
+        return configuration
+    }
+
+    private func experiment(_ text: String, _ detectors: [String: DetectorFactory] = [:]) throws
+        -> Experiment
+    {
+        var experiment = try ExperimentParser.parse(text, file: "test.txt")
+        try experiment.resolve(detectors: detectors) { (path) throws(LabError) in
+            throw LabError(path)
+        }
+        return experiment
+    }
+
+    private func trials(_ experiment: Experiment, count: UInt64) -> [[Trial]] {
+        experiment.series.map { series in
+            (1...count).map { seed in
+                var world = CoreWorld(series.settings, seed: seed)
+                return world.run().trial
+            }
+        }
+    }
+
+    /// The delays of messages that are sent a millisecond apart.
+    private func delays(_ text: String, count: Int = 200_000) throws -> [Int?] {
+        var model = NetworkModel(try experiment(text).series[0].settings.conditions, seed: 1)
+        return (0..<count).map { model.delay(from: 0, to: 1, now: $0 * 1000) }
+    }
+
+    @Test("phi accrual waits for the mean plus the normal quantile of its threshold")
+    func phi() {
+        #expect(abs(PhiAccrualDetector.deviations(forPhi: 1) - 1.2816) < 0.001)
+        var detector = PhiAccrualDetector(Self.configuration, threshold: 3)
+        #expect(detector.timeouts(while: .following).election == 1000)
+        for gap in 0..<20 { detector.observe(.leaderHeard(afterTicks: gap % 2 == 0 ? 90 : 110)) }
+        // 100 + 3.09 * 10
+        #expect(detector.timeouts(while: .following).election == 131)
+    }
+
+    @Test("the tuner follows round trips and losses, and falls back when the leader changes")
+    func dynatune() {
+        var detector = DynatuneDetector(Self.configuration, safetyFactor: 2)
+        for probe in 0..<21 {
+            let ticks: Double? = probe == 0 ? nil : probe % 2 == 0 ? 40 : 60
+            detector.observe(.roundTrip(to: MemberID(2), ticks: ticks))
+        }
+        // 50 + 2 * 10 ticks; at a loss rate of 1 in 21, three heartbeats arrive with 99.9%.
+        #expect(
+            detector.timeouts(while: .following)
+                == Timeouts(election: 71, jitter: 71, heartbeat: 23))
+        #expect(detector.timeouts(while: .leading).election == 1000)
+        detector.observe(.leaderChanged)
+        #expect(detector.timeouts(while: .following) == Timeouts(Self.configuration))
+    }
+
+    @Test(
+        "the named detectors behave as the settings that they stand for",
+        arguments: [("detector martlet", "detection 250ms"), ("detector etcd:1s", "timeout 1s+1s")])
+    func sameAsSettings(named: String, setting: String) throws {
+        let common = "fault power leader\nstalls 100ms every=2s\nwarmup 10s\n"
+        #expect(
+            trials(try experiment(common + named), count: 10)
+                == trials(try experiment(common + setting), count: 10))
+    }
+
+    @Test("a program's own detector runs, and a shorter timeout trades false elections for speed")
+    func curve() throws {
+        let fixed: DetectorFactory = { setup in
+            var configuration = setup.configuration
+            configuration.electionTimeoutTicks = Int(setup.parameter ?? 0)
+            return FixedTimeoutDetector(configuration)
+        }
+        let experiment = try experiment(
+            "timeout 1s+100ms\nsweep detector mine:200ms mine:5s\nstalls 200ms every=5s sigma=0.5\n"
+                + "fault power leader\nwarmup 30s\nlength 30s\ncurve", ["mine": fixed])
+        let points = CurvePoint.groups(experiment, trials(experiment, count: 10))[0]
+        #expect(points[0].falseElectionsPerHour.low > points[1].falseElectionsPerHour.high)
+        #expect(try #require(points[0].led).high < #require(points[1].led).low)
+        #expect(abs(points[1].heartbeatsPerSecond - 10) < 1)
+    }
+
+    @Test("the interval of a rate is Poisson's, and wider if events come in clusters")
+    func intervals() {
+        let none = Estimate(rateOf: [0, 0], hoursEach: 0.5)
+        #expect(none.low == 0 && abs(none.high - 3.69) < 0.03)
+        let even = Estimate(rateOf: Array(repeating: 1, count: 10), hoursEach: 0.1)
+        #expect(abs(even.low - 4.80) < 0.03 && abs(even.high - 18.39) < 0.03)
+        #expect(Estimate(rateOf: [10] + Array(repeating: 0, count: 9), hoursEach: 0.1).high > 50)
+    }
+
+    @Test("tail, loss, bursts, retransmission and ramp have their distributions")
+    func conditions() throws {
+        let late = try delays("tail 1ms alpha=2").count { $0 ?? 0 > 9000 }
+        #expect((1800...2200).contains(late))
+        #expect((9500...10_500).contains(try delays("loss 5%").count { $0 == nil }))
+        let bursts = try delays("loss 10% burst=20ms")
+        let starts = zip(bursts, bursts.dropFirst()).count { $0 != nil && $1 == nil }
+        #expect(
+            (18_000...22_000).contains(bursts.count { $0 == nil }) && (850...1150).contains(starts))
+        let resent = Set(try delays("loss 5%\nretransmit 200ms", count: 5000))
+        #expect(resent.isSuperset(of: [0, 200_000, 600_000]) && !resent.contains(nil))
+        let ramp = try delays("ramp 50ms period=10s", count: 10_000).compactMap { $0 }.sorted()
+        #expect(ramp[0] < 100 && abs(ramp[5000] - 25_000) < 100 && ramp[9999] > 49_900)
+    }
+
+    @Test(
+        "mistakes are named",
+        arguments: [
+            ("detector fi", "not a detector"), ("detector phi:2s", "takes a number"),
+            ("detector etcd:3", "takes a duration"), ("curve", "needs \"sweep detector\""),
+            ("detector phi\ndetection 250ms", "only one"), ("loss 1% bursts=1s", "burst="),
+            ("world processes\nloss 1%", "supports none"),
+        ])
+    func mistakes(text: String, words: String) {
+        let error = #expect(throws: LabError.self) { try experiment(text) }
+        #expect(error?.description.contains(words) == true)
+    }
+}
