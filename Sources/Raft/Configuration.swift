@@ -52,12 +52,6 @@ public struct Configuration: Sendable {
         self.seed = seed
     }
 
-    func makeDetector() -> any FailureDetector {
-        if let failureDetector { return failureDetector }
-        guard let suspicionTicks else { return FixedTimeoutDetector(self) }
-        return FastFailoverDetector(self, suspicionTicks: suspicionTicks)
-    }
-
     /// Traps if the settings contradict each other.
     func check() {
         precondition(heartbeatTicks > 0, "heartbeat every \(heartbeatTicks) ticks")

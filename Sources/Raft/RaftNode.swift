@@ -52,7 +52,7 @@ public struct RaftNode: Sendable {
     var generator: SeededGenerator
 
     /// Decides all timeouts.
-    var detector: any FailureDetector
+    var detector: DetectorHost
 
     /// What the others have answered since this member suspects its leader; nil once it has made way for another.
     var inquiry: Ballot?
@@ -77,7 +77,7 @@ public struct RaftNode: Sendable {
     public init(configuration: Configuration, restoring restored: Restored) {
         configuration.check()
         self.configuration = configuration
-        detector = configuration.makeDetector()
+        detector = DetectorHost(configuration)
         history = MembershipHistory(asOf: restored.applied, restored.membership)
         quorum = JointQuorum(restored.membership)
         knownMembership = restored.membership

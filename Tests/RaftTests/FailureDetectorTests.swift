@@ -54,7 +54,7 @@ import Testing
         node.noteRoundTrip(to: leader, ticks: 0.5)
         node.noteRoundTrip(to: third, ticks: 9)
         #expect(
-            (node.detector as? Recorder)?.events.suffix(3) == [
+            (node.detector.detector as? Recorder)?.events.suffix(3) == [
                 .leaderChanged, .leaderHeard(afterTicks: 3), .roundTrip(to: leader, ticks: 0.5),
             ])
     }

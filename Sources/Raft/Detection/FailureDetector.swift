@@ -11,7 +11,7 @@ public protocol FailureDetector: Sendable {
     /// Takes in what the node has observed.
     mutating func observe(_ event: DetectorEvent)
 
-    /// The timeouts that apply now; the node asks often, and expects the same result until the next event.
+    /// The timeouts that apply until the next event; the node asks for each situation after every event.
     func timeouts(while situation: Timeouts.Situation) -> Timeouts
 }
 

@@ -10,15 +10,11 @@
 extension RaftNode {
     /// What the failure detector asks for in this member's present state, within the bounds that the core needs.
     var timeouts: Timeouts {
-        let situation: Timeouts.Situation =
-            switch state {
-            case .leader: .leading
-            case .follower(.some): .following
-            case .follower(nil), .preCandidate, .candidate: .leaderless
-            }
-        var timeouts = detector.timeouts(while: situation).clamped
-        if !configuration.preVote || !configuration.checkQuorum { timeouts.suspicion = nil }
-        return timeouts
+        switch state {
+        case .leader: detector.leading
+        case .follower(.some): detector.following
+        case .follower(nil), .preCandidate, .candidate: detector.leaderless
+        }
     }
 
     /// Tells the failure detector a round-trip time that the caller has measured; the built-in detectors need none.

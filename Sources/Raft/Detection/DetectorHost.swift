@@ -1,0 +1,43 @@
+// DetectorHost.swift: holds a node's failure detector and its latest answers.
+// Belongs here: asking it once after each event. Never here: a rule, or what the core does on a timeout.
+// Why: the core compares timeouts between steps, so they must be within bounds and must not change without an event.
+
+/// A failure detector behind sanitized, cached timeouts.
+struct DetectorHost: Sendable {
+    private(set) var detector: any FailureDetector
+    private let allowsSuspicion: Bool
+    private(set) var following: Timeouts
+    private(set) var leaderless: Timeouts
+    private(set) var leading: Timeouts
+
+    init(_ configuration: Configuration) {
+        if let custom = configuration.failureDetector {
+            detector = custom
+        } else if let ticks = configuration.suspicionTicks {
+            detector = FastFailoverDetector(configuration, suspicionTicks: ticks)
+        } else {
+            detector = FixedTimeoutDetector(configuration)
+        }
+        allowsSuspicion = configuration.preVote && configuration.checkQuorum
+        let fixed = Timeouts(configuration)
+        (following, leaderless, leading) = (fixed, fixed, fixed)
+        refresh()
+    }
+
+    mutating func observe(_ event: DetectorEvent) {
+        detector.observe(event)
+        refresh()
+    }
+
+    private mutating func refresh() {
+        following = ask(.following)
+        leaderless = ask(.leaderless)
+        leading = ask(.leading)
+    }
+
+    private func ask(_ situation: Timeouts.Situation) -> Timeouts {
+        var timeouts = detector.timeouts(while: situation).clamped
+        if !allowsSuspicion { timeouts.suspicion = nil }
+        return timeouts
+    }
+}
