@@ -11,6 +11,9 @@ struct LabRun {
     var table: TrialTable
     var timelines: [Timeline?]
     private let commit: String
+    /// The text of the experiment, which is saved with the results under `sourceName`.
+    private let source: String
+    private static let sourceName = "trials.experiment"
 
     init(
         _ options: Options, file: String, server: TrialRunner?, detectors: [String: DetectorFactory]
@@ -18,7 +21,8 @@ struct LabRun {
         self.options = options
         self.file = file
         self.server = server
-        experiment = try ExperimentParser.parse(try System.read(file), file: file)
+        source = try System.read(file)
+        experiment = try ExperimentParser.parse(source, file: file)
         try experiment.resolve(detectors: detectors) { (name) throws(LabError) in
             // A relative path begins at the experiment's directory.
             let folder = file[
@@ -83,6 +87,7 @@ struct LabRun {
             ]
         }
         for (name, text) in files { try System.write(text, toFile: "\(folder)/\(name)") }
+        try System.write(source, toFile: "\(folder)/\(Self.sourceName)")
         guard !options.isPart else { return true }
         System.say("\n" + summary.text)
         System.say("results in \(folder): " + files.map { $0.0 }.joined(separator: ", "))
@@ -91,6 +96,7 @@ struct LabRun {
 
     /// Adds what another run has written.
     mutating func merge(_ folder: String) throws(LabError) {
+        try checkSettings(in: folder)
         let path = folder + "/trials.csv"
         let commits = try table.read(try System.read(path), file: path)
         System.say("\(folder): commit \(commits.joined(separator: ", "))")
@@ -98,6 +104,19 @@ struct LabRun {
         let other = folder + "/timeline.csv"
         try TimelineTable.read(
             try System.read(other), experiment, into: &timelines, file: other)
+    }
+
+    /// Refuses trials of a series that had the same name and other settings; older results do not say.
+    private func checkSettings(in folder: String) throws(LabError) {
+        let path = "\(folder)/\(Self.sourceName)"
+        guard let text = System.contents(path), text != source else { return }
+        let theirs = try ExperimentParser.parse(text, file: path).series
+        for own in try ExperimentParser.parse(source, file: file).series {
+            guard theirs.contains(where: { $0.labels == own.labels && $0.settings != own.settings })
+            else { continue }
+            throw LabError(
+                "\(folder) ran series \(own.name) with other settings than \(file): see \(path)")
+        }
     }
 
     private mutating func runTrials() throws(LabError) {

@@ -72,7 +72,9 @@ package struct Conditions: Sendable, Equatable {
             retransmit = isOff ? nil : try Self.positive(first)
         case "tail":
             let alpha = try Self.options(of: name, words, ["alpha"])[0] ?? "1.5"
-            tail = isOff ? nil : Tail(scale: try Span(first), alpha: try Self.number(alpha))
+            tail =
+                isOff
+                ? nil : Tail(scale: try Span(first), alpha: try Self.number(alpha, from: 0.01))
         case "ramp":
             let period = try Self.options(of: name, words, ["period"])[0] ?? "1m"
             ramp = isOff ? nil : Ramp(height: try Span(first), period: try Self.positive(period))
@@ -80,7 +82,8 @@ package struct Conditions: Sendable, Equatable {
             let options = try Self.options(of: name, words, ["every", "sigma"])
             guard !isOff else { return stalls = nil }
             stalls = Stalls(
-                median: try Self.positive(first), sigma: try Self.number(options[1] ?? "1"),
+                median: try Self.positive(first),
+                sigma: try Self.number(options[1] ?? "1", from: 0),
                 every: try Self.positive(options[0] ?? "1m"))
         default:
             let burst = try Self.options(of: name, words, ["burst"])[0]
@@ -102,6 +105,7 @@ package struct Conditions: Sendable, Equatable {
                 let known = names.map { " and \($0)=" }.joined()
                 throw LabError("unexpected \"\(word)\": \"\(setting)\" takes one value\(known)")
             }
+            guard values[place] == nil else { throw LabError("\(parts[0])= is given twice") }
             values[place] = parts[1]
         }
         return values
@@ -113,9 +117,9 @@ package struct Conditions: Sendable, Equatable {
         return span
     }
 
-    private static func number(_ word: Substring) throws(LabError) -> Double {
-        guard let number = Double(String(word)), (0.01...100).contains(number) else {
-            throw LabError("\"\(word)\" is not a number from 0.01 to 100")
+    private static func number(_ word: Substring, from minimum: Double) throws(LabError) -> Double {
+        guard let number = Double(String(word)), (minimum...100).contains(number) else {
+            throw LabError("\"\(word)\" is not a number from \(minimum) to 100")
         }
         return number
     }

@@ -10,6 +10,7 @@ struct LatencyTrace: Sendable, Equatable {
     private(set) var latencies: [Int?] = []
     /// Microseconds after which it repeats.
     private(set) var length = 0
+    private let columnNames: String
 
     /// The one-way latency at a time; nil if messages are lost then.
     func latency(at time: Int) -> Int? {
@@ -27,7 +28,8 @@ struct LatencyTrace: Sendable, Equatable {
         let known = latencies.compactMap { $0 }.sorted()
         func text(_ value: Int) -> String { Decimal.text(thousandths: value) }
         return
-            "\(times.count) samples over \(text(length / 1000)) s, \(times.count - known.count) lost, "
+            "columns \(columnNames), "
+            + "\(times.count) samples over \(text(length / 1000)) s, \(times.count - known.count) lost, "
             + "one-way latency: median \(text(known[known.count / 2])) ms, maximum \(text(known[known.count - 1])) ms"
     }
 
@@ -35,9 +37,10 @@ struct LatencyTrace: Sendable, Equatable {
     init(_ text: String, file: String) throws(LabError) {
         guard let columns = TraceColumns(in: text) else {
             throw LabError(
-                "\(file): no header line names a time column and a column called rtt or latency, "
+                "\(file): no header line has exactly one column called time and one called rtt or latency, "
                     + "as in \"time_s,rtt_ms\"")
         }
+        columnNames = columns.description
         var samples = try columns.samples(in: text, file: file)
         samples.sort { $0.time < $1.time }
         guard let first = samples.first?.time, let last = samples.last?.time, last - first >= 1,
@@ -52,6 +55,19 @@ struct LatencyTrace: Sendable, Equatable {
         times = samples.map { Int(($0.time - first).rounded()) }
         latencies = samples.map(\.latency)
         let span = times[times.count - 1]
-        length = span + max(1, span / (times.count - 1))
+        length = span + max(1, span / zip(times, times.dropFirst()).count { $0 != $1 })
+        spreadEqualTimes()
+    }
+
+    /// Rows with the same time, as from a clock of whole seconds, share the interval until the next time.
+    private mutating func spreadEqualTimes() {
+        var start = 0
+        while start < times.count {
+            let time = times[start]
+            let end = times[start...].firstIndex { $0 != time } ?? times.count
+            let step = ((end < times.count ? times[end] : length) - time) / (end - start)
+            for place in start..<end { times[place] = time + (place - start) * step }
+            start = end
+        }
     }
 }

@@ -19,11 +19,17 @@ struct TraceColumns {
         "ns": 0.001, "us": 1, "µs": 1, "μs": 1, "usec": 1, "microseconds": 1, "ms": 1e3,
         "msec": 1e3,
         "millis": 1e3, "milliseconds": 1e3, "s": 1e6, "sec": 1e6, "secs": 1e6, "seconds": 1e6,
-        "min": 60e6, "minutes": 60e6,
+        "minutes": 60e6,
     ]
-    private static let timeNames = ["time", "timestamp", "t", "ts", "elapsed", "datetime", "date"]
-    private static let roundTripNames = ["rtt", "ping", "round", "roundtrip"]
-    private static let oneWayNames = ["latency", "delay"]
+    private static let timeNames = [
+        "time", "timestamp", "t", "ts", "elapsed", "elapsed time", "datetime", "date time",
+    ]
+    private static let roundTripNames = [
+        "rtt", "ping", "ping time", "round trip", "round trip time",
+    ]
+    private static let oneWayNames = ["latency", "delay", "one way latency", "one way delay"]
+    /// Words that a name may have besides its unit.
+    private static let fillers = ["in", "avg", "average", "mean", "utc", "unix", "epoch"]
     private static let lostWords = [
         "", "-", "–", "—", "*", "lost", "loss", "timeout", "timed out", "nan", "na", "n/a", "#n/a",
         "null", "none", "inf",
@@ -47,29 +53,33 @@ struct TraceColumns {
 
     private init?(_ row: Spreadsheet.Row, delimiter: Character) {
         let words = row.cells.map(Self.words)
-        func find(_ names: [String], except taken: Int? = nil) -> Column? {
-            for name in names {
-                let place = words.indices.first { $0 != taken && words[$0].contains(name) }
-                guard let place else { continue }
-                return Column(
-                    place: place, unit: words[place].reversed().compactMap { Self.units[$0] }.first)
-            }
-            return nil
+        let names = words.map { words in
+            words.filter { Self.units[$0] == nil && !Self.fillers.contains($0) }.joined(
+                separator: " ")
         }
-        let roundTrip = find(Self.roundTripNames)
-        guard let latency = roundTrip ?? find(Self.oneWayNames),
-            let time = find(Self.timeNames, except: latency.place)
+        // With two candidates, any choice could be the wrong one.
+        func find(_ known: [String]) -> Column? {
+            let places = names.indices.filter { known.contains(names[$0]) }
+            guard let place = places.first, places.count == 1 else { return nil }
+            return Column(place: place, unit: words[place].compactMap { Self.units[$0] }.last)
+        }
+        guard let latency = find(Self.roundTripNames + Self.oneWayNames),
+            let time = find(Self.timeNames)
         else { return nil }
         (self.delimiter, header, self.time, self.latency) = (delimiter, row, time, latency)
-        isRoundTrip = roundTrip != nil
+        isRoundTrip = Self.roundTripNames.contains(names[latency.place])
     }
+
+    /// The names of the two columns, as the file has them.
+    var description: String { "\"\(header[time.place])\" and \"\(header[latency.place])\"" }
 
     /// The lowercase words of a name such as `RTT (ms)`, `rtt_ms` or `rttMs`.
     private static func words(of name: String) -> [String] {
         var spaced = ""
         for character in name {
             if character.isUppercase, spaced.last?.isLowercase == true { spaced.append(" ") }
-            spaced.append(character)
+            // The micro sign of a Windows code page is not UTF-8.
+            spaced.append(character == "\u{FFFD}" ? "u" : character)
         }
         return spaced.lowercased().split { !$0.isLetter }.map(String.init)
     }
@@ -127,6 +137,9 @@ struct TraceColumns {
     ) throws(LabError) -> (time: Double, latency: Int?) {
         guard row.cells.dropFirst(header.cells.count).allSatisfy(\.isEmpty) else {
             throw LabError("the row has more cells than the header; put decimal commas in quotes")
+        }
+        guard row.cells.count > max(time.place, latency.place) else {
+            throw LabError("the row \"\(row.cells.joined(separator: " "))\" has too few cells")
         }
         let (timeCell, latencyCell) = (row[time.place], row[latency.place])
         guard

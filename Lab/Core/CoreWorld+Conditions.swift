@@ -4,6 +4,8 @@
 import Raft
 
 extension CoreWorld {
+    var isDisturbed: Bool { network != nil || settings.conditions.stalls != nil }
+
     /// Schedules a member's next stall, if the series has any.
     mutating func scheduleStall(_ place: Int) {
         guard let stalls = settings.conditions.stalls else { return }
@@ -27,6 +29,7 @@ extension CoreWorld {
         {
             return
         }
+        picture?.note(at: now, place, "continues")
         resume(place)
     }
 

@@ -28,9 +28,10 @@ extension CoreWorld {
 
     /// Whether nothing more can happen that is measured.
     var isOver: Bool {
-        guard settings.clients == 0, record.committed != nil, settings.fault.lasts == nil else {
-            return false
-        }
+        // With a detector or disturbances, the new leader may not last.
+        guard settings.clients == 0, record.committed != nil, settings.fault.lasts == nil,
+            settings.detector == nil, !isDisturbed
+        else { return false }
         return settings.fault.kind == .kill || settings.fault.kind == .power
     }
 

@@ -118,7 +118,11 @@ extension CoreWorld {
         if record.elections > 1, let settled = record.settled, settled > lastQuarter {
             return .unstable
         }
-        return takesWrites() ? hasMoved ? .moved : .kept : .never
+        // A stall or a lost message may defeat one attempt.
+        for _ in 0..<(isDisturbed ? 100 : 1) where takesWrites() {
+            return hasMoved ? .moved : .kept
+        }
+        return .never
     }
 
     /// Whether an entry that is proposed at the end is committed.

@@ -110,6 +110,11 @@ package struct ExperimentParser {
             values = Fault.allWays(members: base.members, keyword: String(words[2]))
                 .map { $0.split(separator: " ") }
         } else {
+            guard name == "trace" || !words.contains(where: { $0.contains("=") }) else {
+                throw LabError(
+                    "separate values that have options with |, as in: sweep loss off | 1% burst=50ms"
+                )
+            }
             values = words.dropFirst().map { [$0] }
         }
         guard !values.isEmpty else { throw LabError("\"sweep \(name)\" needs values") }

@@ -65,8 +65,11 @@ package struct Summary: Sendable {
     private mutating func addExpectations() {
         var rows: [[String]] = []
         for expectation in experiment.expectations {
-            for place in experiment.series(with: expectation.labels) {
-                if let row = judge(expectation, place) { rows.append(row) }
+            let places = experiment.series(with: expectation.labels).filter { !trials[$0].isEmpty }
+            let judged = places.compactMap { judge(expectation, $0) }
+            rows += judged
+            if case .formula = expectation.value, judged.isEmpty, !places.isEmpty {
+                text += "\"as formula\" was not checked: the model does not fit these settings\n"
             }
         }
         guard !rows.isEmpty else { return }

@@ -17,6 +17,12 @@ extension ServerTrial {
             if settings.detector?.usesRoundTrips == true { probe(from: leader, to: follower) }
         }
         world.nodes.forEach(scheduleStall)
+        guard settings.detector != nil else { return }
+        // Members that started together tick together, and a jitter of a few ticks would split their votes.
+        for node in world.nodes {
+            let tick = (node.process?.settings.tickMilliseconds ?? 1) * 1000
+            node.clock.jump(microseconds: stallDice.next(below: tick), at: world.now)
+        }
     }
 
     private func scheduleStall(_ node: SimulatedNode) {

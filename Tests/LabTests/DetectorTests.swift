@@ -90,6 +90,13 @@ import Testing
         #expect(abs(points[1].heartbeatsPerSecond - 10) < 1)
     }
 
+    @Test("a stall at the end of a trial does not count as a cluster that takes no writes")
+    func outcome() throws {
+        let all = trials(
+            try experiment("stalls 200ms every=400ms sigma=0\nfault none\nlength 2s"), count: 30)
+        #expect(all[0].allSatisfy { $0.outcome == .kept })
+    }
+
     @Test("the interval of a rate is Poisson's, and wider if events come in clusters")
     func intervals() {
         let none = Estimate(rateOf: [0, 0], hoursEach: 0.5)
