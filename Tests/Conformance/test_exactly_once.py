@@ -12,6 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 
 import grpc
 import pytest
@@ -29,7 +30,7 @@ def run(size: int, rounds: list[tuple[str, ...]]) -> None:
             for faults in rounds:
                 load.fail_leaders(*faults)
         print(load.verify())
-        assert not load.failed_on_survivors()
+        assert [failure.error for failure in load.failed_on_survivors()] == []
 
 
 @pytest.mark.martlet
@@ -72,6 +73,25 @@ def test_without_a_quorum_the_outcome_stays_unknown():
                    "the put is forwarded")
         leader.end(signal.SIGKILL)
         assert put.exception().details() == "etcdserver: request timed out, possibly due to connection lost"
+
+
+@pytest.mark.martlet
+@pytest.mark.timed
+@pytest.mark.netns
+@pytest.mark.skipif(not Path("/proc/sys/net/ipv4/tcp_rto_max_ms").exists(), reason="needs Linux 6.15")
+def test_requests_outlast_a_cut_that_ends_after_a_retransmission():
+    """TCP retransmits after 3 s, and left to itself again after 6 s, when the connection is closed as idle."""
+    with Cluster(3, network=True, fast_failover=True, flags=("--enable-v2",)) as cluster:
+        with Failovers(cluster) as load:
+            leader, follower = cluster.leader(), cluster.follower()
+            cluster.network.cut(leader, follower)
+            cluster.network.cut(follower, leader)
+            time.sleep(3.6)
+            cluster.network.heal()
+            time.sleep(1.9)
+            assert max(swap.ended - swap.began for swap in load.swaps) > 3.5, "the waiting requests are not done"
+        load.verify()
+        assert not load.failures
 
 
 def test_the_check_finds_repetitions_wrong_responses_and_reordering():

@@ -99,6 +99,7 @@ struct PeerDial: Sendable {
             greeter.failed("the other side closed it at once")
             return
         }
+        PeerSockets.limitRetransmissionBackoff(on: channel)
         do {
             let handshake = try PeerSockets.install(
                 greeter, on: channel, settings: settings, address: url.description,

@@ -124,6 +124,7 @@ private struct PeerAcceptor: Sendable {
             greeter.greeted()
         }
         return channel.eventLoop.makeCompletedFuture {
+            PeerSockets.limitRetransmissionBackoff(on: channel)
             _ = try PeerSockets.install(
                 greeter, on: channel, settings: settings, address: address,
                 role: isTLS ? .accepting : nil, remoteIP: remoteIP)

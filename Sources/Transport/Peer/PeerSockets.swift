@@ -14,6 +14,15 @@ enum PeerSockets {
             maximum: PeerBounds.readBytes.max)
     }
 
+    /// Keeps TCP's retransmission timeout from growing beyond a second, on Linux 6.15 and later.
+    ///
+    /// Otherwise a connection that was cut for a little over 3 s stays silent until 6 s, and the requests on it time
+    /// out. Older kernels and Unix sockets refuse the option, which is harmless.
+    static func limitRetransmissionBackoff(on channel: any Channel) {
+        let timeoutMax = NIOBSDSocket.Option(rawValue: 44)  // TCP_RTO_MAX_MS
+        _ = channel.setOption(.tcpOption(timeoutMax), value: 1000)
+    }
+
     /// Adds TLS, where there is a role in it, and the handshake; on the channel's loop.
     static func install(
         _ greeter: any PeerGreeter, on channel: any Channel, settings: PeerSettings,
