@@ -13,6 +13,7 @@ import itertools
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 
 import grpc
@@ -106,6 +107,9 @@ class Failovers:
                         self.wrong.append(f"{member.name}: {error}")
                     self.failures.append(Failure(member, began, time.monotonic(), str(error)))
                     time.sleep(0.1)
+                    # gRPC fails calls by itself until its channel has reconnected to a restarted member.
+                    with suppress(grpc.FutureTimeoutError):
+                        client.wait_ready(30)
                 except AssertionError as error:
                     self.wrong.append(f"{member.name}: {error!r}")
 
