@@ -138,6 +138,8 @@ extension CoreWorld {
             now = time
             handle(event)
         }
+        // Time passes also while all members stall.
+        now = patience
         return zip(places, wanted).contains { place, entry in
             let node = members[place].node
             return node.commit >= entry.index && node.term == entry.term
