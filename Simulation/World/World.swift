@@ -351,6 +351,8 @@ public final class World {
         if process.checkpoints.isWritingFile || process.checkpoints.isRunning {
             node.isFileTorn = true
         }
+        // A checkpoint is abandoned when the log fails, yet its intent may have reached the disk.
+        if case .failed = end { node.isFileTorn = true }
         clients.processEnded(process)
         for loop in process.loops { loop.close() }
         switch end {
