@@ -12,7 +12,7 @@ import random
 import pytest
 
 from client import Client, op_put, prefix_end, rejected
-from cluster import Cluster, wait_until
+from cluster import STEADY, Cluster, wait_until
 from objects import format_of
 from server import Server, ServerFailed
 
@@ -32,7 +32,7 @@ def fill(client: Client, count: int, lease: int = 0) -> None:
 @pytest.mark.cluster
 @pytest.mark.parametrize("by_lease", [False, True])
 def test_all_keys_go_in_one_revision(by_lease):
-    with Cluster(3, flags=(MANY_OPERATIONS,)) as cluster:
+    with Cluster(3, flags=(MANY_OPERATIONS, *STEADY)) as cluster:
         wait_until(lambda: format_of(cluster.members[0].endpoint) == "format 2", "format 2")
         with cluster.connect(cluster.members[cluster.leader()], 120) as client:
             lease = client.grant(3600).ID
