@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import random
 import sqlite3
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -116,6 +117,19 @@ def test_the_format_goes_down_and_up_under_load_with_kills_in_between():
                 load.advance()
         cluster.members[1].stop()
         assert all(isinstance(value, bytes) for value in stored_values(cluster.members[1].data_dir / "db"))
+
+
+@pytest.mark.cluster
+def test_lowering_continues_on_another_endpoint():
+    with Cluster(3) as cluster:
+        leader = cluster.members[cluster.leader()]
+        wait_until(lambda: format_of(leader.endpoint) == "format 2", "the new cluster has chosen its format")
+        fill(cluster.client(leader), 1000, 3)
+        with ThreadPoolExecutor() as pool:
+            lowering = pool.submit(format_of, f"{leader.endpoint},{cluster.endpoints}", 1)
+            wait_until(lambda: format_of(leader.endpoint) != "format 2", "the start of the conversion")
+            leader.kill()
+            assert lowering.result() == "format 1"
 
 
 @pytest.mark.cluster

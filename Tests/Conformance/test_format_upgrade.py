@@ -110,3 +110,10 @@ def test_the_older_release_refuses_the_store(old, kill):
             assert ("is of kind" if kill else "format 2") in older.log()
         with server.start(), Client(server.endpoint) as client:
             check(client, 5, 2)
+
+
+def test_an_older_endpoint_does_not_answer_for_the_others(old):
+    with Server(executable=old) as older, Server() as server:
+        assert format_of(older.endpoint).startswith("format 1: ")
+        wait_until(lambda: format_of(server.endpoint) == "format 2", "format 2")
+        assert format_of(f"{older.endpoint},{server.endpoint}") == "format 2"

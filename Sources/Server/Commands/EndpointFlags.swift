@@ -175,7 +175,7 @@ struct EndpointFlags {
             do throws(ClientError) {
                 client = try GRPCClient(to: target(url))
             } catch {
-                reasons.append("\(error)")
+                if !reasons.contains("\(error)") { reasons.append("\(error)") }
                 continue
             }
             guard token.isEmpty else { return (client, token) }

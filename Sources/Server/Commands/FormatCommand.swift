@@ -32,8 +32,9 @@ enum FormatCommand {
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let wanted = try version(in: flags.files)
-        let (client, token) = try EndpointFlags(flags).connect()
-        guard var response = try ask(wanted, client, token) else {
+        let endpoints = try EndpointFlags(flags)
+        let cluster = (client: ClusterClient(endpoints), endpointCount: endpoints.urls.count)
+        guard var response = try ask(wanted, cluster) else {
             let reason =
                 "the leader or this endpoint runs Martlet 0.6.0 or earlier, or is not Martlet"
             guard wanted <= 1 else { throw .refused("\(reason): upgrade all members first") }
@@ -43,7 +44,7 @@ enum FormatCommand {
         where wanted > response.target && response.refusing.isEmpty && !response.unreachable.isEmpty
         {
             usleep(pauseMicroseconds)
-            response = try ask(wanted, client, token) ?? response
+            response = try ask(wanted, cluster) ?? response
         }
         guard wanted == 0 || response.target == wanted else {
             throw .refused(
@@ -56,7 +57,7 @@ enum FormatCommand {
             if polls % pollsPerReport == 1 { Console.warn(describe(response)) }
             polls += 1
             usleep(pauseMicroseconds)
-            guard let next = try ask(0, client, token), next.target == wanted else {
+            guard let next = try ask(0, cluster), next.target == wanted else {
                 throw .refused("the format was changed again by somebody else")
             }
             response = next
@@ -83,27 +84,27 @@ enum FormatCommand {
         return UInt64(version)
     }
 
-    /// Sends one request; nil if the server or its leader does not know it.
+    /// Sends one request to the first endpoint that knows it; nil if none does, or its leader does not.
     private static func ask(
-        _ version: UInt64, _ client: GRPCClient, _ token: String
+        _ version: UInt64, _ cluster: (client: ClusterClient, endpointCount: Int)
     ) throws(OfflineError) -> FormatResponse? {
-        try EndpointFlags.asking { () throws(ClientError) -> FormatResponse? in
-            let message: [UInt8]?
-            do throws(ClientError) {
-                let request = FormatRequest.with { $0.version = version }
-                try client.begin(Method.format.path, request.encoded(), token: token)
-                message = try client.next()
-                while try client.next() != nil {}
-            } catch .refused(let status)
-                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
-            {
-                return nil
+        let request = FormatRequest.with { $0.version = version }.encoded()
+        return try EndpointFlags.asking { () throws(ClientError) -> FormatResponse? in
+            for _ in 0..<cluster.endpointCount {
+                do throws(ClientError) {
+                    return try cluster.client.attempt(.format, request)
+                } catch .refused(EtcdError.leaseNotFound.status) {
+                    return nil
+                } catch .refused(let status) where status.code == .unimplemented {
+                    cluster.client.skipMember()
+                } catch .refused(EtcdError.permissionDenied.status) {
+                    throw .foreign(reason: "etcdserver: permission denied: the role root is needed")
+                }
             }
-            do throws(WireError) {
-                return try FormatResponse(decoding: message ?? [])
-            } catch {
-                throw .foreign(reason: "the response cannot be read: \(error)")
-            }
+            // An older release that a cluster of format 2 refuses cannot serve a linearizable read.
+            let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
+            let _: HeaderAnswer = try cluster.client.attempt(.range, probe.encoded())
+            return nil
         }
     }
 

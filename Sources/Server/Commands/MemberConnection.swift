@@ -99,9 +99,9 @@ final class MemberConnection {
 extension GRPCClient {
     /// Makes a call that has one response.
     func call<Response: WireDecodable>(
-        _ method: Method, _ request: [UInt8], token: String = ""
+        _ method: Method, _ request: [UInt8], token: String = "", timeoutMilliseconds: Int? = nil
     ) throws(ClientError) -> Response {
-        try begin(method.path, request, token: token)
+        try begin(method.path, request, token: token, timeoutMilliseconds: timeoutMilliseconds)
         guard let message = try next(), try next() == nil else {
             throw .foreign(reason: "there is not exactly one response to \(method.path)")
         }

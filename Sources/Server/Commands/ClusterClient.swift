@@ -1,0 +1,99 @@
+// ClusterClient.swift: calls of a command that survive the failure of a member.
+// Belongs here: repeating a call on the next endpoint. Never here: flags (EndpointFlags.swift), what is asked.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Offline
+internal import Transport
+
+/// Makes unary calls that are safe to repeat; confined to one thread.
+final class ClusterClient {
+    private static let callMilliseconds = 10_000
+    /// How long a call is repeated: an election and a restart fit in.
+    private static let patienceNanoseconds: UInt64 = 12_000_000_000
+    private static let pauseMicroseconds: UInt32 = 200_000
+
+    private let endpoints: EndpointFlags
+    private var connection: (client: GRPCClient, token: String)?
+    /// The endpoint that is tried first.
+    private var position = 0
+    private var hasConnected = false
+
+    init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
+
+    /// Makes a call; an error of the cluster ends the command.
+    func call<Response: WireDecodable>(
+        _ method: Method, _ request: some WireMessage
+    ) throws(OfflineError) -> Response {
+        try EndpointFlags.asking { () throws(ClientError) in try attempt(method, request.encoded())
+        }
+    }
+
+    /// Makes a call, and leaves its refusal to the caller.
+    func attempt<Response: WireDecodable>(
+        _ method: Method, _ request: [UInt8]
+    ) throws(ClientError) -> Response {
+        let deadline = MonotonicClock.nanoseconds + Self.patienceNanoseconds
+        while true {
+            do throws(ClientError) {
+                let (client, token) = if let connection { connection } else { try connect() }
+                connection = nil
+                do throws(ClientError) {
+                    let response: Response = try client.call(
+                        method, request, token: token, timeoutMilliseconds: Self.callMilliseconds)
+                    connection = (client, token)
+                    return response
+                } catch .refused(let status) where !Self.isTransient(.refused(status)) {
+                    connection = (client, token)
+                    throw .refused(status)
+                }
+            } catch {
+                guard hasConnected, Self.isTransient(error) else { throw error }
+                guard MonotonicClock.nanoseconds < deadline else {
+                    throw .connection(
+                        reason: "\(error). The cluster may have no quorum: see \"martlet status\"")
+                }
+                skipMember()
+                usleep(Self.pauseMicroseconds)
+            }
+        }
+    }
+
+    /// Has the next call go to the next endpoint.
+    func skipMember() {
+        connection = nil
+        position += 1
+    }
+
+    private func connect() throws(ClientError) -> (GRPCClient, String) {
+        var reasons: [String] = []
+        for _ in endpoints.urls {
+            let url = endpoints.urls[position % endpoints.urls.count]
+            let client: GRPCClient
+            do throws(ClientError) {
+                client = try GRPCClient(to: endpoints.target(url))
+            } catch {
+                if !reasons.contains("\(error)") { reasons.append("\(error)") }
+                position += 1
+                continue
+            }
+            hasConnected = true
+            return (client, try endpoints.logIn(client, at: url))
+        }
+        throw .connection(reason: reasons.joined(separator: "; "))
+    }
+
+    private static func isTransient(_ error: ClientError) -> Bool {
+        switch error {
+        case .connection: true
+        case .tls, .foreign: false
+        case .refused(let status):
+            [.unavailable, .deadlineExceeded].contains(status.code)
+                || [EtcdError.invalidAuthToken, .authRevisionOld, .tooManyRequests].contains {
+                    $0.status.message == status.message
+                }
+        }
+    }
+}
