@@ -193,3 +193,15 @@ def test_probes_are_answered_while_discovery_is_unreachable(server, monkeypatch)
     server.start(wait=False)
     wait_until(lambda: status(f"{probes}/livez") == 200, "it lives")
     assert status(f"{probes}/readyz") == 503
+
+
+@pytest.mark.parametrize("folder", ["", "log"])
+def test_a_read_only_folder_is_refused_at_the_start(folder):
+    with Server(start=False) as server:
+        write(server, b"v")
+        path = server.data_dir / STORE / folder
+        path.chmod(0o500)
+        server.launcher = ["setpriv", "--bounding-set=-dac_override", "--"]
+        assert f"{path}: permission denied" in refusal(server)
+        path.chmod(0o700)
+        assert served(server) == b"v"

@@ -16,7 +16,9 @@ extension StorageError {
                 + "--initial-cluster-state=existing: the member rejoins. In a single-node cluster, restore a backup"
         case .disk(let error) where error.isOfFileSystem:
             "\(error): this file system lacks what a data directory needs: use a local disk"
-        case .disk(.denied), .disk(.readOnly), .disk(.full):
+        case .disk(.denied):
+            "\(self): make the data directory writable for this user, or readable if it is only exported"
+        case .disk(.readOnly), .disk(.full):
             "\(self): make the data directory writable for this user, and check that it has free space"
         case .corrupt, .corruptPage:
             "\(self). Nothing was changed in \(directory). In a multi-member cluster, "

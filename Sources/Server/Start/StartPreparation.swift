@@ -1,6 +1,7 @@
 // StartPreparation.swift: from the settings to a locked data directory that a node can run on.
 // Belongs here: gathering the facts, and the order of the steps. Never here: the decision (Member/Start), files.
 
+internal import Glibc
 internal import Logging
 internal import Member
 internal import Offline
@@ -73,7 +74,14 @@ struct StartPreparation {
             let directory = try layout.open(
                 logFolder: logFolder, on: disk, upgrades: !given.k8sDqlite.isOn
             ) { text, isWarning in logger.log(level: isWarning ? .warning : .info, "\(text)") }
-            try storing(in: directory.path) { () throws(StorageError) in try directory.log.renew() }
+            try storing(in: directory.path) { () throws(StorageError) in
+                // Otherwise the member would fail only when it needs its next file.
+                for folder in [directory.path, directory.logPath]
+                where access(folder, W_OK) != 0 && errno == EACCES {
+                    throw .disk(.denied(path: folder, operation: "write"))
+                }
+                try directory.log.renew()
+            }
             return Opened(directory: directory, etcd: etcd, decision: decision)
         } catch {
             throw .takeover(error)
