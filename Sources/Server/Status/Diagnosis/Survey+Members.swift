@@ -67,7 +67,10 @@ extension Survey {
 
     /// Learners whose votes would let the cluster tolerate more failures.
     private var idleLearners: Finding? {
-        let ready = members.filter { $0.row.isLearner && isFollowing($0) && !isLagging($0) }
+        // An older release sends no report, so it may be connected and have nothing.
+        let ready = members.filter {
+            $0.row.isLearner && $0.report != nil && isFollowing($0) && !isLagging($0)
+        }
         guard (voters.count + ready.count - 1) / 2 > (voters.count - 1) / 2 else { return nil }
         return Finding(
             .learner, .risk, "The cluster would tolerate more failures if its learners voted.",
