@@ -7,6 +7,7 @@ binary in MARTLET_OLD, so it is no part of the gate. Never here: interrupted upg
 from __future__ import annotations
 
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -27,9 +28,16 @@ def old() -> Path:
     return Path(os.environ["MARTLET_OLD"]).resolve()
 
 
+def needs_later_release(old: Path, flag: str) -> None:
+    if "0.3.0" in subprocess.run([old, "--version"], capture_output=True, text=True, check=True).stdout:
+        pytest.skip(f"the first release refuses {flag}")
+
+
 @pytest.mark.cluster
 @pytest.mark.parametrize("has_wal_dir", [False, True])
 def test_nothing_is_lost(old, has_wal_dir):
+    if has_wal_dir:
+        needs_later_release(old, "--wal-dir")
     with Cluster(3, start=False) as cluster:
         for member in cluster.members:
             member.executable = old
@@ -54,6 +62,7 @@ def test_nothing_is_lost(old, has_wal_dir):
 @pytest.mark.netns
 @pytest.mark.parametrize("old_members", [1, 2])
 def test_no_request_is_executed_twice_while_leaders_of_both_releases_fail(old, old_members):
+    needs_later_release(old, "--enable-v2")
     with Cluster(3, network=True, fast_failover=True, flags=("--enable-v2",), start=False) as cluster:
         for member in cluster.members:
             member.executable = old if member.number < old_members else binary()
@@ -70,6 +79,8 @@ def test_no_request_is_executed_twice_while_leaders_of_both_releases_fail(old, o
 @pytest.mark.parametrize("has_wal_dir", [False, True])
 @pytest.mark.parametrize("kill", [False, True])
 def test_the_older_release_refuses_the_new_layout(old, has_wal_dir, kill):
+    if has_wal_dir:
+        needs_later_release(old, "--wal-dir")
     with Server(start=False) as server:
         server.flags = [f"--wal-dir={server.folder / 'wal'}"] * has_wal_dir
         write(server, b"v", kill=kill)
