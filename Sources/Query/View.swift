@@ -24,8 +24,14 @@ struct View: Sendable {
         /// The same of the stored tables.
         let expression: String
         let search: Search?
+        /// A table that older releases do not create; without it the column is NULL.
+        let neededTable: String?
 
-        init(_ name: String, _ type: String, _ expression: String, by search: Search? = nil) {
+        init(
+            _ name: String, _ type: String, _ expression: String, by search: Search? = nil,
+            needs neededTable: String? = nil
+        ) {
+            self.neededTable = neededTable
             (self.name, self.type, self.expression, self.search) = (name, type, expression, search)
         }
     }

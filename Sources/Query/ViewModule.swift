@@ -12,6 +12,16 @@ private struct OpenView {
     let view: View
     let connection: OpaquePointer?
 
+    /// A bit for each column that the store has the tables for.
+    var availableColumns: UInt64 {
+        view.columns.enumerated().reduce(.max) { mask, item in
+            guard let table = item.element.neededTable else { return mask }
+            let code = sqlite3_table_column_metadata(
+                connection, "main", table, nil, nil, nil, nil, nil, nil)
+            return code == SQLITE_OK ? mask : mask & ~(1 << UInt64(item.offset))
+        }
+    }
+
     static func of(_ table: UnsafeMutablePointer<sqlite3_vtab>?) -> UnsafeMutablePointer<OpenView> {
         guard let table else { preconditionFailure("SQLite passed no table") }
         return UnsafeMutableRawPointer(table).assumingMemoryBound(to: OpenView.self)
@@ -110,7 +120,7 @@ enum ViewModule {
         }
         methods.xBestIndex = { table, question in
             guard let question else { return SQLITE_ERROR }
-            return ViewModule.plan(OpenView.of(table).pointee.view, question)
+            return ViewModule.plan(OpenView.of(table).pointee, question)
         }
         methods.xOpen = { table, place in
             let cursor = UnsafeMutablePointer<Cursor>.allocate(capacity: 1)
@@ -150,9 +160,10 @@ enum ViewModule {
     // MARK: planning
 
     /// Says which conditions the view looks after, what that is worth, and by which statement.
-    private static func plan(_ view: View, _ question: UnsafeMutablePointer<sqlite3_index_info>)
+    private static func plan(_ open: OpenView, _ question: UnsafeMutablePointer<sqlite3_index_info>)
         -> Int32
     {
+        let view = open.view
         var conditions = conditions(on: view, question)
         func isOnKey(_ condition: View.Condition) -> Bool {
             if case .key = view.columns[condition.column].search { true } else { false }
@@ -176,7 +187,8 @@ enum ViewModule {
         let isExact = conditions.contains { $0.1.sign == "=" }
         question.pointee.estimatedRows = isExact ? 10 : conditions.isEmpty ? 1_000_000 : 10_000
         question.pointee.estimatedCost = Double(question.pointee.estimatedRows) * 2
-        let text = view.statement(question.pointee.colUsed, where: conditions.map(\.1), direction)
+        let text = view.statement(
+            question.pointee.colUsed & open.availableColumns, where: conditions.map(\.1), direction)
         guard let copy = sqlite3_malloc64(UInt64(text.utf8.count + 1)) else { return SQLITE_NOMEM }
         text.withCString { copy.copyMemory(from: $0, byteCount: text.utf8.count + 1) }
         question.pointee.idxStr = copy.assumingMemoryBound(to: CChar.self)

@@ -44,6 +44,12 @@ extension View {
             Column("size", "INTEGER", size),
             Column("key_bytes", "BLOB", "l.key", by: .key),
             Column("value_bytes", "BLOB", value),
+            Column(
+                "time", "TEXT",
+                """
+                (SELECT CASE WHEN last >= \(main("l.rev")) THEN datetime(second, 'unixepoch') END \
+                FROM revision_time WHERE first <= \(main("l.rev")) ORDER BY first DESC LIMIT 1)
+                """, needs: RevisionTimes.table),
         ])
 
     private static let leases = View(

@@ -142,6 +142,11 @@ extension Replica {
     /// Ends the open batch's transaction; returns its entries, or nil if it needs none.
     private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
         let executor = tip.executor
+        let first = pages.tipState.header.revision + 1
+        if first <= executor.keys.revision, let clock = settings.wallClock {
+            try executor.times.record(
+                first...executor.keys.revision, at: clock(), compacted: executor.compacted)
+        }
         try tip.commit.run()
         if background.takeFreelistOrder() {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)

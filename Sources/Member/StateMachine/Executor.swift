@@ -66,6 +66,7 @@ package final class Executor {
     let converter: FormatConverter
     let leaseTable: LeaseTable
     let meta: MetaTable
+    let times: RevisionTimeWriter
     /// What API v2 shows.
     private(set) lazy var v2 =
         V2Tree(keys.reader.tree, removalsMax: settings.changesPerRequestMax) {
@@ -121,6 +122,7 @@ package final class Executor {
         compactor = Compactor(connection: connection, hasher: ChangeHasher().add)
         leaseTable = LeaseTable(connection: connection)
         meta = MetaTable(connection: connection)
+        times = try RevisionTimeWriter(connection: connection)
         authBook = try AuthRegistry(connection: connection)
         var rowCount = 0
         func passRow() {

@@ -16,8 +16,8 @@ public enum Schema {
     /// Added to stored versions; a tombstone stores exactly this.
     package static let versionBias: Int64 = 1 << 24
 
-    /// Came after format 1 was in use: a store without them is read as one that removed nobody and has no
-    /// users.
+    /// Came after format 1 was in use: a store without them is read as one that removed nobody, and has no
+    /// users and no times.
     private static let laterStatements = [
         "CREATE TABLE IF NOT EXISTS removed_member(id INTEGER PRIMARY KEY)",
         """
@@ -36,6 +36,10 @@ public enum Schema {
         """
         CREATE TABLE IF NOT EXISTS auth_token(digest BLOB PRIMARY KEY, user BLOB NOT NULL, \
         idx INT NOT NULL) WITHOUT ROWID
+        """,
+        """
+        CREATE TABLE IF NOT EXISTS revision_time(first INTEGER PRIMARY KEY, last INT NOT NULL, \
+        second INT NOT NULL)
         """,
     ]
 
@@ -95,7 +99,8 @@ public enum Schema {
         #endif
         // The last one of each release that added any.
         guard try hasTable("removed_member", on: connection) else { return false }
-        return try hasTable("auth_token", on: connection)
+        guard try hasTable("auth_token", on: connection) else { return false }
+        return try hasTable(RevisionTimes.table, on: connection)
     }
 
     /// Adds the tables that an older release did not make, inside the caller's transaction.

@@ -1,0 +1,148 @@
+// RevisionTimes.swift: the table that maps revisions to the leader's wall clock.
+// Belongs here: recording, trimming and looking up times. Never here: clocks, or any decision that depends on a time.
+// Source: Documentation/Undo.md, "How times are recorded". A leader of 0.9.0 or earlier records nothing, so each row
+// has its last revision too, and revisions outside of all rows have no time.
+
+/// Consecutive revisions that were made in one second.
+package struct TimeSpan: Equatable, Sendable {
+    package var first: Int64
+    package var last: Int64
+    /// Seconds since 1970.
+    package var second: Int64
+
+    package init(first: Int64, last: Int64, second: Int64) {
+        (self.first, self.last, self.second) = (first, last, second)
+    }
+}
+
+/// Reads the table `revision_time`, which a store of an older release lacks.
+package struct RevisionTimes {
+    package static let table = "revision_time"
+
+    private let connection: Connection
+    private let exists: Bool
+    private let atOrBefore: Statement
+    private let ascending: Statement
+
+    package init(connection: Connection) throws(StorageError) {
+        self.connection = connection
+        exists = try Schema.hasTable(Self.table, on: connection)
+        let columns = "SELECT first, last, second FROM revision_time"
+        atOrBefore = connection.statement("\(columns) WHERE first <= ? ORDER BY first DESC LIMIT 1")
+        ascending = connection.statement("\(columns) WHERE first > ? ORDER BY first")
+    }
+
+    /// The newest span that begins at or before a revision.
+    func span(atOrBefore revision: Int64) throws(StorageError) -> TimeSpan? {
+        try row(of: atOrBefore, revision)
+    }
+
+    private func row(of statement: Statement, _ revision: Int64) throws(StorageError) -> TimeSpan? {
+        guard exists else { return nil }
+        defer { statement.reset() }
+        statement.bind(1, revision)
+        guard try statement.step() else { return nil }
+        return TimeSpan(
+            first: statement.integer(0), last: statement.integer(1), second: statement.integer(2))
+    }
+
+    /// The second in which a revision was made; nil if it is not recorded.
+    package func second(of revision: Int64) throws(StorageError) -> Int64? {
+        try span(atOrBefore: revision).flatMap { $0.last >= revision ? $0.second : nil }
+    }
+
+    /// The spans of the revisions above `start` and up to `end`, cut to these.
+    package func spans(after start: Int64, through end: Int64) throws(StorageError) -> [TimeSpan] {
+        var spans: [TimeSpan] = []
+        var revision = end
+        while revision > start, let span = try span(atOrBefore: revision), span.last > start {
+            spans.append(
+                TimeSpan(
+                    first: max(span.first, start + 1), last: min(span.last, end),
+                    second: span.second))
+            revision = span.first - 1
+        }
+        return spans.reversed()
+    }
+
+    /// The revisions among which the store's was when a second began; a single one if the times are complete.
+    package func revisions(atStartOf second: Int64) throws(StorageError) -> ClosedRange<Int64> {
+        let current = try KeyReader(connection: connection).currentRevision()
+        var (low, high): (Int64, Int64) = (0, current)
+        while low < high {
+            let middle = high - (high - low) / 2
+            if try span(atOrBefore: middle)?.second ?? .min < second {
+                low = middle
+            } else {
+                high = middle - 1
+            }
+        }
+        // The next span begins at `low + 1`, if there is one.
+        let latest = max(1, low)
+        guard let before = try span(atOrBefore: low) else { return 1...latest }
+        // The revisions that a restore skips were never made.
+        let floor = try MetaTable(connection: connection).value(.revisionFloor)
+        return (floor == latest ? latest : min(before.last, latest))...latest
+    }
+}
+
+/// Records times inside the writer's open transaction; confined to the replica loop.
+package final class RevisionTimeWriter {
+    /// Compacted revisions keep their times this long, so that the archive can still be asked for them.
+    private static let keptSeconds: Int64 = 86_400
+    /// Times that are further ahead of the leader's clock come from a wrong clock, and are dropped.
+    private static let aheadSecondsMax: Int64 = 3600
+    /// The start of 2026: a clock that shows less has not been set, so it proves no other clock wrong.
+    package static let plausibleSecondMin: Int64 = 1_767_225_600
+    private static let trimmedRowsMax = 64
+    private static let droppedRowsMax = 10_000
+
+    private let times: RevisionTimes
+    private let insert: Statement
+    private let extend: Statement
+    private let trim: Statement
+    private let drop: Statement
+    private var newest: TimeSpan?
+
+    package init(connection: Connection) throws(StorageError) {
+        times = try RevisionTimes(connection: connection)
+        insert = connection.statement("INSERT OR REPLACE INTO revision_time VALUES(?, ?, ?)")
+        extend = connection.statement("UPDATE revision_time SET last = ?2 WHERE first = ?1")
+        let delete =
+            "DELETE FROM revision_time WHERE first IN (SELECT first FROM revision_time ORDER BY first"
+        trim = connection.statement(
+            "\(delete) LIMIT \(Self.trimmedRowsMax)) AND last < ? AND second < ?")
+        drop = connection.statement("\(delete) DESC LIMIT \(Self.droppedRowsMax)) AND second > ?")
+        newest = try times.span(atOrBefore: .max)
+    }
+
+    /// Records the revisions of a batch; the time never decreases, and stands still while the clock is behind it.
+    package func record(
+        _ revisions: ClosedRange<Int64>, at clock: Int64, compacted: Int64
+    ) throws(StorageError) {
+        if clock >= Self.plausibleSecondMin, newest?.second ?? clock > clock + Self.aheadSecondsMax
+        {
+            drop.bind(1, clock)
+            try drop.run()
+            newest = try times.span(atOrBefore: .max)
+            // The next batch drops more.
+            if newest?.second ?? clock > clock { return }
+        }
+        let second = max(clock, newest?.second ?? clock)
+        if let span = newest, span.second == second, span.last + 1 == revisions.lowerBound {
+            extend.bind(1, span.first)
+            extend.bind(2, revisions.upperBound)
+            try extend.run()
+            newest?.last = revisions.upperBound
+            return
+        }
+        trim.bind(1, compacted)
+        trim.bind(2, second - Self.keptSeconds)
+        try trim.run()
+        insert.bind(1, revisions.lowerBound)
+        insert.bind(2, revisions.upperBound)
+        insert.bind(3, second)
+        try insert.run()
+        newest = TimeSpan(first: revisions.lowerBound, last: revisions.upperBound, second: second)
+    }
+}
