@@ -17,6 +17,9 @@ import Testing
     @Test("fuzz: no bytes break the reader of etcd's database files")
     func databases() throws { try run("FuzzBolt", damaged: 300, fuzzBolt) }
 
+    @Test("fuzz: no file of an archive breaks its reader")
+    func archives() throws { try run("FuzzArchive", damaged: 1000, fuzzArchive) }
+
     // Few, for each input is the life of a whole member.
     @Test("fuzz: whatever users try, they may do what they were granted, and no more")
     func permissions() throws { try run("FuzzAccess", damaged: 20, fuzzAccess) }

@@ -167,6 +167,16 @@
         case forwardedNeverResent
         /// A deposed leader retries requests whose entry was committed.
         case committedOrphanRetried
+        /// The archive takes entries that are in the leader's log, and not yet committed.
+        case archivesUncommitted
+        /// A new leader continues the archive at its own position, without the entries in between.
+        case archiveResumeSkips
+        /// A base of the archive counts as complete before the entries that were committed during its copy.
+        case baseEndsAtItsStart
+        /// The archive's retention also removes the log that its oldest base needs.
+        case retentionBreaksChain
+        /// A restore applies the parts of a batch whose leader failed before the last one.
+        case replayKeepsAbandonedParts
 
         // Set before a world begins, and read by its one thread.
         package nonisolated(unsafe) static var planted: ServerBug?

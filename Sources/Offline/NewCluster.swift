@@ -41,6 +41,11 @@ struct NewCluster: Equatable {
         let table = MemberTable(connection: connection)
         for member in members { try table.set(member) }
         let meta = MetaTable(connection: connection)
+        if let parent = try StoreTimeline(storedOn: connection) {
+            try meta.set(.parentTimeline, to: Int64(bitPattern: parent.id))
+            try meta.set(
+                .parentRevision, to: try KeyReader(connection: connection).currentRevision())
+        }
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
         try meta.remove(.membership)
         try meta.remove(.incarnation)

@@ -14,6 +14,8 @@ struct CheckpointSpace {
     private(set) var isDoubtful = false
     /// There is no other member, learners included.
     var isAlone = false
+    /// The log that the archive still needs; nil while this member does not write it.
+    var hold: LogHold?
     /// How many looks are let pass after an intent that was written in vain.
     private var pauseLooks = 0
     /// How many of them are left.
@@ -96,6 +98,21 @@ struct CheckpointSpace {
     /// A disk that is nearly full needs the space more than they do, and there may be none.
     func release(_ log: LogStore, through index: UInt64) {
         let kept = isScarce || isShort || isAlone ? 0 : retainedBytes
-        log.release(through: log.releasableIndex(upTo: index, keepingBytes: kept))
+        var last = log.releasableIndex(upTo: index, keepingBytes: kept)
+        if let hold, !isScarce, !isShort, hold.first <= last {
+            let overdue = log.releasableIndex(upTo: index, keepingBytes: hold.bytesMax)
+            last = min(last, max(overdue, max(hold.first, 1) - 1))
+        }
+        log.release(through: last)
     }
+}
+
+/// Entries that checkpoints keep for the archive, unless the disk is nearly full.
+package struct LogHold: Equatable, Sendable {
+    /// The oldest entry to keep.
+    let first: UInt64
+    /// Beyond this much log the archive gets a gap, so that a dead bucket cannot fill the disk.
+    let bytesMax: Int
+
+    package init(first: UInt64, bytesMax: Int) { (self.first, self.bytesMax) = (first, bytesMax) }
 }

@@ -107,6 +107,9 @@ package final class CheckpointWork: @unchecked Sendable {
         }
     }
 
+    /// Keeps log for the archive; nil ends that.
+    package func hold(_ hold: LogHold?) { onSpace { $0.hold = hold } }
+
     func hurry(_ isHurried: Bool) { onSpace { $0.hurry(isHurried) } }
 
     /// The log will save no more.

@@ -72,6 +72,12 @@ public final class SnapshotReader {
         store.takeBack(slot)
     }
 
+    /// Continues a copy of the stored pages at another page.
+    package func skip(to page: UInt32) {
+        precondition(plain == nil && page > 0, "skipping to page \(page)")
+        next = page
+    }
+
     /// Reads the next pages, at most `limit`; returns how many, 0 at the end.
     ///
     /// A copy with decoded values appends them to `output` in groups of 820, so a call may append none.

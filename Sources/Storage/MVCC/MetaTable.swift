@@ -28,6 +28,10 @@ public struct MetaTable {
         /// A number that the first leader drew, as a bit pattern: it tells this cluster from another that the same
         /// flags began; absent until there was a leader.
         case incarnation
+        /// The timeline from which a restore or a recovery made this cluster, as a bit pattern.
+        case parentTimeline = "parent_timeline"
+        /// The revision at which it left that timeline.
+        case parentRevision = "parent_revision"
         /// The current revision of a store whose newest change is older: a restore raised it.
         case revisionFloor = "revision_floor"
         /// Who votes in the Raft group, encoded by the server; absent until a membership changes.

@@ -1,0 +1,148 @@
+// ArchiveNames.swift: the names of an archive's folders and files, which tell what each holds.
+// Belongs here: making and parsing them. Never here: contents (ArchiveFormat.swift).
+// Source: Documentation/Archive.md. A name parses only if it is exactly what Martlet would write, so no other file is
+// ever read or removed.
+
+internal import Etcd
+
+/// Names that consist of decimal numbers; the first has a fixed width, so that names sort by it.
+enum NumberedName {
+    /// What follows the name of a file that is still being written in a directory.
+    static let unfinishedSuffix = ".part"
+
+    static func padded(_ number: UInt64) -> String {
+        let digits = String(number)
+        return String(repeating: "0", count: 20 - digits.count) + digits
+    }
+
+    static func text(_ numbers: [UInt64], _ suffix: String) -> String {
+        ([padded(numbers[0])] + numbers.dropFirst().map(String.init)).joined(separator: "-")
+            + suffix
+    }
+
+    /// The numbers of a name; all but `wide` must leave room for arithmetic.
+    static func parse(_ name: String, count: Int, _ suffix: String, wide: Int? = nil) -> [UInt64]? {
+        let numbers = name.dropLast(suffix.count).split(separator: "-").compactMap { UInt64($0) }
+        guard numbers.count == count, text(numbers, suffix) == name,
+            numbers.enumerated().allSatisfy({ $0 == wide || $1 < 1 << 48 })
+        else { return nil }
+        return numbers
+    }
+}
+
+/// The folder of a chain: an unbroken log of one timeline, with the bases from which it can be replayed.
+package struct ChainName: Equatable, Sendable {
+    package let timeline: UInt64
+    /// Seconds since 1970.
+    let created: Int64
+    let nonce: UInt32
+
+    static let folders = [BaseName.folder, PartName.folder, SegmentName.folder]
+
+    init(timeline: UInt64, created: Int64, nonce: UInt32) {
+        (self.timeline, self.created, self.nonce) = (timeline, max(0, created), nonce)
+    }
+
+    init?(_ text: String) {
+        let parts = text.split(separator: "-")
+        guard parts.count == 3, let timeline = UInt64(parts[0], radix: 16),
+            let created = Int64(parts[1]), let nonce = UInt32(parts[2], radix: 16)
+        else { return nil }
+        self.init(timeline: timeline, created: created, nonce: nonce)
+        guard path == "\(text)/" else { return nil }
+    }
+
+    package var path: String { "\(timeline.idText)-\(created)-\(String(nonce, radix: 16))/" }
+}
+
+/// A state of the database at which a file of the archive ends.
+package struct ArchivePosition: Equatable, Sendable {
+    var index: UInt64
+    var hash: UInt64
+    /// That of the last whole batch.
+    package var revision: Int64
+    /// When that revision was made, or a later time if that is not recorded.
+    package var second: Int64
+
+    fileprivate var numbers: [UInt64] {
+        [index, hash, UInt64(clamping: revision), UInt64(clamping: second)]
+    }
+}
+
+extension ArchivePosition {
+    fileprivate init(_ numbers: ArraySlice<UInt64>) {
+        let numbers = Array(numbers)
+        self.init(
+            index: numbers[0], hash: numbers[1], revision: Int64(numbers[2]),
+            second: Int64(numbers[3]))
+    }
+}
+
+/// A file with consecutive log entries.
+package struct SegmentName: Equatable, Sendable {
+    static let folder = "log/"
+
+    let end: ArchivePosition
+    let first: UInt64
+    package let byteCount: Int
+
+    var text: String { NumberedName.text(end.numbers + [first, UInt64(byteCount)], ".log") }
+}
+
+extension SegmentName {
+    init?(_ text: String) {
+        guard let numbers = NumberedName.parse(text, count: 6, ".log", wide: 1),
+            (1...max(1, numbers[0])).contains(numbers[4])
+        else { return nil }
+        self.init(
+            end: ArchivePosition(numbers[..<4]), first: numbers[4], byteCount: Int(numbers[5]))
+    }
+}
+
+/// The manifest of a base: a copy of all pages, which is exact once the entries up to `end` are applied.
+package struct BaseName: Equatable, Sendable {
+    static let folder = "base/"
+
+    /// The last entry that needs no replay.
+    let start: UInt64
+    let nonce: UInt32
+    package let end: ArchivePosition
+    /// The first second whose start can be restored from it.
+    package let since: Int64
+
+    var text: String {
+        NumberedName.text(
+            [start, UInt64(nonce)] + end.numbers + [UInt64(clamping: since)], ".base")
+    }
+}
+
+extension BaseName {
+    init?(_ text: String) {
+        guard let numbers = NumberedName.parse(text, count: 7, ".base", wide: 3),
+            let nonce = UInt32(exactly: numbers[1]), numbers[0] <= numbers[2]
+        else { return nil }
+        self.init(
+            start: numbers[0], nonce: nonce, end: ArchivePosition(numbers[2..<6]),
+            since: Int64(numbers[6]))
+    }
+}
+
+/// A file with consecutive pages of a base.
+struct PartName: Equatable {
+    static let folder = "pages/"
+
+    let start: UInt64
+    let nonce: UInt32
+    let number: UInt64
+
+    var text: String { NumberedName.text([start, UInt64(nonce), number], ".pages") }
+}
+
+extension PartName {
+    init?(_ text: String) {
+        guard let numbers = NumberedName.parse(text, count: 3, ".pages"),
+            let nonce = UInt32(exactly: numbers[1])
+        else { return nil }
+        self.init(start: numbers[0], nonce: nonce, number: numbers[2])
+    }
+}

@@ -1,0 +1,172 @@
+// ArchiveReplay.swift: rebuilds a database from a base and the log that follows it.
+// Belongs here: the order of files and entries, and verifying hashes. Never here: choosing a base (Offline/Archive),
+// patching pages (Storage's PageReplay).
+
+internal import Etcd
+package import Storage
+
+/// One replay into a file; confined to its thread.
+package final class ArchiveReplay {
+    private let store: any ArchiveStore
+    private let chain: ArchiveChain
+    private let base: BaseName
+    private let pages: PageReplay
+    /// The rest of the open segment, with the next entry last.
+    private var entries: [ArchivedEntry] = []
+    private var segment: SegmentName?
+    /// The last entry that was taken from a segment.
+    private var taken: UInt64
+    /// The batch that `peek` has assembled, or the parts of it so far.
+    private var batch: [ArchivedEntry] = []
+    private var batchSummary: EntrySummary?
+    private(set) var applied: UInt64
+    private var expectedHash: UInt64
+    /// The revision of the file, once the base is complete.
+    package private(set) var revision: Int64
+    /// The newest revision whose hash was verified; nil until the base is complete.
+    package private(set) var verifiedRevision: Int64?
+    /// Bytes of log files that were read.
+    package private(set) var logBytes = 0
+
+    /// A batch that has not been applied yet.
+    package struct Next {
+        package let header: StateHeader
+        /// It was committed no later than in this second.
+        package let second: Int64
+    }
+
+    /// Takes a file, whose contents are replaced.
+    package init(
+        _ base: BaseName, of chain: ArchiveChain, in store: any ArchiveStore,
+        into file: any DiskFile,
+        cachedPages: Int
+    ) throws(ArchiveError) {
+        (self.store, self.chain, self.base) = (store, chain, base)
+        pages = try archiving { () throws(StorageError) in
+            try PageReplay(file: file, cachedPages: cachedPages)
+        }
+        (taken, applied) = (base.start, base.start)
+        (expectedHash, revision) = (base.end.hash, base.end.revision)
+    }
+
+    /// Copies the base, and applies the entries that make it exact.
+    ///
+    /// - Parameter progress: gets the share of the pages that is done.
+    package func loadBase(progress: (Double) -> Void = { _ in }) throws(ArchiveError) {
+        let manifest = try chain.manifest(of: base, in: store)
+        for number in 0..<manifest.partCount {
+            try load(PartName(start: base.start, nonce: base.nonce, number: number))
+            progress(Double(number + 1) / Double(manifest.partCount))
+        }
+        while applied < base.end.index, try peek() != nil, batch[0].index <= base.end.index {
+            try applyNext()
+        }
+        guard pages.databaseHash() == base.end.hash, manifest.pageCount > 0 else {
+            if taken < base.end.index { throw chain.missingSegment(after: taken, in: store) }
+            throw .corrupt(
+                file: store.location + chain.name.path + BaseName.folder + base.text,
+                reason: "its pages do not have the hash that the cluster had")
+        }
+        (expectedHash, revision) = (base.end.hash, base.end.revision)
+        verifiedRevision = revision
+    }
+
+    private func load(_ name: PartName) throws(ArchiveError) {
+        let path = chain.name.path + PartName.folder + name.text
+        let part: ArchivePart = try ArchiveFile.read(path, from: store)
+        let bytesMax = ArchivePart.pagesMax * PageLimits.pageBytes
+        let stored = part.pages.array
+        guard
+            let bytes = part.isCompressed
+                ? CompressedBlock.expand(stored, bytesMax: bytesMax) : stored,
+            bytes.count % PageLimits.pageBytes == 0, (1...bytesMax).contains(bytes.count),
+            pages.pageCount < PageLimits.pagesMax
+        else { throw .corrupt(file: store.location + path, reason: "it does not hold whole pages") }
+        try archiving { () throws(StorageError) in try pages.append(bytes) }
+    }
+
+    /// The next whole batch; nil at the end of the chain.
+    package func peek() throws(ArchiveError) -> Next? {
+        while batchSummary?.isContinued ?? true {
+            guard let entry = try takeEntry() else { return nil }
+            guard let summary = entry.changes.withUnsafeBytes({ EntrySummary($0) }) else {
+                throw corruption("entry \(entry.index) has no header")
+            }
+            // The first entry of a new term voids the parts of a batch that was not finished (BatchParts).
+            var isAbandoned = batch.last.map { $0.term != entry.term } ?? false
+            #if SIMULATION
+                if ServerBug.replayKeepsAbandonedParts.isPlanted { isAbandoned = false }
+            #endif
+            if isAbandoned { batch = [] }
+            batch.append(entry)
+            batchSummary = summary
+        }
+        return batchSummary.map { Next(header: $0.header, second: batch[batch.count - 1].second) }
+    }
+
+    private func takeEntry() throws(ArchiveError) -> ArchivedEntry? {
+        while true {
+            if let entry = entries.popLast() {
+                guard entry.index > taken else { continue }
+                taken = entry.index
+                return entry
+            }
+            if verifiedRevision != nil { try verify() }
+            taken = max(taken, segment?.end.index ?? 0)
+            guard let next = chain.segment(after: taken) else {
+                guard taken < chain.end?.index ?? 0 else { return nil }
+                throw chain.missingSegment(after: taken, in: store)
+            }
+            entries = try chain.contents(of: next, in: store).entries.reversed()
+            segment = next
+            logBytes += next.byteCount
+        }
+    }
+
+    /// Applies the batch that `peek` has returned.
+    package func applyNext() throws(ArchiveError) {
+        guard let summary = batchSummary, !summary.isContinued else {
+            preconditionFailure("no batch is ready")
+        }
+        try archiving { () throws(StorageError) in
+            try summary.header.format.checkSupported(in: store.location)
+        }
+        for entry in batch {
+            let isWellFormed = try archiving { () throws(StorageError) in
+                try entry.changes.withUnsafeBytes { (bytes) throws(StorageError) in
+                    try pages.apply(bytes)
+                }
+            }
+            guard isWellFormed else { throw corruption("entry \(entry.index) is malformed") }
+            applied = entry.index
+        }
+        (expectedHash, revision) = (summary.databaseHash, summary.header.revision)
+        batch.removeAll(keepingCapacity: true)
+        batchSummary = nil
+    }
+
+    /// Compares the hash of all pages with the one that the cluster had.
+    private func verify() throws(ArchiveError) {
+        guard pages.databaseHash() == expectedHash else {
+            throw corruption("its entries do not lead to the hash that the cluster had")
+        }
+        verifiedRevision = revision
+    }
+
+    /// Verifies the present state and writes all of it to the file; returns its hash.
+    @discardableResult
+    package func flush() throws(ArchiveError) -> UInt64 {
+        try verify()
+        try archiving { () throws(StorageError) in try pages.flush() }
+        return expectedHash
+    }
+
+    /// Whether the replay has passed the state at which another base is complete.
+    package func hasPassed(_ other: BaseName) -> Bool { applied >= other.end.index }
+
+    private func corruption(_ reason: String) -> ArchiveError {
+        .corrupt(
+            file: store.location + chain.name.path + SegmentName.folder + (segment?.text ?? ""),
+            reason: reason)
+    }
+}

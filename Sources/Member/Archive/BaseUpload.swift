@@ -1,0 +1,78 @@
+// BaseUpload.swift: copies all pages to the archive, one part at a time.
+// Belongs here: reading and writing parts, and the manifest. Never here: when a base is due (Archiver.swift).
+// Each part is read from the newest committed state, so a slow bucket pins nothing. The log of the period makes the
+// copy exact (Storage's PageReplay).
+
+internal import Etcd
+internal import Storage
+
+/// A base under way.
+struct BaseUpload {
+    private let chain: ChainName
+    private let start: ArchivePosition
+    private let nonce: UInt32
+    private let pageCount: UInt32
+    private var copiedPages: UInt32 = 0
+    private var partCount: UInt64 = 0
+    /// The state from which the last part was read.
+    private(set) var end: StoreState
+    private(set) var byteCount = 0
+
+    /// - Parameter start: where the chain's log ends now.
+    init(in chain: ChainName, at start: ArchivePosition, state: StoreState, nonce: UInt32) {
+        (self.chain, self.start, self.nonce) = (chain, start, nonce)
+        (pageCount, end) = (state.pageCount, state)
+    }
+
+    var hasAllParts: Bool { copiedPages == pageCount }
+
+    /// Copies the next pages; returns the bytes written.
+    mutating func copyPart(
+        of pages: PageStore, pagesMax: Int, to store: any ArchiveStore
+    ) throws(ArchiveError) -> Int {
+        let count = min(pagesMax, Int(pageCount - copiedPages))
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(count * PageLimits.pageBytes)
+        let state = try archiving { () throws(StorageError) in
+            let reader = try pages.openSnapshot()
+            reader.skip(to: copiedPages + 1)
+            _ = try reader.read(pages: count, into: &bytes)
+            return reader.state
+        }
+        // The database may have shrunk since the start.
+        bytes += repeatElement(0, count: count * PageLimits.pageBytes - bytes.count)
+        let compressed = CompressedBlock.compress(bytes)
+        let part = ArchivePart(pages: Bytes(compressed ?? bytes), isCompressed: compressed != nil)
+        let name = PartName(start: start.index, nonce: nonce, number: partCount)
+        let path = chain.path + PartName.folder + name.text
+        let file = ArchiveFile.seal(part.encoded(), as: path)
+        try store.write(path, file)
+        (copiedPages, partCount, end) = (copiedPages + UInt32(count), partCount + 1, state)
+        byteCount += file.count
+        return file.count
+    }
+
+    /// Writes the manifest, once the chain's log has all changes up to `end`.
+    ///
+    /// - Parameters:
+    ///   - logEnd: the last entry of that log, which is before `end` if the entries between change nothing.
+    ///   - second: when the revision of `end` was made.
+    func finish(
+        logEnd: UInt64, second: Int64, clock: Int64, timeline: StoreTimeline,
+        in store: any ArchiveStore
+    ) throws(ArchiveError) -> BaseName {
+        var position = ArchivePosition(
+            index: min(end.index, logEnd), hash: end.databaseHash, revision: end.header.revision,
+            second: second)
+        #if SIMULATION
+            if ServerBug.baseEndsAtItsStart.isPlanted { position = start }
+        #endif
+        let name = BaseName(start: start.index, nonce: nonce, end: position, since: clock + 1)
+        let manifest = BaseManifest(
+            pageCount: UInt64(pageCount), partCount: partCount, parent: timeline.parent,
+            parentRevision: timeline.parentRevision)
+        let path = chain.path + BaseName.folder + name.text
+        try store.write(path, ArchiveFile.seal(manifest.encoded(), as: path))
+        return name
+    }
+}

@@ -1,0 +1,68 @@
+// ChainResumption.swift: whether a member can continue a chain that it, or another member, has written.
+// Belongs here: comparing the chain's end with the local log. Never here: what follows from it (Archiver.swift).
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+/// How a chain's end relates to a member's state.
+enum ChainResumption {
+    case continues(LogTail)
+    /// The member has the chain's last entry, and has yet to learn that it is committed.
+    case uncommitted
+    /// The member's log ends before the chain: it lags, or its cluster was rolled back.
+    case ahead
+    /// The member has released the entries that follow the chain.
+    case released
+    /// The member had another database at that index.
+    case diverged
+
+    /// Entries without pages that are passed over in the search for the hash at an index.
+    private static let passedEntriesMax: UInt64 = 64
+
+    init(
+        _ chain: ChainName, endingAt end: ArchivePosition, state: StoreState, log: LogStore
+    ) throws(ArchiveError) {
+        guard end.index <= state.index else {
+            self = end.index <= log.lastIndex ? .uncommitted : .ahead
+            return
+        }
+        #if SIMULATION
+            if ServerBug.archiveResumeSkips.isPlanted {
+                self = .continues(LogTail(chain: chain, end: end, cursor: state.index))
+                return
+            }
+        #endif
+        guard state.databaseHash != end.hash else {
+            self = .continues(LogTail(chain: chain, end: end, cursor: state.index))
+            return
+        }
+        guard let summary = try Self.summary(at: end.index, in: log) else {
+            self = .released
+            return
+        }
+        let tail = LogTail(
+            chain: chain, end: end, cursor: end.index, isInBatch: summary.isContinued)
+        self = summary.databaseHash == end.hash ? .continues(tail) : .diverged
+    }
+
+    /// The newest entry with pages at or before an index; nil if the log does not have it.
+    private static func summary(
+        at index: UInt64, in log: LogStore
+    ) throws(ArchiveError) -> EntrySummary? {
+        do throws(StorageError) {
+            for index in (index - min(index, passedEntriesMax)...index).reversed() {
+                guard let entry = try log.entries(from: index, through: index, maxBytes: 1)?.first
+                else { break }
+                if let changes = try Entry(entry).pageChanges {
+                    return changes.withUnsafeBytes { EntrySummary($0) }
+                }
+            }
+            return nil
+        } catch .corrupt {
+            return nil
+        } catch {
+            throw .storage(error)
+        }
+    }
+}

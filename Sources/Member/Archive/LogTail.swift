@@ -1,0 +1,97 @@
+// LogTail.swift: the committed entries that a chain does not have yet.
+// Belongs here: reading them from the log, and writing them as a segment. Never here: when (Archiver.swift).
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+/// The end of a chain, and what is buffered for its next segment.
+struct LogTail {
+    let chain: ChainName
+    /// Where the chain's files end.
+    private(set) var end: ArchivePosition
+    /// The last entry that was read from the log.
+    private(set) var cursor: UInt64
+    private var entries: [ArchivedEntry] = []
+    private var byteCount = 0
+    /// The state that the last buffered entry leads to, or `end`.
+    private var newest: ArchivePosition
+    /// Whether the last entry that was kept may be an unfinished part of a batch.
+    private var isInBatch: Bool
+
+    /// - Parameter cursor: an index up to which no entry after `end` has changed anything.
+    init(chain: ChainName, end: ArchivePosition, cursor: UInt64, isInBatch: Bool = false) {
+        (self.chain, self.end, self.cursor) = (chain, end, cursor)
+        (newest, self.isInBatch) = (end, isInBatch)
+    }
+
+    var isEmpty: Bool { entries.isEmpty }
+
+    func isFull(bytesMax: Int) -> Bool {
+        byteCount >= bytesMax || entries.count >= ArchiveSegment.entriesMax
+    }
+
+    /// Buffers durable entries up to an index, or until the buffer is full; false if the log has lost the next one.
+    mutating func collect(
+        from log: LogStore, through last: UInt64, bytesMax: Int, clock: Int64
+    ) throws(ArchiveError) -> Bool {
+        do throws(StorageError) {
+            while cursor < last, !isFull(bytesMax: bytesMax) {
+                let end = min(last, cursor + UInt64(ArchiveSegment.entriesMax - entries.count))
+                guard
+                    let read = try log.entries(
+                        from: cursor + 1, through: end, maxBytes: bytesMax - byteCount)
+                else { return cursor + 1 >= log.firstIndex }
+                for entry in read { try add(entry, clock: clock) }
+            }
+            return true
+        } catch .corrupt {
+            return false
+        } catch {
+            throw .storage(error)
+        }
+    }
+
+    private mutating func add(_ entry: LogEntry, clock: Int64) throws(StorageError) {
+        let changes = try Entry(entry).pageChanges
+        cursor = entry.index
+        guard let changes, let summary = changes.withUnsafeBytes({ EntrySummary($0) }),
+            summary.databaseHash != newest.hash || summary.isContinued || isInBatch
+        else { return }
+        entries.append(
+            ArchivedEntry(
+                index: entry.index, term: entry.term, second: clock, changes: Bytes(changes)))
+        byteCount += changes.count
+        isInBatch = summary.isContinued
+        (newest.index, newest.hash) = (entry.index, summary.databaseHash)
+        if !isInBatch { newest.revision = summary.header.revision }
+    }
+
+    /// Writes the buffered entries as one file; returns its length.
+    mutating func write(
+        to store: any ArchiveStore, times reader: LoopStore, clock: Int64
+    ) throws(ArchiveError) -> Int {
+        var position = newest
+        let spans = try archiving { [end] () throws(StorageError) in
+            try reader.read { (keys, _) throws(StorageError) in
+                try RevisionTimes(connection: keys.connection)
+                    .spans(after: end.revision, through: position.revision)
+            }
+        }
+        if position.revision > end.revision {
+            position.second =
+                spans.last.flatMap { $0.last == position.revision ? $0.second : nil } ?? clock
+        }
+        let message = ArchiveSegment(
+            entries: entries,
+            spans: spans.map { ArchivedSpan(first: $0.first, last: $0.last, second: $0.second) }
+        ).encoded()
+        let name = SegmentName(
+            end: position, first: end.index + 1,
+            byteCount: message.count + ArchiveFile.overheadBytes)
+        let path = chain.path + SegmentName.folder + name.text
+        try store.write(path, ArchiveFile.seal(message, as: path))
+        (end, newest, entries, byteCount) = (position, position, [], 0)
+        return name.byteCount
+    }
+}

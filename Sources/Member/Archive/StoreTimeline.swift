@@ -1,0 +1,26 @@
+// StoreTimeline.swift: the identity of one history of a cluster, and of the history that it was restored from.
+// Belongs here: deriving it from the tables. Never here: the archive's files.
+
+internal import Etcd
+package import Storage
+
+/// One history; every bootstrap, restore and recovery starts another.
+package struct StoreTimeline: Equatable, Sendable {
+    package let id: UInt64
+    /// The timeline that this one was restored from; 0 for none.
+    let parent: UInt64
+    /// The revision at which it left its parent.
+    let parentRevision: Int64
+
+    /// Reads the timeline of a database; nil if its cluster has never had a leader.
+    package init?(storedOn connection: Connection) throws(StorageError) {
+        let meta = MetaTable(connection: connection)
+        guard let incarnation = try meta.value(.incarnation) else { return nil }
+        // A digest, because members prove with the incarnation that they have the cluster's data.
+        let digest = SHA256()
+        digest.update(Array("timeline \(incarnation)".utf8))
+        id = digest.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) } | 1 << 63
+        parent = UInt64(bitPattern: try meta.value(.parentTimeline) ?? 0)
+        parentRevision = try meta.value(.parentRevision) ?? 0
+    }
+}

@@ -1,0 +1,157 @@
+// PageReplay.swift: applies log entries to a plain database file, for a restore.
+// Belongs here: patching pages in bounded memory, and the hash of the result. Never here: the archive's files
+// (Member/Archive), or a store that serves (Pages/PageStore+Apply.swift).
+// The file may start as a copy whose pages were read at different times: entries hold absolute bytes, so it is exact
+// once all entries of that period are applied. Only the caller knows from when on the hash must match.
+
+/// What an entry says of the state that it leads to.
+package struct EntrySummary: Equatable, Sendable {
+    package let databaseHash: UInt64
+    package let header: StateHeader
+    /// Whether the next entry has more pages of the same batch.
+    package let isContinued: Bool
+
+    /// Reads the header of an entry; nil if it has none.
+    package init?(_ payload: UnsafeRawBufferPointer) {
+        guard let start = payload.baseAddress else { return nil }
+        var reader = ByteReader(start, count: payload.count)
+        guard let entry = EntryHeader(&reader) else { return nil }
+        (databaseHash, header, isContinued) = (entry.databaseHash, entry.header, entry.isContinued)
+    }
+}
+
+/// A database file behind a direct-mapped write-back cache; confined to its thread.
+package final class PageReplay {
+    private struct Slot {
+        /// 0 for none.
+        var page: UInt32 = 0
+        var isDirty = false
+        /// The page's part of `sum`; nil while it is left out.
+        var hash: UInt64?
+    }
+
+    private let file: any DiskFile
+    private let cache: UnsafeMutableRawPointer
+    private var slots: [Slot]
+    /// The slots whose hash may be missing, each once.
+    private var touched: [Int] = []
+    private var isTouched: [Bool]
+    private var buffer = EntryBuffer()
+    private var sum: UInt64 = 0
+    package private(set) var pageCount: UInt32 = 0
+
+    /// Empties a file and starts on it.
+    package init(file: any DiskFile, cachedPages: Int) throws(StorageError) {
+        try onDisk { () throws(DiskError) in try file.truncate(to: 0) }
+        self.file = file
+        cache = .allocate(byteCount: cachedPages * PageLimits.pageBytes, alignment: 64)
+        slots = Array(repeating: Slot(), count: cachedPages)
+        isTouched = Array(repeating: false, count: cachedPages)
+    }
+
+    deinit { cache.deallocate() }
+
+    /// Appends whole pages of the initial copy; all of them come before the first entry.
+    package func append(_ pages: [UInt8]) throws(StorageError) {
+        precondition(pages.count % PageLimits.pageBytes == 0, "\(pages.count) bytes of pages")
+        let offset = Self.offset(of: pageCount + 1)
+        try onDisk { () throws(DiskError) in try file.write(pages, at: offset) }
+        pages.withUnsafeBytes { bytes in
+            guard let start = bytes.baseAddress else { return }
+            for position in stride(from: 0, to: bytes.count, by: PageLimits.pageBytes) {
+                pageCount += 1
+                sum ^= PageHash.hash(page: pageCount, start + position)
+            }
+        }
+    }
+
+    /// Applies an entry; false if it is malformed, after which the file is useless.
+    package func apply(_ payload: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
+        guard let start = payload.baseAddress else { return false }
+        var reader = ByteReader(start, count: payload.count)
+        guard let entry = EntryHeader(&reader), var body = buffer.unpack(entry, &reader) else {
+            return false
+        }
+        try resize(to: entry.pageCount)
+        var page: UInt32 = 0
+        for _ in 0..<entry.changedPages {
+            guard let step = body.number(), step > 0, step <= pageCount - page else { return false }
+            page += step
+            guard PageDiff.apply(&body, to: try open(page)) else { return false }
+        }
+        return body.remaining == 0
+    }
+
+    /// The hash of the whole database, as entries have it.
+    package func databaseHash() -> UInt64 {
+        for slot in touched {
+            addHash(of: slot)
+            isTouched[slot] = false
+        }
+        touched.removeAll(keepingCapacity: true)
+        return sum
+    }
+
+    /// Writes the cached pages to the file, without making it durable.
+    package func flush() throws(StorageError) {
+        for slot in slots.indices { try writeBack(slot) }
+    }
+
+    private func resize(to count: UInt32) throws(StorageError) {
+        while pageCount < count {
+            pageCount += 1
+            _ = try open(pageCount, isNew: true)
+        }
+        guard pageCount > count else { return }
+        while pageCount > count {
+            _ = try open(pageCount)
+            slots[Int(pageCount) % slots.count] = Slot()
+            pageCount -= 1
+        }
+        try onDisk { () throws(DiskError) in try file.truncate(to: Self.offset(of: count + 1)) }
+    }
+
+    /// The bytes of a page, to be changed; its hash has left the sum.
+    private func open(_ page: UInt32, isNew: Bool = false) throws(StorageError)
+        -> UnsafeMutableRawPointer
+    {
+        let slot = Int(page) % slots.count
+        let bytes = cache + slot * PageLimits.pageBytes
+        if slots[slot].page != page {
+            addHash(of: slot)
+            try writeBack(slot)
+            let room = UnsafeMutableRawBufferPointer(start: bytes, count: PageLimits.pageBytes)
+            let count = try onDisk { () throws(DiskError) in
+                isNew ? 0 : try file.read(into: room, at: Self.offset(of: page))
+            }
+            (bytes + count).initializeMemory(
+                as: UInt8.self, repeating: 0, count: room.count - count)
+            slots[slot] = Slot(page: page, hash: isNew ? nil : PageHash.hash(page: page, bytes))
+        }
+        sum ^= slots[slot].hash.take() ?? 0
+        slots[slot].isDirty = true
+        if !isTouched[slot] { touched.append(slot) }
+        isTouched[slot] = true
+        return bytes
+    }
+
+    private func addHash(of slot: Int) {
+        guard slots[slot].page != 0, slots[slot].hash == nil else { return }
+        let hash = PageHash.hash(page: slots[slot].page, cache + slot * PageLimits.pageBytes)
+        sum ^= hash
+        slots[slot].hash = hash
+    }
+
+    private func writeBack(_ slot: Int) throws(StorageError) {
+        guard slots[slot].isDirty else { return }
+        let bytes = UnsafeRawBufferPointer(
+            start: cache + slot * PageLimits.pageBytes, count: PageLimits.pageBytes)
+        let offset = Self.offset(of: slots[slot].page)
+        try onDisk { () throws(DiskError) in try file.write(bytes, at: offset) }
+        slots[slot].isDirty = false
+    }
+
+    private static func offset(of page: UInt32) -> UInt64 {
+        UInt64(page - 1) << PageLimits.pageShift
+    }
+}

@@ -1,0 +1,113 @@
+// RevisionTimesTests.swift: the map from revisions to times under clocks that jump, and cutting the history.
+// Belongs here: these tables on a database in memory. Never here: whole servers (Tests/Conformance/test_undo.py).
+
+import Testing
+
+@testable import Storage
+
+@Suite struct RevisionTimesTests {
+    private static let start = RevisionTimeWriter.plausibleSecondMin + 1000
+
+    private final class Rig {
+        let connection: Connection
+        let keys: KeyWriter
+        let writer: RevisionTimeWriter
+
+        init(encodes: Bool = false) throws {
+            connection = try Connection(path: ":memory:")
+            try Schema.create(on: connection)
+            if encodes { try FormatTable(connection: connection).change(to: .encodedValues) }
+            keys = try KeyWriter(connection: connection, encodedBytesMin: 64)
+            writer = try RevisionTimeWriter(connection: connection)
+        }
+
+        /// Makes one revision, at a second after `start`; nil records no time.
+        func put(
+            _ key: String = "k", _ value: String = "", lease: Int64 = 0, at second: Int64?,
+            compacted: Int64 = 0
+        ) throws {
+            try Array(key.utf8).withUnsafeBytes { key in
+                try Array(value.utf8).withUnsafeBytes {
+                    _ = try keys.put(key, value: $0, lease: lease)
+                }
+            }
+            keys.finishRequest()
+            guard let second else { return }
+            try writer.record(
+                keys.revision...keys.revision, at: start + second, compacted: compacted)
+        }
+
+        func revisions(at second: Int64) throws -> ClosedRange<Int64> {
+            try RevisionTimes(connection: connection).revisions(atStartOf: start + second)
+        }
+
+        func seconds() throws -> [Int64?] {
+            let times = try RevisionTimes(connection: connection)
+            return try (2...keys.revision).map { try times.second(of: $0).map { $0 - start } }
+        }
+    }
+
+    @Test("times: a second stands for the revision before its changes, and takes one row")
+    func lookup() throws {
+        let rig = try Rig()
+        for second: Int64 in [10, 10, 10, 11, 20] { try rig.put(at: second) }
+        let found = try [0, 10, 11, 12, 20, 21].map(rig.revisions)
+        #expect(found == [1...1, 1...1, 4...4, 5...5, 5...5, 6...6])
+        #expect(try rig.connection.integer("SELECT count(*) FROM revision_time") == 3)
+    }
+
+    @Test("times: revisions of an older leader have none, and make the times around them uncertain")
+    func untimed() throws {
+        let rig = try Rig()
+        for second: Int64? in [10, nil, nil, 10, 30, nil] { try rig.put(at: second) }
+        #expect(try rig.seconds() == [10, nil, nil, 10, 30, nil])
+        #expect(try [20, 31].map(rig.revisions) == [5...5, 6...7])
+    }
+
+    @Test("times: they stand still behind a slow clock, and recover from one that was far ahead")
+    func jumps() throws {
+        let rig = try Rig()
+        for second: Int64 in [100, 50, 101, -1_000_000_000, 102, 900_000, 900_001, 103] {
+            try rig.put(at: second)
+        }
+        #expect(try rig.seconds() == [100, 100, 101, 101, 102, nil, nil, 103])
+    }
+
+    @Test("times: rows go once they are compacted and a day old")
+    func bounded() throws {
+        let rig = try Rig()
+        for second: Int64 in [0, 1, 2] { try rig.put(at: second) }
+        try rig.put(at: 1000, compacted: 4)
+        #expect(try rig.seconds() == [0, 1, 2, 1000])
+        try rig.put(at: 90_000, compacted: 4)
+        #expect(try rig.seconds() == [nil, nil, 2, 1000, 90_000])
+    }
+
+    @Test("cut: keys, bases, times and leases are those of the revision")
+    func cut() throws {
+        let rig = try Rig(encodes: true)
+        let (first, other) = (
+            String(repeating: "abcdefgh", count: 100), String(repeating: "z", count: 900)
+        )
+        try rig.put("a", first, lease: 7, at: 1)
+        try rig.put("b", first, lease: 8, at: 1)
+        try rig.put("a", first + "2", at: 1)
+        try rig.put("b", "small", at: 2)
+        try rig.put("c", other, at: 2)
+        #expect(try rig.connection.integer("SELECT count(*) FROM value_base") == 3)
+        let lease = LeaseRow(id: 7, timeToLive: 500, remaining: 400)
+        try HistoryCut(connection: rig.connection).run(to: 3, leases: [lease])
+        let reader = KeyReader(connection: rig.connection)
+        let values = try ["a", "b", "c"].map { key in
+            try Array(key.utf8).withUnsafeBytes {
+                try reader.withLiveKey($0) { String(decoding: $1, as: UTF8.self) }
+            }
+        }
+        #expect(values == [first, first, nil])
+        #expect(try reader.currentRevision() == 3)
+        #expect(try StoreCheck(connection: rig.connection).verifyValues() == 0)
+        #expect(try rig.seconds() == [1, 1, nil, nil, nil])
+        let unknown = LeaseRow(id: 8, timeToLive: 60, remaining: 60)
+        #expect(try LeaseTable(connection: rig.connection).all() == [lease, unknown])
+    }
+}
