@@ -77,6 +77,8 @@ public final class ClientGroup {
                 }
             case .compact:
                 add(CompactClient(world: world, number: clients.count, workload: workload))
+            case .backup where workload.isArchive:
+                add(ArchiveChecker(world: world, number: clients.count, workload: workload))
             case .backup:
                 add(BackupClient(world: world, number: clients.count, workload: workload))
             }
@@ -97,6 +99,9 @@ public final class ClientGroup {
         clients.append(client)
         ways.begin(client)
     }
+
+    /// The owner of the continuous backup; nil if the world has none.
+    var archive: ArchiveChecker? { clients.lazy.compactMap { $0 as? ArchiveChecker }.first }
 
     func stop() { clients.forEach { $0.stop() } }
 

@@ -102,7 +102,9 @@ enum Swarm {
             (setup.partBytesMax, setup.appendBytesMax) = (Int(dice.within(1...500)), 1)
         }
         // A backup is checked by the hash of its pages, which decoding values changes.
-        if setup.workloads.contains(where: { $0.kind == .backup }) { setup.encodedBytesMin = .max }
+        if setup.workloads.contains(where: { $0.kind == .backup && !$0.isArchive }) {
+            setup.encodedBytesMin = .max
+        }
     }
 
     /// What event loops hold back, and how soon that is too much.

@@ -84,6 +84,8 @@ final class MemberProcess: MemberHost {
     var checkpointerWaits: Moment?
     /// The log's writer has ended.
     var isLogSealed = false
+    /// Writes the continuous backup, see +Archive.
+    var archiver: Archiver?
     // Transfers of snapshots, see +Snapshot.
     var fetchPlan = FetchPlan()
     var snapshotsSent = 0
@@ -125,8 +127,7 @@ final class MemberProcess: MemberHost {
             settings.electionTimeoutMilliseconds = world.chances.draw(
                 setup.electionMilliseconds / 2...setup.electionMilliseconds * 2)
         }
-        settings.take(setup)
-        settings.executor.quotaBytes = world.quotaBytes
+        settings.take(setup, on: node, in: world)
         settings.organisesItself = setup.organisesItself
         #if SIMULATION
             settings.isFirstRelease = setup.isUpgraded && number == 1
@@ -186,7 +187,9 @@ final class MemberProcess: MemberHost {
         case .turns:
             readsBefore = node.disk.reads
             member.start(on: self)
-        case .checkpoints: continueCheckpoints()
+        case .checkpoints:
+            continueCheckpoints()
+            continueArchive()
         case .confirm:
             guard settings.isUnconfirmedFounder else { return noteVote() }
             after(microseconds: world.processDice.within(1...UInt64.milliseconds(10))) {
@@ -349,8 +352,12 @@ final class MemberProcess: MemberHost {
 }
 
 extension ReplicaSettings {
-    /// Takes over what is the same for all processes of a world.
-    fileprivate mutating func take(_ setup: WorldSetup) {
+    /// Takes over what a world sets for all of its processes.
+    fileprivate mutating func take(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
+        // All is on one thread, and the world outlives its processes.
+        nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
+        wallClock = { node.wallClockSeconds(at: world.now) }
+        executor.quotaBytes = world.quotaBytes
         heartbeatMilliseconds = setup.heartbeatMilliseconds
         loopCount = setup.loopCount
         compactionBatchLimit = setup.compactionBatch

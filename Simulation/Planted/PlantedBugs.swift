@@ -50,6 +50,12 @@ public struct PlantedBug: Sendable {
             ),
             (["quorumOfOldMembers", "learnerCounts"], ["members"]),
             (["changeUnderway"], ["changes"]),
+            (
+                [
+                    "archivesUncommitted", "archiveResumeSkips", "baseEndsAtItsStart",
+                    "retentionBreaksChain", "replayKeepsAbandonedParts",
+                ], ["archive"]
+            ),
             (["pageChecksumIgnored"], ["corruption"]),
             (["snapshotNotProved"], ["corruption", "snapshot"]),
             (["recoveryWithoutIntent", "pagesBeforeIntent", "logReleasedAtIntent"], ["single"]),
@@ -405,6 +411,11 @@ public struct PlantedBug: Sendable {
                 "takeoverCountsLearners",
                 "During migration, a member counts every response, including those of learners."
             ),
+            ("archivesUncommitted", "The archive takes entries before they are committed."),
+            ("archiveResumeSkips", "A new leader continues the archive at its own position."),
+            ("baseEndsAtItsStart", "A base counts as complete without the log of its copy."),
+            ("retentionBreaksChain", "Retention removes log that the oldest base needs."),
+            ("replayKeepsAbandonedParts", "A restore applies the parts of an unfinished batch."),
             ("treeKeyHalved", "An API v2 key expires after half its TTL."),
             (
                 "treeWaitForgetsPast",

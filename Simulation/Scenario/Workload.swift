@@ -15,7 +15,7 @@ public struct Workload: Equatable, Sendable {
         case compact
         /// Users whose permissions are given and taken away, with their administrator.
         case auth
-        /// Backups of the whole store.
+        /// Backups of the whole store; with `rpo`, continuous backup and restores from it.
         case backup
         /// Keys, lists and waits over API v2.
         case v2
@@ -62,7 +62,7 @@ public struct Workload: Equatable, Sendable {
             [("users", 4), ("every", .milliseconds(200)), ("think", .milliseconds(20))]
         case .compact:
             [("every", .seconds(2)), ("behind", 50), ("ahead", 0), ("physical", 0), ("rewrite", 0)]
-        case .backup: [("every", .seconds(2))]
+        case .backup: [("every", .seconds(2)), ("rpo", 0)]
         case .v2: [("clients", 3), ("keys", 4), ("ttl", 3), ("think", .milliseconds(50))]
         }
     }
@@ -70,7 +70,7 @@ public struct Workload: Equatable, Sendable {
     /// What the number of an option counts.
     static func unit(of option: String) -> ScenarioUnit {
         switch option {
-        case "think", "life", "every": .time
+        case "think", "life", "every", "rpo": .time
         case "size": .size
         default: .count
         }

@@ -333,6 +333,9 @@ final class Invariants {
         }
     }
 
+    /// The hash of all pages at an entry; nil if no member was seen there.
+    func hash(at index: UInt64) -> UInt64? { index < pages.count ? pages[Int(index)]?.hash : nil }
+
     /// Whether all pages together had a hash at any entry at which a member was seen.
     func hasStood(at databaseHash: UInt64) -> Bool {
         pages.reversed().contains { $0?.hash == databaseHash }

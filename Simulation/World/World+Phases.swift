@@ -274,6 +274,7 @@ extension World {
             }
             askChecks(contents)
             try invariants.checkHashes()
+            clients.archive?.judge()
         } catch {
             fail("content", "the content of n\(place) cannot be read at the end: \(error)")
         }

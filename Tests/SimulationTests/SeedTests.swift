@@ -13,7 +13,8 @@ enum ScenarioFiles {
         .appending(path: "Simulation/Scenarios")
 
     static let names = [
-        "ahead", "auth", "automatic-membership", "behind", "bootstrap", "changes", "clients",
+        "ahead", "archive", "auth", "automatic-membership", "behind", "bootstrap", "changes",
+        "clients",
         "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "kv",
         "large", "lease", "members", "network", "processes", "quota", "reelection", "repair",
         "rolling", "single", "slow", "snapshot", "v2", "values", "watch",

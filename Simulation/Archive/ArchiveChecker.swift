@@ -1,0 +1,118 @@
+// ArchiveChecker.swift: an operator who restores from the continuous backup while it is written.
+// Belongs here: that every base and every entry leads to a state that the cluster had, and that nothing is missing at
+// the end. Never here: writing the archive (MemberProcess+Archive.swift).
+
+@testable import Member
+@testable import Storage
+
+/// Owns the bucket of a world, and replays it now and then.
+final class ArchiveChecker: SimulatedClient {
+    let bucket: SimulatedBucket
+    let settings: ArchiverSettings
+    let isBusy = false
+    private unowned(unsafe) let world: World
+    private let every: UInt64
+    private var dice: RandomStream
+    private var isStopped = false
+
+    init(world: World, number: Int, workload: Workload) {
+        (self.world, every) = (world, workload["every"])
+        dice = world.clients.dice(of: number)
+        bucket = SimulatedBucket(world: world, dice: RandomStream(seed: dice.next(), .clients))
+        // Small, so that a short run has many bases and removals, and batches span files.
+        var settings = ArchiverSettings(
+            rpoMilliseconds: max(10, workload["rpo"] / 1000),
+            retentionSeconds: Int64(dice.within(2...12)))
+        settings.segmentBytes = 1 << Int(dice.within(9...16))
+        settings.partPages = Int(dice.within(2...16))
+        settings.logBytesPerBaseMin = 0
+        self.settings = settings
+    }
+
+    func start() {
+        world.schedule(after: dice.heavyTail(mean: every)) { [self] in
+            guard !isStopped else { return }
+            bucket.hasFaults = false
+            _ = replayAll()
+            bucket.hasFaults = true
+            start()
+        }
+    }
+
+    func stop() { (isStopped, bucket.hasFaults) = (true, false) }
+
+    /// Wants the archive of a healed, idle cluster to reach its last revision.
+    func judge() {
+        let limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
+        while world.failure == nil, case let reached = replayAll(), reached != world.finalRevision {
+            guard world.now < limit else {
+                return world.fail(
+                    "archive",
+                    "the archive ends at revision \(reached ?? 0), not \(world.finalRevision)")
+            }
+            world.run(until: world.now.after(microseconds: .seconds(2)))
+        }
+    }
+
+    /// Replays each base to the end of the next; returns the revision that a restore of the newest state gets.
+    private func replayAll() -> Int64? {
+        do throws(ArchiveError) {
+            var newest: Int64?
+            for chain in try ArchiveChain.list(in: bucket) {
+                var reached: Int64?
+                for (position, base) in chain.bases.enumerated() {
+                    reached = try replay(
+                        base, of: chain, until: chain.bases.dropFirst(position + 1).first)
+                }
+                try checkTimes(of: chain)
+                newest = newest ?? reached
+            }
+            return newest
+        } catch {
+            world.fail("archive", "a restore fails: \(error)")
+            return nil
+        }
+    }
+
+    private func replay(_ base: BaseName, of chain: ArchiveChain, until next: BaseName?)
+        throws(ArchiveError) -> Int64
+    {
+        // Few cached pages, so that they are written back and read again.
+        let replay = try ArchiveReplay(
+            base, of: chain, in: bucket, into: try scratchFile(), cachedPages: 8)
+        try replay.loadBase()
+        while !(next.map(replay.hasPassed) ?? false), try replay.peek() != nil {
+            try replay.applyNext()
+            guard let agreed = world.invariants.hash(at: replay.applied),
+                try replay.flush() != agreed
+            else { continue }
+            throw .corrupt(
+                file: chain.name.path,
+                reason: "entry \(replay.applied) is not the one that was committed")
+        }
+        try replay.flush()
+        return replay.revision
+    }
+
+    /// A file on a disk of its own, which has no faults.
+    private func scratchFile() throws(ArchiveError) -> any DiskFile {
+        let disk = SimulatedDisk(dice: RandomStream(seed: 0, .disk), counter: world.faults)
+        do throws(DiskError) {
+            try disk.createDirectory("scratch")
+            return try disk.open("scratch/db", create: true)
+        } catch {
+            throw .storage(.disk(error))
+        }
+    }
+
+    /// Later revisions never have an earlier time, although the leaders' clocks differ.
+    private func checkTimes(of chain: ArchiveChain) throws(ArchiveError) {
+        let ends = chain.segments.map(\.end)
+        guard
+            zip(ends, ends.dropFirst()).contains(where: {
+                $0.revision < $1.revision && $0.second > $1.second
+            })
+        else { return }
+        throw .corrupt(file: chain.name.path, reason: "its times decrease")
+    }
+}

@@ -1,0 +1,59 @@
+// MemberProcess+Archive.swift: a leader writes the continuous backup, as events.
+// Belongs here: when the archiver works. Never here: the work (Member/Archive).
+// Source: Server/Backup/ArchiveThread.swift.
+
+import Storage
+
+@testable import Member
+
+extension MemberProcess {
+    /// Has the archiver take its next step, if the world has an archive.
+    func continueArchive(after microseconds: UInt64 = 1) {
+        guard world.setup.workloads.contains(where: \.isArchive) else { return }
+        after(microseconds: microseconds) { $0.workOnArchive() }
+    }
+
+    private func workOnArchive() {
+        guard let checker = world.clients.archive else {
+            return continueArchive(after: .milliseconds(10))
+        }
+        let settings = checker.settings
+        let archiver =
+            archiver
+            ?? Archiver(
+                settings, store: checker.bucket, pages: store.pages, log: store.log,
+                seed: self.settings.seed
+            ) { _ in }
+        self.archiver = archiver
+        var hasMore = false
+        if status.leader == node.identity.memberID, status.incarnation != 0 {
+            do throws(ArchiveError) {
+                hasMore = try archiver.step(now: tick, clock: node.wallClockSeconds(at: world.now))
+            } catch {
+                if error.isOfFile {
+                    world.fail("archive", "\(node.name) cannot write the archive: \(error)")
+                }
+            }
+            checkpoints.hold(
+                LogHold(first: archiver.firstNeededIndex, bytesMax: 4 * world.setup.segmentBytes))
+        } else {
+            archiver.suspend()
+            checkpoints.hold(nil)
+        }
+        continueArchive(
+            after: hasMore ? .milliseconds(20) : .milliseconds(settings.pollMilliseconds))
+    }
+}
+
+extension SimulatedNode {
+    /// The machine's wall clock: those of the machines are seconds apart, so it jumps with each leader change.
+    func wallClockSeconds(at moment: Moment) -> Int64 {
+        RevisionTimeWriter.plausibleSecondMin + Int64(moment.microseconds / 1_000_000)
+            + Int64(place * 2 % 5)
+    }
+}
+
+extension Workload {
+    /// Whether it stands for continuous backup.
+    var isArchive: Bool { kind == .backup && self["rpo"] > 0 }
+}

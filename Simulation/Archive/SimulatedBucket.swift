@@ -1,0 +1,67 @@
+// SimulatedBucket.swift: a bucket in memory that has outages, and finishes some uploads late.
+// Belongs here: objects and their faults. Never here: what is checked (ArchiveChecker.swift).
+
+@testable import Member
+
+/// The archive of one world.
+final class SimulatedBucket: ArchiveStore {
+    let location = "bucket/"
+    /// Whether requests may fail; not those of the checker, nor any once the world is healed.
+    var hasFaults = true
+    private unowned(unsafe) let world: World
+    private var dice: RandomStream
+    /// By folder and name; only ever iterated in sorted order.
+    private var folders: [String: [String: [UInt8]]] = [:]
+    private var outageEnd = Moment.beginning
+
+    init(world: World, dice: RandomStream) { (self.world, self.dice) = (world, dice) }
+
+    private func admit() throws(ArchiveError) {
+        guard hasFaults else { return }
+        if world.now >= outageEnd, dice.chance(percent: 1) {
+            outageEnd = world.now.after(microseconds: dice.within(1...UInt64.seconds(3)))
+        }
+        if world.now < outageEnd { throw .unavailable("outage") }
+    }
+
+    private static func split(_ path: String) -> (folder: String, name: String) {
+        let start = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
+        return (String(path[..<start]), String(path[start...]))
+    }
+
+    func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String] {
+        try admit()
+        let chains = folders.filter { !$0.value.isEmpty }.keys.map {
+            String($0.prefix { $0 != "/" })
+        }
+        let names = folder.isEmpty ? Array(Set(chains)) : Array(folders[folder, default: [:]].keys)
+        return names.filter { name in name > after && before.map { name < $0 } ?? true }.sorted()
+    }
+
+    func read(_ path: String) throws(ArchiveError) -> [UInt8] {
+        try admit()
+        let (folder, name) = Self.split(path)
+        guard let bytes = folders[folder]?[name] else { throw .missing(file: path) }
+        return bytes
+    }
+
+    func createFolder(_ path: String) {}
+
+    func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
+        try admit()
+        let (folder, name) = Self.split(path)
+        guard hasFaults, dice.chance(percent: 5) else {
+            return folders[folder, default: [:]][name] = bytes
+        }
+        world.schedule(after: dice.within(1...UInt64.milliseconds(500))) { [self] in
+            folders[folder, default: [:]][name] = bytes
+        }
+        throw .unavailable("timeout")
+    }
+
+    func remove(_ path: String) throws(ArchiveError) {
+        try admit()
+        let (folder, name) = Self.split(path)
+        folders[folder]?[name] = nil
+    }
+}
