@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report
+    case query, format, report, changes
 
     /// The `:path` of its calls.
     package var path: String {
@@ -79,6 +79,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .query: "/martletpb.SQL/Query"
         case .format: "/martletpb.Storage/Format"
         case .report: "/martletpb.Status/Report"
+        case .changes: "/martletpb.History/Changes"
         }
     }
 

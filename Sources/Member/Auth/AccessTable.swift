@@ -44,7 +44,7 @@ extension Method {
     /// What the method needs of its caller, and who checks it.
     package var access: AccessRule {
         switch self {
-        case .range, .rangeStream: AccessRule(need: .keys, place: .onReading)
+        case .range, .rangeStream, .changes: AccessRule(need: .keys, place: .onReading)
         case .put, .deleteRange: AccessRule(need: .keys, place: .onExecution)
         // One that only reads is checked like a range.
         case .txn: AccessRule(need: .keys, place: .onExecution)

@@ -42,6 +42,8 @@ enum AuditSubject {
             txn(request, &json, &shown)
             let all = count(request)
             if shown.operations < all { json.number("operations", Int64(all)) }
+            let undo = try UndoLabel(decoding: message).text
+            if !undo.isEmpty { json.key("undo", undo) }
         case .compact:
             json.number("revision", try CompactionRequest(decoding: message).revision)
         case .watch:
@@ -77,6 +79,9 @@ enum AuditSubject {
         case .hashKV: json.number("revision", try HashKVRequest(decoding: message).revision)
         case .format:
             json.number("version", Int64(clamping: try FormatRequest(decoding: message).version))
+        case .changes:
+            let request = try ChangesRequest(decoding: message)
+            range(request.key, request.rangeEnd, &json)
         case .query: json.key("sql", Bytes(try QueryRequest(decoding: message).sql))
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             try coordination(method, message, &json)

@@ -83,6 +83,8 @@ package struct RouterLimits: Sendable {
     var partsGatheredBytesMax = 40 << 20
     /// `--martlet-snapshot-format`.
     package var snapshotFormat: SnapshotFormat
+    /// The directory or bucket of the continuous backup; empty for none.
+    package var archiveLocation = ""
     /// Shown by Status and /version.
     package var version: String
 

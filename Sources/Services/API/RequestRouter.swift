@@ -26,7 +26,7 @@ package final class RequestRouter {
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
         queries.handlers, ClusterService(context, desk, auth).handlers,
         MaintenanceService(context, desk, auth, reads).handlers, HealthService(desk).handlers,
-        CoordinationService(self).handlers,
+        CoordinationService(self).handlers, HistoryService(context, desk, auth).handlers,
     ])
     /// Watches of API v2.
     package private(set) lazy var v2 = V2Watches(front: self)

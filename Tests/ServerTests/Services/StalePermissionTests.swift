@@ -43,7 +43,8 @@ import Testing
     private static func request(_ method: Method) -> [UInt8] {
         let key = field(1, "k".utf8)
         return switch method {
-        case .range, .rangeStream, .put, .deleteRange, .lock, .unlock, .campaign, .leader, .observe:
+        case .range, .rangeStream, .put, .deleteRange, .lock, .unlock, .campaign, .leader, .observe,
+            .changes:
             key
         case .txn: field(2, field(1, key))
         case .watch: field(1, key)

@@ -1,0 +1,107 @@
+// HistoryMessages.swift: the messages of /martletpb.History/Changes, Martlet's own RPC for the times of revisions.
+// Belongs here: fields and their numbers. Never here: reading the history (Member/Range/ChangeScan.swift).
+
+/// Asks which revision a time stands for, or what changed in a range of keys.
+package struct ChangesRequest: FieldMessage, Hashable {
+    package var key = Bytes()
+    package var rangeEnd = Bytes()
+    /// The second since 1970 whose revision is wanted; 0 for none.
+    package var second: Int64 = 0
+    /// The packed revision at which the list of changes starts; 0 for no list.
+    package var position: Int64 = 0
+    /// The last revision of the list.
+    package var through: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &key)
+        try fields.field(2, &rangeEnd)
+        try fields.field(3, &second)
+        try fields.field(4, &position)
+        try fields.field(5, &through)
+    }
+}
+
+/// The state of the history, and a page of its changes.
+package struct ChangesResponse: FieldMessage, Hashable {
+    package var revision: Int64 = 0
+    package var compacted: Int64 = 0
+    /// When the asked second began, the revision was between these two.
+    package var earliest: Int64 = 0
+    package var latest: Int64 = 0
+    /// One revision may continue on the next page.
+    package var changes: [RevisionChanges] = []
+    /// Where the next page starts; 0 after the last.
+    package var position: Int64 = 0
+    package var timeline: UInt64 = 0
+    /// The directory or bucket of the continuous backup; only the role root is told.
+    package var archive = ""
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &revision)
+        try fields.field(2, &compacted)
+        try fields.field(3, &earliest)
+        try fields.field(4, &latest)
+        try fields.field(5, &changes)
+        try fields.field(6, &position)
+        try fields.field(7, &timeline)
+        try fields.field(8, &archive)
+    }
+}
+
+/// What one revision did to a range of keys.
+package struct RevisionChanges: FieldMessage, Hashable {
+    package var revision: Int64 = 0
+    /// Seconds since 1970; 0 if the time is not recorded.
+    package var second: Int64 = 0
+    package var created: Int64 = 0
+    package var changed: Int64 = 0
+    package var deleted: Int64 = 0
+    /// What all of its keys begin with.
+    package var prefix = Bytes()
+    /// Whether there is more than the key `prefix`.
+    package var isPartial = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &revision)
+        try fields.field(2, &second)
+        try fields.field(3, &created)
+        try fields.field(4, &changed)
+        try fields.field(5, &deleted)
+        try fields.field(6, &prefix)
+        try fields.field(7, &isPartial)
+    }
+
+    /// Adds the counts and keys of later changes.
+    package mutating func add(_ other: RevisionChanges) {
+        (created, changed) = (created &+ other.created, changed &+ other.changed)
+        deleted &+= other.deleted
+        isPartial = isPartial || other.isPartial || prefix != other.prefix
+        var length = 0
+        while length < min(prefix.count, other.prefix.count), prefix[length] == other.prefix[length]
+        {
+            length += 1
+        }
+        if length < prefix.count { prefix = Bytes(Array(prefix.array[..<length])) }
+    }
+}
+
+/// Appended to the transactions of `martlet undo`, for the audit log; etcd ignores the unknown field.
+package struct UndoLabel: FieldMessage, Hashable {
+    package var text = Bytes()
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1001, &text)
+    }
+}

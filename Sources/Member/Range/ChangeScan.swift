@@ -1,0 +1,66 @@
+// ChangeScan.swift: counts what each revision did to a range of keys, one page at a time.
+// Belongs here: the scan and its bounds. Never here: permissions (Services), presentation (Server/History).
+
+package import Etcd
+package import Storage
+
+extension ChangesResponse {
+    /// Changes that one page looks at: a few milliseconds.
+    private static let rowsPerPageMax = 5000
+    private static let keyBytesPerPageMax = 1 << 20
+    /// Longer keys are cut.
+    private static let prefixBytesMax = 1024
+
+    /// Answers a request from the state that a reader sees; compacted revisions are left out.
+    package init(_ request: ChangesRequest, reader: KeyReader) throws(StorageError) {
+        self = .empty
+        let times = try RevisionTimes(connection: reader.connection)
+        revision = try reader.currentRevision()
+        compacted = try MetaTable(connection: reader.connection).value(.compacted) ?? 0
+        timeline = try StoreTimeline(storedOn: reader.connection)?.id ?? 0
+        if request.second != 0 {
+            let range = try times.revisions(atStartOf: request.second)
+            (earliest, latest) = (range.lowerBound, range.upperBound)
+        }
+        guard request.position > 0 else { return }
+        try scan(request, reader)
+        for index in changes.indices {
+            changes[index].second = try times.second(of: changes[index].revision) ?? 0
+        }
+    }
+
+    private mutating func scan(_ request: ChangesRequest, _ reader: KeyReader) throws(StorageError)
+    {
+        let bounds = KeyBounds(key: request.key, rangeEnd: request.rangeEnd)
+        let start = max(
+            PackedRevision(rawValue: request.position), PackedRevision(main: compacted + 1))
+        let cursor = try ChangeCursor(reader: reader, from: start)
+        defer { cursor.close() }
+        let bound = reader.stepBound
+        var (rows, keyBytes) = (0, 0)
+        while try cursor.next(), cursor.revision.main <= request.through {
+            if rows > 0,
+                rows >= Self.rowsPerPageMax || keyBytes >= Self.keyBytesPerPageMax
+                    || reader.isPast(bound)
+            {
+                position = cursor.revision.rawValue
+                return
+            }
+            (rows, keyBytes) = (rows + 1, keyBytes + cursor.key.count)
+            guard bounds.contains(Bytes(Array(cursor.key))) else { continue }
+            let version = cursor.record.version
+            let change = RevisionChanges.with {
+                $0.revision = cursor.revision.main
+                ($0.deleted, $0.created) = (version == 0 ? 1 : 0, version == 1 ? 1 : 0)
+                $0.changed = version > 1 ? 1 : 0
+                $0.prefix = Bytes(Array(cursor.key.prefix(Self.prefixBytesMax)))
+                $0.isPartial = cursor.key.count > Self.prefixBytesMax
+            }
+            if changes.last?.revision == change.revision {
+                changes[changes.count - 1].add(change)
+            } else {
+                changes.append(change)
+            }
+        }
+    }
+}

@@ -1,0 +1,45 @@
+// HistoryService.swift: the times of revisions, for `martlet history`, `diff` and `undo`.
+// Belongs here: permissions. Never here: reading the history (Member/Range/ChangeScan.swift).
+
+internal import Etcd
+internal import Member
+internal import Storage
+
+/// Answers whoever may read the keys that are asked about.
+final class HistoryService {
+    private let context: LoopContext
+    private let desk: ReplicaClient
+    private let auth: LoopAuth
+
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
+        (self.context, self.desk, self.auth) = (context, desk, auth)
+    }
+
+    var handlers: [Method: MethodHandler] { [.changes: MethodHandler(changes)] }
+
+    private func changes(_ call: any ServiceCall, _ request: ChangesRequest) throws(CallFailure) {
+        let range = RangeRequest.with { ($0.key, $0.rangeEnd) = (request.key, request.rangeEnd) }
+        guard !request.key.isEmpty else { throw CallFailure(.emptyKey) }
+        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+            try auth.authorize(call) { (access) throws(EtcdError) in try access.check(range) }
+            var (response, view) = try context.reading { (reader, view) throws(StorageError) in
+                (try ChangesResponse(request, reader: reader), view)
+            }
+            try auth.authorize(call, reading: view) { (access) throws(EtcdError) in
+                try access.check(range)
+            }
+            if isRoot(call) { response.archive = context.limits.archiveLocation }
+            desk.answer(call, response.encoded())
+        }
+    }
+
+    /// Whether the caller may take a snapshot, which shows as much as the archive.
+    private func isRoot(_ call: any ServiceCall) -> Bool {
+        do throws(CallFailure) {
+            try auth.check(.snapshot, call)
+            return true
+        } catch {
+            return false
+        }
+    }
+}
