@@ -110,6 +110,19 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: backups are not being uploaded to the bucket"
           advice: The log has the reason.
+      # 120 leaves room for a leader change with the default --martlet-backup-rpo.
+      - alert: MartletArchiveLagging
+        expr: martlet_archive_lag_seconds > 120
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: the archive lacks the changes of the last {{ $value | humanizeDuration }}"
+          advice: The log of {{ $labels.instance }} has the reason.
+      - alert: MartletArchiveGap
+        expr: increase(martlet_archive_gaps_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the archive has a gap, in which no point can be restored"
+          advice: Run "martlet backup list". See Backup.md, "Gaps".
       - alert: MartletLogLinesLost
         expr: >-
           increase(martlet_audit_dropped_lines_total[10m]) > 0 or increase(martlet_log_dropped_lines_total[10m]) > 0

@@ -153,6 +153,12 @@ package struct CommandFlags {
         return texts[name] ?? flag.defaultText
     }
 
+    /// The words that are no flags, without the end of an unquoted `--to 10m ago`.
+    package var operands: [String] {
+        let hasAge = ["to", "from", "since"].contains { texts[$0].flatMap(GoDuration.parse) != nil }
+        return hasAge ? files.filter { $0 != "ago" } : files
+    }
+
     /// Whether a flag stands on the command line.
     package func isGiven(_ name: String) -> Bool {
         texts[name] != nil || sharedArguments.contains { $0.hasPrefix("--\(name)=") }

@@ -125,9 +125,9 @@ package enum Console {
     }
 
     /// Asks a question on standard error; true for "yes".
-    static func confirms(_ question: String) -> Bool {
+    package static func confirms(_ question: String) -> Bool {
         let bytes = Array("\(question) [yes/no] ".utf8)
         _ = write(bytes, to: STDERR_FILENO)
-        return readLine() == "yes"
+        return readLine()?.filter { !$0.isWhitespace }.lowercased() == "yes"
     }
 }

@@ -58,6 +58,19 @@ package final class InputFile: BoltSource {
         _ = unlink(reopeningPath)
     }
 
+    /// The start of a file, or all of it.
+    package static func contents(of path: String, bytesMax: Int) throws(OfflineError) -> [UInt8] {
+        let file = try InputFile(path)
+        return try file.bytes(at: 0, Int(min(file.byteCount, UInt64(bytesMax))))
+    }
+
+    /// A path that another process can use too.
+    package static func absolute(_ path: String) -> String {
+        guard !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
+        defer { free(directory) }
+        return "\(String(cString: directory))/\(path)"
+    }
+
     /// Whether a path names a directory.
     package static func isDirectory(_ path: String) -> Bool {
         var status = stat()

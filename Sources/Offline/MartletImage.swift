@@ -24,7 +24,12 @@ package final class MartletImage {
     }
 
     /// Opens it and compares its head with its length.
-    package init(_ file: InputFile) throws(OfflineError) {
+    package convenience init(_ file: InputFile) throws(OfflineError) {
+        try self.init(file, connection: nil)
+    }
+
+    /// - Parameter opened: a connection to a file that has no name any more.
+    init(_ file: InputFile, connection opened: Connection?) throws(OfflineError) {
         self.file = file
         let room = BoltBuffer(byteCount: 100)
         let head = UnsafeRawBufferPointer(room.prefix(100))
@@ -47,7 +52,10 @@ package final class MartletImage {
         }
         pageCount = pages
         do throws(StorageError) {
-            connection = try Connection(path: file.reopeningPath, readOnly: true)
+            connection =
+                if let opened { opened } else {
+                    try Connection(path: file.reopeningPath, readOnly: true)
+                }
             try connection.execute("PRAGMA trusted_schema = OFF; PRAGMA query_only = ON")
             try connection.execute("PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON")
             file.dropName()

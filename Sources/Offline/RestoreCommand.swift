@@ -8,32 +8,74 @@ internal import Member
 internal import Settings
 internal import Storage
 
-/// `martlet snapshot restore FILE`.
+/// `martlet snapshot restore FILE`, or `--from` an archive.
 package enum RestoreCommand {
-    package static let command = Command(
-        words: ["snapshot", "restore"],
-        form: CommandForm(
-            usage: "snapshot restore FILE",
-            purpose: "create a new cluster from a snapshot or backup",
-            summary: """
-                Creates the data directory of a new cluster from a snapshot. FILE is the output of "etcdctl snapshot
-                save" (from Martlet or etcd 3.4 to 3.7) or "martlet snapshot save", or a scheduled backup, and may
-                be gzipped. For a multi-member cluster, run the command for each member with the same file and
-                --initial-cluster, and with that member's --name and --initial-advertise-peer-urls. The file is
-                verified before anything is written.
-                """,
-            fileCount: 1,
-            flags: [
-                skipHashCheck
-            ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
-            shared: CommandForm.clusterFlags),
-        run: run)
+    /// Lists the archive in a directory or a bucket.
+    package typealias ArchiveOpener = @Sendable (String) throws(OfflineError) -> ArchiveCatalog
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static let form = CommandForm(
+        usage: "snapshot restore [FILE]",
+        purpose: "create a new cluster from a snapshot, a backup or an archive",
+        summary: """
+            Creates the data directory of a new cluster. FILE is the output of "etcdctl snapshot save" (from
+            Martlet or etcd 3.4 to 3.7) or "martlet snapshot save", or a scheduled backup, and may be gzipped.
+            With --from, it restores any point of a continuous backup instead. Restore one member and let the
+            others join it empty; or run the command for each member with the same FILE and --initial-cluster,
+            and with that member's --name and --initial-advertise-peer-urls. The source is verified before
+            anything is written.
+            """,
+        fileCount: 0, takesMoreFiles: true,
+        flags: [
+            CommandFlag(
+                "from", default: "", "Directory or s3://BUCKET/PREFIX of a continuous backup."),
+            CommandFlag(
+                "to", default: "",
+                "The point to restore from it: \(HistoryPoint.forms). Defaults to the newest."),
+            ArchiveCatalog.timelineFlag, skipHashCheck,
+        ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
+        shared: CommandForm.clusterFlags)
+
+    package static func command(openArchive: @escaping ArchiveOpener) -> Command {
+        Command(words: ["snapshot", "restore"], form: form) { (flags) throws(OfflineError) in
+            let sources = flags.operands + [flags.text("from")].filter { !$0.isEmpty }
+            guard sources.count == 1, let source = sources.first else {
+                throw .usage(
+                    "usage: martlet snapshot restore FILE [flags], or --from DIR|s3://BUCKET/PREFIX; see --help"
+                )
+            }
+            guard source.contains("://") || InputFile.isDirectory(source) else {
+                return try restore(file: source, flags)
+            }
+            try restore(flags) { () throws(OfflineError) in try openArchive(source) }
+        }
+    }
+
+    private static func restore(
+        _ flags: CommandFlags, from open: () throws(OfflineError) -> ArchiveCatalog
+    ) throws(OfflineError) {
+        let (plan, point) = (try StorePlan(flags), try HistoryPoint("to", of: flags))
+        let catalog = try open()
+        let named = try catalog.timeline(namedBy: flags)
+        let timeline = if let named { named } else { try catalog.newestTimeline() }
+        let target = try catalog.locate(point, on: timeline)
+        let understood =
+            point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
+        Console.say("restoring \(understood) of timeline \(target.chain.name.timeline.idText)")
+        if let note = target.endNote { Console.say(note) }
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: plan.directory)
+        _ = try rebuild.run(to: target)
+        let builder = try plan.adopt(try rebuild.image())
+        try plan.finish(builder, madeFrom: [rebuild.databaseHash, UInt64(target.revision)])
+    }
+
+    private static func restore(file: String, _ flags: CommandFlags) throws(OfflineError) {
         let plan = try StorePlan(flags)
-        let member = try MemberDatabase.lock(flags.files[0])
+        try flags.refuse(
+            ["to", "timeline"],
+            "needs the directory or bucket of a continuous backup, and \(file) is none")
+        let member = try MemberDatabase.lock(file)
         defer { withExtendedLifetime(member) {} }
-        let snapshot = try SnapshotFile(path: flags.files[0])
+        let snapshot = try SnapshotFile(path: file)
         if try !flags.boolean("skip-hash-check") { try snapshot.checkIntegrity(isQuiet: false) }
         try plan.make(of: snapshot)
     }
@@ -64,16 +106,21 @@ struct StorePlan {
         try DataLayout(directory).beginStore(logFolder: logFolder)
     }
 
+    /// Checks a database, and copies it into the new directory.
+    func adopt(_ image: MartletImage) throws(OfflineError) -> StoreBuilder {
+        let progress = Progress("checking the database", total: 1)
+        try image.verify()
+        progress.finish()
+        let builder = try begin()
+        try builder.adopt(image)
+        return builder
+    }
+
     /// Makes the store of a file whose checksum was compared, if it has to have one.
     func make(of snapshot: SnapshotFile) throws(OfflineError) {
         switch snapshot.kind {
         case .martlet:
-            let image = try MartletImage(snapshot.file)
-            let progress = Progress("checking the database", total: 1)
-            try image.verify()
-            progress.finish()
-            let builder = try begin()
-            try builder.adopt(image)
+            let builder = try adopt(try MartletImage(snapshot.file))
             try finish(builder, madeFrom: [try builder.databaseHash()])
         case .etcd:
             if snapshot.checksum == nil {

@@ -7,7 +7,10 @@ internal import Glibc
 internal import Member
 
 /// A file under construction; confined to its thread.
-final class ScratchFile {
+package final class ScratchFile {
+    /// The place of commands that have no output file to put it beside.
+    package static let systemPlace = "/var/tmp/martlet"
+
     /// What is unpacked into it, for messages.
     private let source: String
     private let descriptor: Int32
@@ -35,14 +38,14 @@ final class ScratchFile {
     }
 
     /// A new file: in TMPDIR if that is set, else beside `place` or where the system keeps such files.
-    static func create(
-        for source: String, beside place: String
+    package static func create(
+        for source: String, beside place: String, stem: String = ".martlet"
     ) throws(OfflineError) -> (descriptor: Int32, name: String) {
         let given = getenv("TMPDIR").map { String(cString: $0) }
         let folders = given.map { [$0] } ?? [DataDirectory.parent(of: place), "/var/tmp"]
         var reason = ""
         for folder in folders {
-            var name = Array("\(folder)/.martlet-XXXXXX".utf8CString)
+            var name = Array("\(folder)/\(stem)-XXXXXX".utf8CString)
             let descriptor = mkstemp(&name)
             guard descriptor < 0 else {
                 return (
@@ -53,7 +56,7 @@ final class ScratchFile {
             reason = String(cString: strerror(errno))
         }
         throw .refused(
-            "cannot decompress \(source) (\(reason)): set TMPDIR to a directory with enough free space"
+            "cannot create a temporary file for \(source) (\(reason)): set TMPDIR to a directory with enough free space"
         )
     }
 

@@ -2,7 +2,7 @@
 // Belongs here: transactions. Never here: what is written (…Importer.swift), directories (StoreBuilder.swift).
 
 internal import Glibc
-internal import Storage
+package import Storage
 
 /// Tables under construction; confined to their thread.
 protocol TableTarget: AnyObject {
@@ -26,14 +26,14 @@ extension TableTarget {
 }
 
 /// Tables in a file without a name, which goes with this.
-final class ScratchTables: TableTarget {
+package final class ScratchTables: TableTarget {
     let path: String
     private let connection: Connection
 
     /// - Parameters:
     ///   - source: what is read into them, for messages.
     ///   - place: beside which they lie, unless TMPDIR says another folder.
-    init(for source: String, beside place: String) throws(OfflineError) {
+    package init(for source: String, beside place: String) throws(OfflineError) {
         let (descriptor, name) = try ScratchFile.create(for: source, beside: place)
         close(descriptor)
         defer { unlink(name) }
@@ -49,7 +49,7 @@ final class ScratchTables: TableTarget {
         }
     }
 
-    func openConnection() -> Connection { connection }
+    package func openConnection() -> Connection { connection }
 
     func begin() throws(OfflineError) { try execute("BEGIN IMMEDIATE") }
 

@@ -266,11 +266,32 @@ extension Configuration {
 
     /// A schedule without a place for its backups would look like one that is kept.
     private func checkBackups(_ given: GivenSettings) throws(ConfigurationError) {
-        guard backup.directory.isEmpty else { return }
-        for flag in FlagTable.backup {
-            guard let setting = given.setting(flag.name), !setting.text.isEmpty else { continue }
-            throw .conflict(
-                text: "\(setting.label) needs --martlet-backup-dir: without it no backups are made")
+        func refuse(_ names: [String], without need: String) throws(ConfigurationError) {
+            for name in names {
+                guard let setting = given.setting("martlet-backup-\(name)"), !setting.text.isEmpty
+                else { continue }
+                throw .conflict(text: "\(setting.label) needs \(need)")
+            }
+        }
+        if backup.directory.isEmpty {
+            let need = "--martlet-backup-dir: without it no backups are made"
+            try refuse(["interval", "keep"], without: need)
+            if backup.isContinuous, backup.bucket == nil {
+                try refuse(["continuous"], without: "--martlet-backup-dir or --martlet-backup-s3")
+            }
+            if !backup.isContinuous {
+                try refuse(["from", "bytes-per-second", "s3"], without: need)
+            }
+        }
+        if !backup.isContinuous {
+            try refuse(["rpo", "retention"], without: "--martlet-backup-continuous")
+        }
+        if backup.bucket == nil { try refuse(["s3-encryption"], without: "--martlet-backup-s3") }
+        if ![.kms, .dualLayerKMS].contains(backup.encryption) {
+            try refuse(["s3-kms-key"], without: "--martlet-backup-s3-encryption=aws:kms")
+        }
+        guard backup.kmsKey.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw .conflict(text: "--martlet-backup-s3-kms-key is not the ID or ARN of a key")
         }
     }
 

@@ -25,11 +25,12 @@ class Passing(socketserver.StreamRequestHandler):
         method, target, _ = line.split()
         self.server.requests.append(f"{method} {target}")
         url = urlsplit(f"//{target}" if method == "CONNECT" else target)
-        assert url.hostname == HOST, line
+        assert url.hostname in (HOST, *self.server.aliases), line
         with socket.create_connection((HOST, url.port)) as other:
             if method == "CONNECT":
-                while self.rfile.readline().strip():
-                    pass
+                while header := self.rfile.readline().strip().decode():
+                    if header.startswith("Proxy-Authorization: "):
+                        self.server.logins.append(header.partition(" ")[2])
                 self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
             else:
                 other.sendall(line.replace(target, target.partition(url.netloc)[2]).encode())
@@ -52,8 +53,10 @@ class ForwardProxy(socketserver.ThreadingTCPServer):
 
     daemon_threads = True
 
-    def __init__(self) -> None:
+    def __init__(self, aliases: tuple[str, ...] = ()) -> None:
         super().__init__((HOST, 0), Passing)
+        self.aliases = aliases  # other names of this machine
+        self.logins: list[str] = []
         self.requests: list[str] = []
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 

@@ -14,7 +14,8 @@ import hashlib
 import hmac
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import parse_qsl, quote, urlsplit
+from urllib.parse import parse_qsl, quote, unquote, urlsplit
+from xml.sax.saxutils import escape
 
 
 def signature(secret: str, request: Request, fields: dict[str, str], digest: str) -> str:
@@ -39,13 +40,14 @@ class Request(BaseHTTPRequestHandler):
 
     protocol_version = "HTTP/1.1"
 
-    def answer(self, status: int, body: str = "", **headers: str) -> None:
+    def answer(self, status: int, body: str | bytes = "", **headers: str) -> None:
+        body = body.encode() if isinstance(body, str) else body
         self.send_response(status)
         for name, value in headers.items():
             self.send_header(name.replace("_", "-"), value)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(body.encode())
+        self.wfile.write(body)
 
     def refuse(self, status: int, code: str) -> None:
         self.answer(status, f"<Error><Code>{code}</Code><Message>not this time</Message></Error>")
@@ -57,6 +59,9 @@ class Request(BaseHTTPRequestHandler):
         fields = dict(part.strip().split("=", 1)
                       for part in self.headers["Authorization"].removeprefix("AWS4-HMAC-SHA256 ").split(","))
         bucket.requests.append((self.command, self.path))
+        bucket.headers.append(self.headers)
+        if bucket.is_down:
+            return self.refuse(503, "ServiceUnavailable")
         if digest != self.headers["x-amz-content-sha256"]:
             return self.refuse(400, "XAmzContentSHA256Mismatch")
         if (fields["Credential"].split("/")[0] != bucket.key
@@ -80,9 +85,16 @@ class Request(BaseHTTPRequestHandler):
         elif bucket.failures and self.command == "PUT":
             bucket.failures -= 1
             self.refuse(503, "SlowDown")
+        elif "list-type" in query:
+            self.answer(200, bucket.listing(name + query["prefix"], query))
+        elif self.command == "DELETE" and not upload:
+            bucket.objects.pop(name, None)
+            self.answer(204)
         elif self.command == "GET":
             if name not in bucket.objects:
                 return self.refuse(404, "NoSuchKey")
+            if "Range" not in self.headers:
+                return self.answer(200, bucket.objects[name])
             self.answer(206, "-", Content_Range=f"bytes 0-0/{len(bucket.objects[name])}")
         elif self.command == "DELETE":
             bucket.uploads.pop(upload)
@@ -116,6 +128,8 @@ class Bucket:
         self.objects: dict[str, bytes] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
         self.requests: list[tuple[str, str]] = []
+        self.headers: list = []  # of each request
+        self.is_down = False
         self.failures = 0  # so many of the next PUTs are refused
         self.steps: list[str] = []  # of each request: "begin", "part 1", "complete", or else its method
         self.faults: dict[str, list[tuple[int, str]]] = {}  # status and body of the next responses to a step
@@ -124,6 +138,17 @@ class Bucket:
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Request)
         self.server.bucket = self
         self.url = f"http://127.0.0.1:{self.server.server_port}"
+
+    def listing(self, prefix: str, query: dict[str, str]) -> str:
+        """A page of ListObjectsV2 with the delimiter "/"; pages are short, so that clients have to continue."""
+        names = {key[:key.find("/", len(prefix)) + 1] or key for key in map(unquote, self.objects)
+                 if key.startswith(prefix)}
+        after = query.get("continuation-token") or query.get("start-after", "")
+        keys = sorted(key for name in names if (key := name.split("/", 1)[1]) > after)
+        items = "".join(f"<CommonPrefixes><Prefix>{escape(key)}</Prefix></CommonPrefixes>" if key.endswith("/")
+                        else f"<Contents><Key>{escape(key)}</Key></Contents>" for key in keys[:7])
+        more = keys[7:] and f"<IsTruncated>true</IsTruncated><NextContinuationToken>{escape(keys[6])}</NextContinuationToken>"
+        return f"<ListBucketResult><Prefix>{escape(query['prefix'])}</Prefix>{more or ''}{items}</ListBucketResult>"
 
     def __enter__(self) -> Bucket:
         threading.Thread(target=self.server.serve_forever, daemon=True).start()

@@ -30,6 +30,7 @@ import Testing
         "Sources/Query/Query.swift",
         "Sources/Query/ViewModule.swift",
         "Sources/Raft/RaftBug.swift",
+        "Sources/Server/Backup/ArchiveThread.swift",
         "Sources/Server/Backup/BackupScheduler.swift",
         "Sources/Server/Bootstrap/InitialMemberCheck.swift",
         "Sources/Server/K8sDqlite/ClusterFiles.swift",

@@ -124,7 +124,7 @@ final class EtcdImporter {
 }
 
 extension HistoryWriter {
-    fileprivate func add(_ change: EtcdChange) throws(StorageError) {
+    func add(_ change: EtcdChange) throws(StorageError) {
         switch change {
         case .floor: break
         case .deletion(let key, let place):

@@ -1,8 +1,7 @@
 // BackupCopies.swift: the newest backup is copied to a bucket, on a thread of its own: a slow one holds up no backup.
 // Belongs here: which one, when it is tried again, what is said of it. Never here: requests (S3Bucket.swift), making
 // backups (BackupScheduler.swift).
-// Nothing is removed from the bucket, which has rules for that: so the key of a machine that somebody takes over can't
-// remove anything, either.
+// No backup is removed from the bucket, which has rules for that: so the key needs no right to remove one.
 
 internal import Logging
 internal import Machine
@@ -92,7 +91,7 @@ final class BackupCopies: Sendable {
             case .stopped: return true
             // Old ones are removed, and there is a newer one then.
             case .file where newest.withLock({ $0 != name }): return true
-            case .connection, .file, .refused: break
+            case .connection, .file, .refused, .credentials: break
             }
             metrics.copyFailures.increment()
             logger.error(
@@ -117,13 +116,8 @@ final class BackupCopies: Sendable {
 extension BackupSettings {
     /// What copies backups, by the flag and the variables of this process; nil if nothing is to.
     func copies(_ metrics: BackupMetrics, _ logger: Logger) throws(NodeError) -> BackupCopies? {
-        guard let place = bucket else { return nil }
-        do throws(ConfigurationError) {
-            var bucket = S3Bucket(place, try BucketAccess(ProcessArguments.environment))
-            bucket.bytesPerSecond = bytesPerSecond
-            return BackupCopies(to: bucket, from: directory, metrics: metrics, logger: logger)
-        } catch {
-            throw .configuration(error)
+        try openBucket().map {
+            BackupCopies(to: $0, from: directory, metrics: metrics, logger: logger)
         }
     }
 }

@@ -5,12 +5,15 @@ internal import Offline
 
 extension Command {
     /// In the order of `--help`.
-    static let all =
+    static let all: [Command] =
         [
             StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command,
             InitCommand.command,
         ] + MembersCommand.all + CertCommand.all + [
-            SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command,
+            SnapshotSaveCommand.command, SnapshotStatusCommand.command,
+            RestoreCommand.command(openArchive: ArchiveLocation.open),
+        ] + BackupCommands.all + [
+
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,
         ]

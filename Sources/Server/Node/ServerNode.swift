@@ -68,6 +68,7 @@ final class ServerNode {
     /// Open until the ports for members are, on a member that begins.
     private var earlyPorts: EarlyPeerPorts?
     private let backups: BackupScheduler?
+    private let archive: ArchiveThread?
     private let clusterFiles: ClusterFiles?
     private let statefulSet: StatefulSetWatch?
     private let ended: @Sendable (NodeEnd) -> Void
@@ -105,6 +106,10 @@ final class ServerNode {
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
         let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
+        archive = try ArchiveThread(
+            configuration, opened, writer: identity.memberID, checkpoints: checkpoints,
+            metrics: metrics.archive,
+            logger: logger, isOwnTurn: ServerNode.backupTurn(configuration, identity, status))
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
@@ -178,6 +183,7 @@ final class ServerNode {
         case .checkpoints:
             checkpointer.start()
             backups?.start()
+            archive?.start()
             statefulSet?.start()
         case .confirm:
             founderCheck?.start(
@@ -243,6 +249,7 @@ final class ServerNode {
         case .endTurns:
             replicaLoop.stop()
             clusterFiles?.stop()
+            archive?.stop()
         case .disconnect: peers.stop()
         case .checkpoint: checkpointer.stop(startsAnew: startsAnew)
         case .sealLog: logWriter?.stop()
@@ -332,23 +339,6 @@ final class ServerNode {
             takeover: try takeover(in: directory))
     }
 
-    private static func backups(
-        _ configuration: Configuration, _ identity: Identity, _ pages: PageStore,
-        _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
-    ) throws(NodeError) -> BackupScheduler? {
-        guard let backupMetrics = metrics.backup else { return nil }
-        let source = configuration.backup.source
-        let copies = try configuration.backup.copies(backupMetrics, logger)
-        return BackupScheduler(
-            settings: configuration.backup, identity: identity, pages: pages,
-            dataDirectory: configuration.dataDirectory, copies: copies, metrics: backupMetrics,
-            logger: logger
-        ) {
-            // Without an incarnation there is no data yet.
-            status.incarnation != 0 && (source == .member || status.leader == identity.memberID)
-        }
-    }
-
     private static func checkpoints(
         _ configuration: Configuration, _ store: OpenedStore, _ inbox: ReplicaInbox,
         _ backups: BackupScheduler?, _ logger: Logger
@@ -377,7 +367,7 @@ final class ServerNode {
                 clusterVersion: "3.6"), methods: methods,
             level: configuration.metricsLevel,
             makesBackups: !configuration.backup.directory.isEmpty,
-            servesV2: configuration.enableV2)
+            archives: configuration.backup.isContinuous, servesV2: configuration.enableV2)
     }
 
     private static func randomNumber() -> UInt64 {
@@ -415,6 +405,7 @@ final class ServerNode {
         settings.compactionSleepMilliseconds = UInt64(
             max(1, configuration.compactionSleepInterval.milliseconds))
         settings.loopCount = Array(group.makeIterator()).count
+        settings.wallClock = { WallClock.secondsSince1970 }
         (settings.seed, settings.incarnation) = (randomNumber(), randomNumber())
         return settings
     }
@@ -428,6 +419,7 @@ final class ServerNode {
         limits.quotaBytes = configuration.quotaBackendBytes
         limits.snapshotFormat = configuration.snapshotFormat
         limits.version = Product.etcdVersion
+        limits.archiveLocation = configuration.backup.archiveLocation
         limits.auth = authSettings
         return ServiceParts(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,

@@ -1,4 +1,4 @@
-// FlagTable+Backup.swift: flags of scheduled backups; etcd has none.
+// FlagTable+Backup.swift: flags of scheduled and continuous backups; etcd has none.
 // Belongs here: their lines. Never here: what follows (BackupScheduler.swift).
 
 internal import Etcd
@@ -33,9 +33,37 @@ extension FlagTable {
                 configuration.backup.bucket = text.isEmpty ? nil : try BucketLocation(text)
             },
             """
-            Upload each backup to s3://BUCKET/PREFIX, using the credentials in AWS_ACCESS_KEY_ID and \
-            AWS_SECRET_ACCESS_KEY. If empty, nothing is uploaded.
+            Upload each backup to s3://BUCKET/PREFIX, with the credentials that the AWS_* variables name. If empty, \
+            nothing is uploaded.
             """
         ),
+        Flag(
+            "martlet-backup-s3-encryption", default: "", .backup,
+            .custom("word") { text, configuration throws(ValueProblem) in
+                guard let encryption = BackupSettings.Encryption(rawValue: text) else {
+                    throw ValueProblem(expected: "AES256, aws:kms or aws:kms:dsse")
+                }
+                configuration.backup.encryption = encryption
+            },
+            "Server-side encryption of uploads: AES256, aws:kms or aws:kms:dsse. If empty, the bucket decides."
+        ),
+        Flag(
+            "martlet-backup-s3-kms-key", default: "", .backup, .text(\.backup.kmsKey),
+            "ID or ARN of the KMS key for aws:kms and aws:kms:dsse."),
+        Flag(
+            "martlet-backup-continuous", default: "false", .backup, .boolean(\.backup.isContinuous),
+            """
+            Archive all committed changes for point-in-time recovery and undo: in the bucket if there is one, \
+            otherwise in the backup directory.
+            """),
+        Flag(
+            "martlet-backup-rpo", default: "10s", .backup,
+            .duration(\.backup.rpo, atLeast: .seconds(1)),
+            "Recovery point objective of the continuous backup: a change is archived within this time."
+        ),
+        Flag(
+            "martlet-backup-retention", default: "168h", .backup,
+            .duration(\.backup.retention, atLeast: .seconds(1)),
+            "How far back the continuous backup can be restored, at least."),
     ]
 }

@@ -19,6 +19,8 @@ public struct ClientTarget: Sendable {
     public var port: Int?
     /// Nil for plain text.
     public var tls: ClientTLS?
+    /// Of a proxy: the value of the header Proxy-Authorization.
+    package var proxyAuthorization: String?
 
     /// A server in plain text.
     public init(host: String, port: Int?, tls: ClientTLS? = nil) {
@@ -124,7 +126,7 @@ final class ClientSocket {
     ) throws(ClientError) {
         descriptor = try Self.dial(proxy ?? target)
         guard let settings = target.tls else { return }
-        if proxy != nil { try openTunnel(to: target) }
+        if let proxy { try openTunnel(to: target, authorization: proxy.proxyAuthorization) }
         try handshake(settings, host: target.host, speaking: name)
     }
 
@@ -197,7 +199,7 @@ final class ClientSocket {
         let options: [(Int32, Int32, Int32)] = [
             (SOL_SOCKET, SO_KEEPALIVE, 1), (Int32(IPPROTO_TCP), TCP_KEEPIDLE, silenceSeconds),
             (Int32(IPPROTO_TCP), TCP_KEEPINTVL, silenceSeconds),
-            (Int32(IPPROTO_TCP), TCP_KEEPCNT, 3),
+            (Int32(IPPROTO_TCP), TCP_KEEPCNT, 3), (Int32(IPPROTO_TCP), TCP_NODELAY, 1),
         ]
         for (level, name, value) in options {
             var value = value
@@ -209,9 +211,11 @@ final class ClientSocket {
     // MARK: TLS
 
     /// Asks a proxy for a connection that it only passes on (RFC 9110, CONNECT).
-    private func openTunnel(to target: ClientTarget) throws(ClientError) {
+    private func openTunnel(to target: ClientTarget, authorization: String?) throws(ClientError) {
+        let login = authorization.map { "Proxy-Authorization: \($0)\r\n" } ?? ""
         let request = Array(
-            "CONNECT \(target.authority) HTTP/1.1\r\nHost: \(target.authority)\r\n\r\n".utf8)
+            "CONNECT \(target.authority) HTTP/1.1\r\nHost: \(target.authority)\r\n\(login)\r\n".utf8
+        )
         do {
             let room = UnsafeMutableRawBufferPointer.allocate(
                 byteCount: request.count, alignment: 1)

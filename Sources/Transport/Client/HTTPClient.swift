@@ -33,16 +33,19 @@ public enum HTTPClient {
     ///   - proxy: who asks in the place of this process; nil for nobody.
     ///   - followsRedirects: whether the request is repeated where a redirect points; else the redirect is returned.
     ///   - waits: how often nothing may come for `ClientSocket`'s patience: more than once where the server waits.
+    ///   - bytesMax: the largest response; nil for a few MiB.
     ///   - goesOn: asked before each piece of the body, and whenever nothing comes; once it says no this throws.
     public static func ask(
         _ target: ClientTarget, _ method: String, _ path: String,
         headers: [(String, String)] = [], body: [UInt8] = [], through proxy: ClientTarget? = nil,
-        followsRedirects: Bool = false, waits: Int = 1, goesOn: () -> Bool = { true }
+        followsRedirects: Bool = false, waits: Int = 1, bytesMax: Int? = nil,
+        goesOn: () -> Bool = { true }
     ) throws(ClientError) -> Answer {
         var destination = HTTPDestination(target: target, path: path, headers: headers)
         for _ in 0...redirectsMax {
             let answer = try exchange(
-                with: destination, method, body: body, through: proxy, waits: waits, goesOn)
+                with: destination, method, body: body, through: proxy, waits: waits,
+                reader: HTTPResponseReader(method: method, bytesMax: bytesMax), goesOn)
             guard followsRedirects, HTTPDestination.redirectStatuses.contains(answer.status) else {
                 return answer
             }
@@ -54,7 +57,7 @@ public enum HTTPClient {
     /// One request and its response, over a connection of their own.
     private static func exchange(
         with destination: HTTPDestination, _ method: String, body: [UInt8],
-        through proxy: ClientTarget?, waits: Int, _ goesOn: () -> Bool
+        through proxy: ClientTarget?, waits: Int, reader: HTTPResponseReader, _ goesOn: () -> Bool
     ) throws(ClientError) -> Answer {
         let (target, path) = (destination.target, destination.path)
         let socket = try ClientSocket(to: target, speaking: "http/1.1", through: proxy)
@@ -62,6 +65,9 @@ public enum HTTPClient {
         let place = proxy != nil && target.tls == nil ? "http://\(target.authority)\(path)" : path
         var lines = ["\(method) \(place) HTTP/1.1", "Host: \(target.hostHeader)"]
         lines += destination.headers.map { "\($0.0): \($0.1)" }
+        if target.tls == nil, let login = proxy?.proxyAuthorization {
+            lines.append("Proxy-Authorization: \(login)")
+        }
         lines += ["Content-Length: \(body.count)", "Connection: close", "", ""]
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pieceBytes, alignment: 16)
         defer { buffer.deallocate() }
@@ -74,7 +80,6 @@ public enum HTTPClient {
         } catch {
             fault = error
         }
-        let reader = HTTPResponseReader(method: method)
         var silences = 0
         while true {
             guard goesOn() else { throw .connection(reason: "given up") }

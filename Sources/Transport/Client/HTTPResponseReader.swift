@@ -12,13 +12,15 @@ final class HTTPResponseReader {
     static let bytesMax = 4 << 20
 
     private let method: HTTPMethod
+    private let bytesMax: Int
     /// Holds the parser of the current message; nil between messages.
     private var channel: EmbeddedChannel?
     private var response: HTTPClient.Answer?
     private var byteCount = 0
 
     /// - Parameter method: that of the request; responses to HEAD and CONNECT have no body.
-    init(method: String) {
+    init(method: String, bytesMax: Int? = nil) {
+        self.bytesMax = bytesMax ?? Self.bytesMax
         self.method = HTTPMethod(rawValue: method)
     }
 
@@ -30,8 +32,8 @@ final class HTTPResponseReader {
     /// Takes the next bytes; returns the final response once it is complete.
     func read(_ bytes: UnsafeRawBufferPointer) throws(ClientError) -> HTTPClient.Answer? {
         byteCount += bytes.count
-        guard byteCount <= Self.bytesMax else {
-            throw .foreign(reason: "the HTTP response is larger than \(Self.bytesMax >> 20) MiB")
+        guard byteCount <= bytesMax else {
+            throw .foreign(reason: "the HTTP response is larger than \(bytesMax >> 20) MiB")
         }
         var rest = bytes[...]
         while !rest.isEmpty {

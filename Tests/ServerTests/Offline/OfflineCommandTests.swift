@@ -73,12 +73,15 @@ import Testing
     func refused() {
         let form = RestoreCommand.command.form
         let cases: [([String], String)] = [
-            ([], "usage: martlet snapshot restore FILE"), (["a", "b"], "usage: martlet"),
             (["a", "--frob"], "unknown flag --frob"), (["a", "--bump-revision"], "needs a value"),
             (["a", "--heartbeat-interval=1"], "unknown flag --heartbeat-interval"),
         ]
         for (words, text) in cases {
             #expect(reason { _ = try CommandFlags(words, form: form) }.contains(text))
+        }
+        for words in [[], ["a", "b"], ["a", "--from=b"]] {
+            let text = reason { try RestoreCommand.command.run(CommandFlags(words, form: form)) }
+            #expect(text.contains("usage: martlet snapshot restore FILE"))
         }
         let later: [([String], String)] = [
             (["a", "--bump-revision=x"], "expected a whole number"),
@@ -205,4 +208,8 @@ import Testing
         #expect(surplus(old + [now] + future, keep: 3) == future + old[..<1])
         #expect(surplus([now] + future, keep: 1) == future)
     }
+}
+
+extension RestoreCommand {
+    static let command = command(openArchive: ArchiveLocation.open)
 }

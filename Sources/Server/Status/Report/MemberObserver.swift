@@ -193,7 +193,10 @@ final class MemberObserver: Sendable {
         let fsync = state.history.fsyncSeconds(until: metrics.disk.walFsyncSeconds.total)
         report.fsyncMicroseconds = Int64((fsync * 1e6).rounded(.up))
         report.lastBackup = max(state.snapshots.time, Int64(metrics.backup?.lastSeconds.value ?? 0))
-        report.set(.backupFailing, if: state.backups.isFailing)
+        let lag = metrics.archive?.lagSeconds.map { Int64($0) }
+        if let lag, metrics.backup == nil { report.lastBackup = WallClock.secondsSince1970 - lag }
+        let lagMax = configuration.backup.rpo.components.seconds + 60
+        report.set(.backupFailing, if: state.backups.isFailing || lag ?? 0 > lagMax)
         report.set(.uploadFailing, if: state.uploads.isFailing)
         let refused = state.history.sample(secondsAgo: 60).refusedConnections
         report.set(.atConnectionLimit, if: metrics.network.connectionsRefused.value > refused)

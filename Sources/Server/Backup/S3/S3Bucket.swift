@@ -1,19 +1,23 @@
-// S3Bucket.swift: a file becomes an object of a bucket.
-// Belongs here: the requests for that. Never here: which file, and when (BackupCopies.swift).
+// S3Bucket.swift: requests to a bucket, and uploading a file with them.
+// Belongs here: signing, sending and repeating requests. Never here: what is stored, and when (BackupCopies.swift,
+// S3Archive.swift).
 // Source: Amazon S3 API Reference, PutObject, CreateMultipartUpload, UploadPart, CompleteMultipartUpload.
 
 internal import Etcd
 internal import Machine
+internal import Offline
 internal import Settings
 internal import Storage
 internal import Transport
 
-/// Why a file was not copied.
+/// Why a request failed.
 enum S3Fault: Error, CustomStringConvertible {
     case connection(ClientError)
     /// The server's code and words, such as "AccessDenied: Access Denied".
     case refused(status: Int, reason: String, isTransient: Bool = false)
     case file(DiskError)
+    /// No access key could be had.
+    case credentials(String)
     /// The member stops.
     case stopped
 
@@ -22,7 +26,7 @@ enum S3Fault: Error, CustomStringConvertible {
         switch self {
         case .connection(let error): if case .tls = error { false } else { true }
         case .refused(_, _, let isTransient): isTransient
-        case .file, .stopped: false
+        case .file, .credentials, .stopped: false
         }
     }
 
@@ -31,6 +35,7 @@ enum S3Fault: Error, CustomStringConvertible {
         case .connection(let error): "\(error)"
         case .refused(let status, let reason, _): "the server returned status \(status): \(reason)"
         case .file(let error): "\(error)"
+        case .credentials(let reason): "cannot get credentials: \(reason)"
         case .stopped: "the member is stopping"
         }
     }
@@ -39,13 +44,18 @@ enum S3Fault: Error, CustomStringConvertible {
 /// A place in a bucket, with the right to write there.
 struct S3Bucket {
     private let target: ClientTarget
-    /// In front of an object's name, encoded.
-    private let path: String
-    private let signature: S3Signature
-    private let sessionToken: String
+    private let proxy: ClientTarget?
+    /// The bucket's own path, without a slash at its end.
+    private let root: String
+    private let region: String
+    private let credentials: S3Credentials
     let place: BucketLocation
     /// How fast files are sent; nil for as fast as they are taken.
     var bytesPerSecond: Int64?
+    /// Sent with each request that creates an object.
+    var encryptionHeaders: [(String, String)] = []
+    /// Whether the caller repeats requests itself, and would rather not wait for a silent server.
+    var failsFast = false
 
     /// One request has as much of a file, held in memory meanwhile.
     static let partBytes = 16 << 20
@@ -54,25 +64,27 @@ struct S3Bucket {
 
     init(_ place: BucketLocation, _ access: BucketAccess) {
         self.place = place
-        signature = S3Signature(
-            keyID: access.keyID, secret: access.secret, region: access.region)
-        sessionToken = access.sessionToken
-        var tls = ClientTLS()
-        tls.trustedCAFile = access.trustedCAFile
-        let prefix = S3Signature.encoded(place.prefix, sparing: "/")
+        (region, credentials) = (access.region, S3Credentials(access))
         if let endpoint = access.endpoint {
-            target = ClientTarget(
-                host: endpoint.host, port: endpoint.port, tls: endpoint.isSecure ? tls : nil)
-            path = "\(endpoint.path)/\(place.bucket)/\(prefix)"
+            (target, root) = (access.target(endpoint), "\(endpoint.path)/\(place.bucket)")
         } else {
-            let ending = access.region.hasPrefix("cn-") ? ".cn" : ""
-            let host = "s3.\(access.region).amazonaws.com\(ending)"
+            var tls = ClientTLS()
+            tls.trustedCAFile = access.trustedCAFile
+            let host = BucketAccess.host(of: "s3", in: access.region)
             // No certificate is for a name with more dots.
             let isPath = place.bucket.contains(".")
             target = ClientTarget(
                 host: isPath ? host : "\(place.bucket).\(host)", port: 443, tls: tls)
-            path = isPath ? "/\(place.bucket)/\(prefix)" : "/\(prefix)"
+            root = isPath ? "/\(place.bucket)" : ""
         }
+        proxy = access.proxyTarget(for: target)
+    }
+
+    /// Stores an object with one request.
+    func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Fault) {
+        let answer = try ask("PUT", name, body: bytes, stopping: stopping)
+        // Else whoever listens there is no server for S3.
+        guard answer.header("etag") != nil else { throw Self.refusal(answer) }
     }
 
     /// Whether there is an object as large as a file; false also where this may not be asked.
@@ -94,11 +106,7 @@ struct S3Bucket {
     func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Fault) {
         let size = Int(try reading { () throws(DiskError) in try file.size() })
         guard size > Self.partBytes else {
-            let bytes = try read(file, 0..<size)
-            let answer = try ask("PUT", name, body: bytes, stopping: stopping)
-            // Else whoever listens there is no server for S3.
-            guard answer.header("etag") != nil else { throw Self.refusal(answer) }
-            return
+            return try put(try read(file, 0..<size), as: name, stopping: stopping)
         }
         let begun = try ask("POST", name, [("uploads", "")], stopping: stopping)
         guard let upload = Self.element("UploadId", of: begun.body) else {
@@ -171,16 +179,21 @@ struct S3Bucket {
 
     /// Asks again, a little later each time, where a server is busy or a connection broke.
     ///
-    /// - Parameter result: the XML element that the response must have. A server sends status 200 before it has
-    ///   assembled the parts, so a failure may leave the body without a result.
-    private func ask(
-        _ method: String, _ name: String, _ query: [(name: String, value: String)] = [],
+    /// - Parameters:
+    ///   - name: that of an object below the prefix; nil for the bucket itself.
+    ///   - result: the XML element that the response must have. A server sends status 200 before it has assembled the
+    ///     parts, so a failure may leave the body without a result.
+    func ask(
+        _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
         body: [UInt8] = [], expecting result: String? = nil, stopping: StopSignal
     ) throws(S3Fault) -> HTTPClient.Answer {
         var pause = Self.pauseNanoseconds
         while true {
             do throws(S3Fault) {
-                let answer = try askOnce(method, name, query, body: body, stopping: stopping)
+                let answer = try askOnce(
+                    method, name, query, body: body,
+                    waits: failsFast || method == "GET" ? Self.shortWaits : Self.waits,
+                    stopping: stopping)
                 if let result, !String(decoding: answer.body, as: UTF8.self).contains("<\(result)")
                 {
                     throw S3Fault.refused(
@@ -189,7 +202,9 @@ struct S3Bucket {
                 }
                 return answer
             } catch {
-                guard error.isPassing, pause <= Self.pauseNanosecondsMax else { throw error }
+                guard error.isPassing, !failsFast, pause <= Self.pauseNanosecondsMax else {
+                    throw error
+                }
                 guard stopping.pause(until: MonotonicClock.nanoseconds + pause) else {
                     throw .stopped
                 }
@@ -202,11 +217,13 @@ struct S3Bucket {
     private static let pauseNanosecondsMax: UInt64 = 8_000_000_000
 
     private func askOnce(
-        _ method: String, _ name: String, _ query: [(name: String, value: String)] = [],
+        _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
         body: [UInt8] = [], isFirstByte: Bool = false, waits: Int = S3Bucket.waits,
         stopping: StopSignal
     ) throws(S3Fault) -> HTTPClient.Answer {
-        let path = path + S3Signature.encoded(name)
+        let path =
+            root + "/" + S3Signature.encoded(name.map { place.prefix + $0 } ?? "", sparing: "/")
+        let key = try credentials.key(stopping: stopping)
         let digest = SHA256()
         digest.update(body)
         let (now, bodyDigest) = (LogTimestamp.now().compact, SHA256.text(digest.finish()))
@@ -217,9 +234,14 @@ struct S3Bucket {
         if method == "PUT", let checksum = MD5.of(body) {
             var text: [UInt8] = []
             checksum.withUnsafeBytes { Base64.encode($0, into: &text) }
-            headers.insert(("content-md5", String(decoding: text, as: UTF8.self)), at: 0)
+            headers.append(("content-md5", String(decoding: text, as: UTF8.self)))
         }
-        if !sessionToken.isEmpty { headers.append(("x-amz-security-token", sessionToken)) }
+        if !key.sessionToken.isEmpty { headers.append(("x-amz-security-token", key.sessionToken)) }
+        if method == "PUT" && query.isEmpty || query.first?.name == "uploads" {
+            headers += encryptionHeaders
+        }
+        headers.sort { $0.0 < $1.0 }
+        let signature = S3Signature(keyID: key.id, secret: key.secret, region: region)
         let request = S3Signature.Request(
             method: method, path: path, query: query, headers: headers, bodyDigest: bodyDigest)
         headers.append(("authorization", signature.authorization(of: request, at: now)))
@@ -228,19 +250,28 @@ struct S3Bucket {
         do throws(ClientError) {
             answer = try HTTPClient.ask(
                 target, method, query.isEmpty ? path : "\(path)?\(S3Signature.encoded(query))",
-                headers: headers.filter { $0.0 != "host" }, body: body, waits: waits
+                headers: headers.filter { $0.0 != "host" }, body: body, through: proxy,
+                waits: waits, bytesMax: DirectoryArchive.fileBytesMax
             ) { !stopping.wasGiven }
         } catch {
             throw stopping.wasGiven ? .stopped : .connection(error)
         }
         // An error that occurs after the status was sent is in the body. That of a GET is the object.
         let hasError = method != "GET" && Self.element("Code", of: answer.body) != nil
-        guard (200..<300).contains(answer.status), !hasError else { throw Self.refusal(answer) }
+        guard (200..<300).contains(answer.status), !hasError else {
+            let code = Self.element("Code", of: answer.body) ?? ""
+            if Self.staleKeyCodes.contains(code) { credentials.invalidate() }
+            throw Self.refusal(answer)
+        }
         return answer
     }
 
     /// Silences of five seconds after which no answer comes any more: a server may put many parts together.
     private static let waits = 60
+    private static let shortWaits = 3
+    private static let staleKeyCodes = [
+        "ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "TokenRefreshRequired",
+    ]
 
     private static func refusal(_ answer: HTTPClient.Answer) -> S3Fault {
         var words = ["Code", "Message"].compactMap { element($0, of: answer.body) }
@@ -265,10 +296,20 @@ struct S3Bucket {
 
     /// The text of the first element of a name in an XML document; nil if there is none.
     static func element(_ name: String, of document: [UInt8]) -> String? {
-        let text = String(decoding: document, as: UTF8.self)
-        guard let start = text.firstRange(of: "<\(name)>"),
-            let end = text[start.upperBound...].firstRange(of: "</\(name)>")
-        else { return nil }
-        return String(text[start.upperBound..<end.lowerBound])
+        elements(name, of: document).first
+    }
+
+    /// The texts of all elements of a name, which are not nested in each other.
+    static func elements(_ name: String, of document: [UInt8]) -> [String] {
+        let (open, close) = (Array("<\(name)>".utf8), Array("</\(name)>".utf8))
+        var (texts, start): ([String], Int?) = ([], nil)
+        for position in document.indices where document[position] == UInt8(ascii: "<") {
+            if document[position...].starts(with: open) {
+                start = position + open.count
+            } else if document[position...].starts(with: close), let begun = start.take() {
+                texts.append(String(decoding: document[begun..<position], as: UTF8.self))
+            }
+        }
+        return texts
     }
 }

@@ -1,0 +1,198 @@
+// ArchiveRebuild.swift: makes a database from an archive, in a scratch file.
+// Belongs here: choosing a base, where replay stops, and what is said when a file is bad. Never here: reading the
+// archive (Member/Archive), what the database is used for.
+
+internal import Etcd
+internal import Glibc
+package import Member
+package import Storage
+
+/// A database without a name, which goes with this object; confined to its thread.
+package final class ArchiveRebuild {
+    /// 256 MiB, of which a smaller database touches only its own size.
+    private static let cachedPages = 65_536
+
+    private let store: any ArchiveStore
+    private let file: any DiskFile
+    private let descriptor: Int32
+    /// Sees the file as of the last `refresh`.
+    private let connection: Connection
+    /// The hash of the replayed pages, which is the same wherever the same point is rebuilt.
+    private(set) var databaseHash: UInt64 = 0
+
+    /// - Parameter place: beside which the file lies, unless TMPDIR names another directory.
+    package init(from store: any ArchiveStore, beside place: String) throws(OfflineError) {
+        let (descriptor, name) = try ScratchFile.create(for: store.location, beside: place)
+        defer { unlink(name) }
+        (self.store, self.descriptor) = (store, descriptor)
+        file = try reading(name) { () throws(DiskError) in try PosixDisk().open(name, create: false)
+        }
+        connection = try storing(in: place) { () throws(StorageError) in
+            let connection = try Connection(path: name)
+            try connection.execute(
+                """
+                PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA trusted_schema = OFF; \
+                PRAGMA cache_size = -32768; PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON
+                """)
+            return connection
+        }
+    }
+
+    deinit { close(descriptor) }
+
+    /// Rebuilds a state exactly.
+    package func run(to target: ArchiveTarget) throws(OfflineError) -> PastDatabase {
+        try replaying(target.chain, from: target.revision, before: target.second) {
+            (replay) throws(ArchiveError) in
+            let began = replay.revision
+            let progress = Progress("replaying the log", total: UInt64(target.revision - began))
+            var leases: [LeaseRow] = []
+            while replay.revision < target.revision {
+                guard let next = try replay.peek() else {
+                    throw .unavailable(
+                        "the log of \(store.location) ends at revision \(replay.revision)")
+                }
+                if next.header.revision > target.revision {
+                    leases = try leasesBeforeCut(replay, next, at: target.revision)
+                }
+                try replay.applyNext()
+                progress.update(UInt64(clamping: replay.revision - began))
+            }
+            while let second = target.second, replay.revision == target.revision,
+                let next = try replay.peek(), next.header.revision == target.revision,
+                next.second < second
+            {
+                try replay.applyNext()
+            }
+            try refresh(replay)
+            if replay.revision > target.revision { try cut(to: target.revision, leases: leases) }
+            progress.finish(readableSize(UInt64(replay.logBytes)))
+        }
+        return try PastDatabase(connection, name: store.location, owner: self)
+    }
+
+    private func leasesBeforeCut(
+        _ replay: ArchiveReplay, _ next: ArchiveReplay.Next, at revision: Int64
+    ) throws(ArchiveError) -> [LeaseRow] {
+        guard next.header.compactedRevision <= revision else {
+            throw .unavailable(
+                "revision \(revision) was compacted in the batch that made it: use \(replay.revision) or "
+                    + "\(next.header.compactedRevision)")
+        }
+        try refresh(replay)
+        return try archiving { () throws(StorageError) in
+            try LeaseTable(connection: connection).all()
+        }
+    }
+
+    private func cut(to revision: Int64, leases: [LeaseRow]) throws(ArchiveError) {
+        try archiving { () throws(StorageError) in
+            try connection.execute("BEGIN IMMEDIATE")
+            try HistoryCut(connection: connection).run(to: revision, leases: leases)
+            try connection.execute("COMMIT")
+        }
+    }
+
+    /// Replays the revisions above `start`, and shows the database before each compaction of them and at the end.
+    ///
+    /// - Parameter visit: gets the newest revision that it may read.
+    package func visit(
+        _ chain: ArchiveChain, after start: Int64, through end: Int64,
+        _ visit: (KeyReader, Int64) throws(StorageError) -> Void
+    ) throws(OfflineError) {
+        try replaying(chain, from: start, before: nil) { (replay) throws(ArchiveError) in
+            var shown = start
+            func show() throws(ArchiveError) {
+                try refresh(replay)
+                shown = min(replay.revision, end)
+                try archiving { () throws(StorageError) in
+                    try visit(KeyReader(connection: connection), shown)
+                }
+            }
+            while replay.revision < end, let next = try replay.peek() {
+                if next.header.compactedRevision > shown, replay.revision > shown { try show() }
+                try replay.applyNext()
+            }
+            try show()
+        }
+    }
+
+    /// Replays from a base to the end of the next one, or of the chain, and checks the result as a restore does.
+    ///
+    /// - Returns: the last revision that can be restored from the base, and what is wrong after it.
+    package func verify(
+        _ base: BaseName, of chain: ArchiveChain, until next: BaseName?
+    ) throws(OfflineError) -> (lastRevision: Int64?, fault: String?) {
+        var replay: ArchiveReplay?
+        do throws(ArchiveError) {
+            let begun = try load(base, of: chain)
+            replay = begun
+            while !(next.map(begun.hasPassed) ?? false), try begun.peek() != nil {
+                try begun.applyNext()
+            }
+            try refresh(begun)
+        } catch {
+            guard error.isOfFile else { throw failure(error, after: nil) }
+            return (replay?.verifiedRevision, "\(error)")
+        }
+        if next == nil { try image().verify() }
+        return (replay?.revision, nil)
+    }
+
+    /// The rebuilt database as a backup file.
+    func image() throws(OfflineError) -> MartletImage {
+        let input = try InputFile(
+            dup(descriptor), of: store.location, reopeningPath: store.location)
+        return try MartletImage(input, connection: connection)
+    }
+
+    /// Runs `body` on the newest base at or before a revision; an older one stands in for one that is bad.
+    private func replaying(
+        _ chain: ArchiveChain, from revision: Int64, before second: Int64?,
+        _ body: (ArchiveReplay) throws(ArchiveError) -> Void
+    ) throws(OfflineError) {
+        var bases = chain.bases.filter { $0.end.revision <= revision && $0.since <= second ?? .max }
+        while let base = bases.popLast() {
+            var replay: ArchiveReplay?
+            do throws(ArchiveError) {
+                let begun = try load(base, of: chain)
+                replay = begun
+                return try body(begun)
+            } catch {
+                guard error.isOfFile, replay == nil, !bases.isEmpty else {
+                    throw failure(error, after: replay?.verifiedRevision)
+                }
+                Console.warn("martlet: \(error); using an older base")
+            }
+        }
+        throw .refused("\(store.location) has no base at or before revision \(revision)")
+    }
+
+    private func load(_ base: BaseName, of chain: ArchiveChain) throws(ArchiveError)
+        -> ArchiveReplay
+    {
+        let replay = try ArchiveReplay(
+            base, of: chain, in: store, into: file, cachedPages: Self.cachedPages)
+        let progress = Progress("reading the base of revision \(base.end.revision)", total: 1000)
+        try replay.loadBase { progress.update(UInt64($0 * 1000)) }
+        progress.finish()
+        return replay
+    }
+
+    /// Lets the connection see what has been replayed.
+    private func refresh(_ replay: ArchiveReplay) throws(ArchiveError) {
+        databaseHash = try replay.flush()
+        connection.releaseCache()
+    }
+
+    private func failure(_ error: ArchiveError, after revision: Int64?) -> OfflineError {
+        if case .storage(.disk(let cause)) = error {
+            return .refused("\(cause). Set TMPDIR to a directory with space for the whole database")
+        }
+        guard error.isOfFile else { return .refused("\(error)") }
+        let point =
+            revision.map { "The last point before it that can be restored is revision \($0)" }
+            ?? "Nothing can be restored from this base"
+        return .refused("\(error). \(point); \"martlet backup verify\" lists all such points")
+    }
+}

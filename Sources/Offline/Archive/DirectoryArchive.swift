@@ -1,0 +1,113 @@
+// DirectoryArchive.swift: an archive in a local or shared directory.
+// Belongs here: durable files, and leaving space for the store. Never here: what the files are (Member/Archive).
+
+internal import Etcd
+package import Member
+internal import Storage
+
+/// Files below a root directory; each is written under another name first.
+package final class DirectoryArchive: ArchiveStore {
+    /// No file of an archive is larger.
+    package static let fileBytesMax = 64 << 20
+
+    package let location: String
+    private let disk = PosixDisk()
+    private let writer: UInt64
+    private let spareBytes: () -> UInt64
+
+    /// - Parameters:
+    ///   - writer: tells the unfinished files of members in a shared directory apart.
+    ///   - spareBytes: the free space that a write must leave.
+    package init(_ root: String, writer: UInt64 = 0, spareBytes: @escaping () -> UInt64 = { 0 }) {
+        location = root.hasSuffix("/") ? root : root + "/"
+        (self.writer, self.spareBytes) = (writer, spareBytes)
+    }
+
+    package func list(_ folder: String, after: String, before: String?) throws(ArchiveError)
+        -> [String]
+    {
+        do throws(ArchiveError) {
+            return try onDisk { () throws(DiskError) in try disk.list(location + folder) }
+                .filter { name in name > after && before.map { name < $0 } ?? true }
+        } catch .missing {
+            return []
+        }
+    }
+
+    package func read(_ path: String) throws(ArchiveError) -> [UInt8] {
+        let name = location + path
+        guard try onDisk({ () throws(DiskError) in try disk.exists(name) }) else {
+            throw .missing(file: name)
+        }
+        do throws(OfflineError) {
+            // The directory may be read-only, which `Disk` does not allow.
+            return try InputFile.contents(of: name, bytesMax: Self.fileBytesMax)
+        } catch .damaged(_, let reason) {
+            throw .corrupt(file: name, reason: reason)
+        } catch {
+            throw .unavailable("\(error)")
+        }
+    }
+
+    package func createFolder(_ path: String) throws(ArchiveError) {
+        let root = String(location.dropLast())
+        try onDisk { () throws(DiskError) in
+            for folder in [
+                DataDirectory.parent(of: root), root, String((location + path).dropLast()),
+            ]
+            where try !disk.exists(folder) {
+                try disk.createDirectory(folder)
+                try disk.syncDirectory(DataDirectory.parent(of: folder))
+            }
+        }
+    }
+
+    package func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
+        let name = location + path
+        let folder = DataDirectory.parent(of: name)
+        guard try onDisk({ () throws(DiskError) in try disk.exists(folder) }) else {
+            throw .missing(file: folder)
+        }
+        let free = try onDisk { () throws(DiskError) in try disk.freeBytes(folder) }
+        guard free >= spareBytes() + UInt64(bytes.count) else {
+            throw .unavailable(
+                "\(location) has only \(readableSize(free)) free: lower --martlet-backup-retention, or use a larger, "
+                    + "dedicated disk")
+        }
+        let unfinished = "\(name).\(writer.idText)\(OutputFile.unfinishedSuffix)"
+        do throws(ArchiveError) {
+            try onDisk { () throws(DiskError) in
+                // Never an earlier attempt's file, whose fsync may have failed.
+                try disk.remove(unfinished)
+                let file = try disk.open(unfinished, create: true)
+                try file.write(bytes, at: 0)
+                try file.sync()
+                file.forgetCached()
+                try disk.rename(unfinished, to: name)
+                try disk.syncDirectory(folder)
+            }
+        } catch {
+            try onDisk { () throws(DiskError) in try disk.remove(unfinished) }
+            throw error
+        }
+    }
+
+    package func remove(_ path: String) throws(ArchiveError) {
+        // What others have put into a folder stays, and so does the folder.
+        if path.hasSuffix("/"), try !list(path, after: "", before: nil).isEmpty { return }
+        let name = location + (path.hasSuffix("/") ? String(path.dropLast()) : path)
+        try onDisk { () throws(DiskError) in try disk.remove(name) }
+    }
+
+    private func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(ArchiveError)
+        -> Result
+    {
+        do throws(DiskError) {
+            return try body()
+        } catch .notFound(let path) {
+            throw .missing(file: path)
+        } catch {
+            throw .unavailable("\(error)")
+        }
+    }
+}

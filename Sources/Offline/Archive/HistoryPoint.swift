@@ -1,0 +1,79 @@
+// HistoryPoint.swift: a revision or a time, as people type it.
+// Belongs here: parsing it. Never here: the calendar (CivilTime.swift), finding a time's revision.
+
+internal import Machine
+internal import Settings
+
+/// A state of the store, named by a flag.
+package struct HistoryPoint: Equatable, Sendable {
+    package enum Kind: Equatable, Sendable {
+        case revision(Int64)
+        /// The start of a second since 1970, before the changes of that second.
+        case time(Int64)
+    }
+
+    package let kind: Kind
+    private let text: String
+
+    package static let forms =
+        "a revision, or a time such as 14:03, \"10m ago\" or 2026-01-02T14:03:00Z"
+
+    package init(revision: Int64) { (kind, text) = (.revision(revision), "\(revision)") }
+
+    /// Reads the value of a flag; nil if the flag is not given and has no default.
+    package init?(_ flag: String, of flags: CommandFlags) throws(OfflineError) {
+        guard flags.isGiven(flag) || !flags.text(flag).isEmpty else { return nil }
+        try self.init(flags.text(flag), flag: flag, now: WallClock.secondsSince1970)
+    }
+
+    init(_ typed: String, flag: String, now: Int64) throws(OfflineError) {
+        text = typed.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        if let revision = Int64(text), (1..<1 << 42).contains(revision) {
+            kind = .revision(revision)
+            return
+        }
+        let lower = text.lowercased()
+        guard
+            let second = lower == "now"
+                ? now + 1 : Self.age(lower).map({ now - $0 }) ?? CivilTime.parse(lower, now: now),
+            second > 0
+        else { throw .usage("--\(flag): \"\(text)\" is not valid: expected \(Self.forms)") }
+        guard second <= now + 1 else {
+            throw .usage(
+                "--\(flag): \(CivilTime.text(second)) is in the future; it is \(CivilTime.text(now)) now"
+            )
+        }
+        kind = .time(second)
+    }
+
+    /// The seconds of "10m ago", "1h30m", "2d" or "10 minutes ago".
+    private static func age(_ text: String) -> Int64? {
+        let span = (text.hasSuffix("ago") ? text.dropLast(3) : text[...]).filter { $0 != " " }
+        let digits = span.prefix { $0.isASCII && $0.isNumber }
+        let word = span.dropFirst(digits.count)
+        let units: [(names: [String], seconds: Int64)] = [
+            (["sec", "second"], 1), (["min", "minute"], 60), (["hr", "hour"], 3600),
+            (["d", "day"], 86_400),
+        ]
+        let unit = units.first { $0.names.contains { word == $0 || word == $0 + "s" } }
+        if let unit, let count = Int32(digits) { return Int64(count) * unit.seconds }
+        return span == "0" ? nil : GoDuration.parse(span)?.components.seconds
+    }
+
+    /// Says which revision and time zone were understood.
+    package func explanation(revision: Int64) -> String {
+        guard case .time(let second) = kind else { return "revision \(revision)" }
+        return "revision \(revision) (\"\(text)\" is \(CivilTime.text(second)))"
+    }
+
+    /// The one revision of a time, from the range that the recorded times allow.
+    package func revision(among range: ClosedRange<Int64>, in source: String) throws(OfflineError)
+        -> Int64
+    {
+        guard range.lowerBound < range.upperBound else { return range.lowerBound }
+        throw .refused(
+            "\(source) has no times for revisions \(range.lowerBound + 1) to \(range.upperBound), so the revision at "
+                + "\"\(text)\" is not known: name a revision instead. Times are missing for what was imported, or "
+                + "written by 0.9.0 or earlier, and for old compacted revisions")
+    }
+}

@@ -1,0 +1,122 @@
+// PastDatabase.swift: keys as they were, from a backup, an etcd snapshot or a rebuilt archive.
+// Belongs here: opening such a file, and reading keys at a revision. Never here: comparing them (Server/History).
+
+internal import Bolt
+package import Etcd
+internal import Member
+package import Storage
+
+/// A database that is only read; confined to its thread.
+package final class PastDatabase {
+    package let name: String
+    package let reader: KeyReader
+    package let revision: Int64
+    package let compacted: Int64
+    /// Keeps the file.
+    private let owner: AnyObject
+
+    init(_ connection: Connection, name: String, owner: AnyObject) throws(OfflineError) {
+        let reader = KeyReader(connection: connection)
+        (self.name, self.reader, self.owner) = (name, reader, owner)
+        (revision, compacted) = try reading(name) { () throws(StorageError) in
+            guard try Schema.exists(on: connection) else {
+                throw .incompatible(file: name, found: "no Martlet tables")
+            }
+            let compacted = try MetaTable(connection: connection).value(.compacted)
+            return (try reader.currentRevision(), compacted ?? 0)
+        }
+    }
+
+    /// Opens a backup or a snapshot after comparing its checksum; of etcd's only some keys are loaded.
+    package static func open(_ path: String, for bounds: KeyBounds) throws(OfflineError)
+        -> PastDatabase
+    {
+        let snapshot = try SnapshotFile(path: path)
+        guard snapshot.checksum != nil else {
+            throw .refused(
+                "\(path) has no checksum at its end: it is truncated, or not a backup or snapshot. "
+                    + "\"martlet export\" makes one from a data directory")
+        }
+        try snapshot.checkIntegrity(isQuiet: false)
+        guard snapshot.kind == .etcd else {
+            let image = try MartletImage(snapshot.file)
+            return try PastDatabase(image.connection, name: path, owner: image)
+        }
+        let tables = try ScratchTables(for: path, beside: ScratchFile.systemPlace)
+        try load(try EtcdStore(snapshot.file), bounds, into: tables)
+        return try PastDatabase(tables.openConnection(), name: path, owner: tables)
+    }
+
+    private static func load(_ store: EtcdStore, _ bounds: KeyBounds, into tables: ScratchTables)
+        throws(OfflineError)
+    {
+        let path = store.file.path
+        let revision = try store.verify(isQuiet: false).revision
+        try tables.write { (connection) throws(StorageError) in
+            try Schema.create(on: connection)
+            let meta = MetaTable(connection: connection)
+            try meta.set(.revisionFloor, to: max(revision, store.compacted ?? 0))
+            try meta.set(.compacted, to: store.compacted ?? 0)
+        }
+        let cursor = try reading(path) { () throws(BoltError) in try store.bolt.bucket("key") }
+        let batches = try HistoryBatches(tables)
+        while let cursor, try reading(path, { () throws(BoltError) in try cursor.next() }) {
+            let change = try reading(path) { () throws(BoltError) in try EtcdChange(cursor) }
+            switch change {
+            case .put(let record, _) where !bounds.contains(record.key): continue
+            case .deletion(let key, _) where !bounds.contains(key): continue
+            default: break
+            }
+            try batches.write(cursor.value.count) { (writer) throws(StorageError) in
+                try writer.add(change)
+            }
+        }
+        try batches.finish()
+    }
+
+    /// The revision of a point; nil stands for the newest.
+    package func revision(at point: HistoryPoint?) throws(OfflineError) -> Int64 {
+        guard let point else { return revision }
+        let found: Int64
+        switch point.kind {
+        case .revision(let number): found = number
+        case .time(let second):
+            let range = try reading(name) { () throws(StorageError) in
+                try RevisionTimes(connection: reader.connection).revisions(atStartOf: second)
+            }
+            guard range != 1...revision || revision == 1 else {
+                throw .refused(
+                    "\(name) has no times, as etcd's snapshots never do: name a revision up to \(revision), or none"
+                )
+            }
+            found = try point.revision(among: range, in: name)
+        }
+        guard found >= compacted, found <= revision else {
+            throw .refused(
+                "\(name) has revisions \(max(1, compacted)) to \(revision), but not \(found)")
+        }
+        return found
+    }
+
+    /// The keys of a range at a revision, in ascending order: each call returns the next, and nil after the last.
+    package func keys(
+        in bounds: KeyBounds, at revision: Int64
+    ) throws(OfflineError) -> () throws(OfflineError) -> WireKeyValue? {
+        // Its own reader, because one has only one cursor at a time.
+        let cursor = try reading(name) { () throws(StorageError) in
+            try RangeCursor.make(
+                reader: KeyReader(connection: reader.connection), bounds: bounds,
+                at: revision == self.revision ? nil : revision, values: .full)
+        }
+        return { [self] () throws(OfflineError) in
+            try reading(name) { () throws(StorageError) -> WireKeyValue? in
+                guard try cursor.next() else { return nil }
+                let value = try cursor.withValue { Bytes(Array($0)) }
+                return .with {
+                    ($0.key, $0.value) = (Bytes(Array(cursor.key)), value)
+                    ($0.lease, $0.modRevision) = (cursor.record.lease, cursor.record.revision.main)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+// ArchiveLocation.swift: finds the archive in a directory or bucket that a command was given.
+// Belongs here: telling the two apart, and the folder below them. Never here: reading it (Offline/Archive).
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import Offline
+internal import Settings
+
+/// Where archives are.
+enum ArchiveLocation {
+    /// Below the backup directory, or the bucket's prefix.
+    static let folder = "archive/"
+
+    /// Whether a flag's value names an archive rather than a file.
+    static func isArchive(_ text: String) -> Bool {
+        text.contains("://") || InputFile.isDirectory(text)
+    }
+
+    /// Lists the archive of a backup directory or bucket; the archive's own folder may be named too.
+    @Sendable
+    static func open(_ text: String) throws(OfflineError) -> ArchiveCatalog {
+        let make = try stores(at: text)
+        for root in [folder, ""] {
+            let catalog = try ArchiveCatalog(make(root))
+            if !catalog.chains.isEmpty { return catalog }
+        }
+        throw .refused(
+            "\(text) has no continuous backup with a complete base: the members need --martlet-backup-continuous. "
+                + "To use a scheduled backup, name its file")
+    }
+
+    private static func stores(at text: String) throws(OfflineError) -> (String) -> any ArchiveStore
+    {
+        guard text.contains("://") else {
+            guard InputFile.isDirectory(text) else {
+                throw .refused(
+                    "\(text) is not a directory on this machine, or this user may not read it")
+            }
+            return { DirectoryArchive(text + (text.hasSuffix("/") ? "" : "/") + $0) }
+        }
+        let place: BucketLocation
+        do throws(ValueProblem) {
+            place = try BucketLocation(text)
+        } catch {
+            throw .usage("\"\(text)\" is not valid: expected \(error.expected)")
+        }
+        do throws(ConfigurationError) {
+            let bucket = S3Bucket(
+                place, try BucketAccess(ProcessArguments.environment, for: text, read: readText))
+            return { S3Archive(bucket, root: $0) }
+        } catch {
+            throw .refused("\(error)")
+        }
+    }
+
+    /// The text of a small file; nil if it cannot be read.
+    static func readText(_ path: String) -> String? {
+        do throws(OfflineError) {
+            return String(
+                decoding: try InputFile.contents(of: path, bytesMax: 1 << 20), as: UTF8.self)
+        } catch {
+            return nil
+        }
+    }
+}
+
+extension BackupSettings {
+    /// The bucket of the flags, with the credentials of this process; nil if there is none.
+    func openBucket() throws(NodeError) -> S3Bucket? {
+        guard let bucket else { return nil }
+        do throws(ConfigurationError) {
+            let access = try BucketAccess(
+                ProcessArguments.environment, read: ArchiveLocation.readText)
+            var opened = S3Bucket(bucket, access)
+            (opened.bytesPerSecond, opened.encryptionHeaders) = (bytesPerSecond, encryptionHeaders)
+            return opened
+        } catch {
+            throw .configuration(error)
+        }
+    }
+
+    /// What commands are told to open; empty without continuous backup.
+    var archiveLocation: String {
+        guard isContinuous else { return "" }
+        return bucket.map { "\($0)" } ?? InputFile.absolute(directory)
+    }
+}

@@ -1,0 +1,78 @@
+// CredentialProcess.swift: runs the program that prints an access key.
+// Belongs here: starting, reading and reaping it. Never here: its output's format (BucketAccess+Keys.swift).
+
+internal import CProcess
+internal import Glibc
+internal import Machine
+
+/// The `credential_process` of an AWS profile.
+enum CredentialProcess {
+    private static let patienceNanoseconds: UInt64 = 60_000_000_000
+    private static let outputBytesMax = 1 << 16
+
+    /// Runs a command line with the shell, and returns its standard output; standard error may hold secrets.
+    static func run(_ command: String, stopping: StopSignal) throws(S3Fault) -> [UInt8] {
+        let (pid, output) = try spawn(command)
+        defer { close(output) }
+        let bytes = read(output, stopping: stopping)
+        let deadline = MonotonicClock.nanoseconds + (bytes == nil ? 0 : 5_000_000_000)
+        var status: Int32 = 0
+        while waitpid(pid, &status, WNOHANG) == 0 {
+            if MonotonicClock.nanoseconds >= deadline { kill(pid, SIGKILL) }
+            usleep(1000)
+        }
+        guard let bytes else {
+            throw stopping.wasGiven
+                ? .stopped
+                : .credentials("credential_process took over a minute, or printed too much")
+        }
+        guard status == 0 else {
+            throw .credentials(
+                "credential_process failed with status \(status >> 8 | status & 0x7f)")
+        }
+        return bytes
+    }
+
+    private static func spawn(_ command: String) throws(S3Fault) -> (pid: pid_t, output: Int32) {
+        func failure() -> S3Fault {
+            .credentials(
+                "cannot run credential_process with /bin/sh: \(String(cString: strerror(errno)))")
+        }
+        let shell = process_open_executable("/bin/sh")
+        guard shell >= 0 else { throw failure() }
+        defer { close(shell) }
+        var ends: [Int32] = [-1, -1]
+        let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
+        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw failure() }
+        defer { close(ends[1]) }
+        // The child gets one descriptor, as its standard input.
+        let script = "exec >&0 </dev/null 2>/dev/null; \(command)"
+        let words: [String] = ["sh", "-c", script]
+        let arguments = words.map { strdup($0) } + [nil]
+        let environment =
+            ProcessArguments.environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
+        defer { for text in arguments + environment { free(text) } }
+        let pid = process_spawn(shell, ends[1], arguments, environment)
+        guard pid > 0 else {
+            defer { close(ends[0]) }
+            throw failure()
+        }
+        return (pid, ends[0])
+    }
+
+    /// Reads to the end; nil if that takes too long, or is too much.
+    private static func read(_ descriptor: Int32, stopping: StopSignal) -> [UInt8]? {
+        let deadline = MonotonicClock.nanoseconds + patienceNanoseconds
+        var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
+        while MonotonicClock.nanoseconds < deadline, bytes.count <= outputBytesMax,
+            !stopping.wasGiven
+        {
+            var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+            guard poll(&wanted, 1, 200) > 0 else { continue }
+            let count = Glibc.read(descriptor, &buffer, 4096)
+            guard count > 0 else { return bytes }
+            bytes += buffer[..<count]
+        }
+        return nil
+    }
+}

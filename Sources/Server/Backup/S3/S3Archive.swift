@@ -1,0 +1,101 @@
+// S3Archive.swift: an archive in a bucket.
+// Belongs here: its files as objects. Never here: signing and sending requests (S3Bucket.swift).
+// Source: Amazon S3 API Reference, ListObjectsV2, GetObject, PutObject, DeleteObject.
+
+internal import Machine
+internal import Member
+internal import Settings
+internal import Transport
+
+/// Objects below a prefix.
+final class S3Archive: ArchiveStore {
+    private let bucket: S3Bucket
+    private let root: String
+    private let stopping: StopSignal
+
+    /// - Parameter root: what follows the bucket's own prefix; empty, or with a slash at its end.
+    init(_ bucket: S3Bucket, root: String, stopping: StopSignal = StopSignal()) {
+        (self.bucket, self.root, self.stopping) = (bucket, root, stopping)
+    }
+
+    var location: String { "\(bucket.place)\(root)" }
+
+    func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String] {
+        let prefix = bucket.place.prefix + root + folder
+        var names: [String] = []
+        var position = after.isEmpty ? [] : [("start-after", prefix + after)]
+        while true {
+            let query = [("list-type", "2"), ("prefix", prefix), ("delimiter", "/")] + position
+            let body = try asking(folder) { () throws(S3Fault) in
+                try bucket.ask("GET", nil, query, expecting: "ListBucketResult", stopping: stopping)
+                    .body
+            }
+            let groups = S3Bucket.elements("CommonPrefixes", of: body).compactMap {
+                S3Bucket.element("Prefix", of: Array($0.utf8))
+            }
+            let page = (S3Bucket.elements("Key", of: body) + groups).map(Self.unescaped)
+                .filter { $0.hasPrefix(prefix) }
+                .compactMap {
+                    $0.dropFirst(prefix.count).split(separator: "/").first.map(String.init)
+                }
+            let wanted = page.filter { name in before.map { name < $0 } ?? true }
+            names += wanted
+            guard wanted.count == page.count, S3Bucket.element("IsTruncated", of: body) == "true"
+            else { return names.filter { $0 > after }.sorted() }
+            guard let token = S3Bucket.element("NextContinuationToken", of: body) else {
+                throw .unavailable(
+                    "\(location): the server truncated a listing without a continuation token")
+            }
+            position = [("continuation-token", Self.unescaped(token))]
+        }
+    }
+
+    func read(_ path: String) throws(ArchiveError) -> [UInt8] {
+        try asking(path) { () throws(S3Fault) in
+            try bucket.ask("GET", root + path, stopping: stopping).body
+        }
+    }
+
+    func createFolder(_ path: String) {}
+
+    func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
+        try asking(path) { () throws(S3Fault) in
+            try bucket.put(bytes, as: root + path, stopping: stopping)
+        }
+    }
+
+    func remove(_ path: String) throws(ArchiveError) {
+        guard !path.hasSuffix("/") else { return }
+        do throws(ArchiveError) {
+            _ = try asking(path) { () throws(S3Fault) in
+                try bucket.ask("DELETE", root + path, stopping: stopping)
+            }
+        } catch .missing {
+            return
+        }
+    }
+
+    private func asking<Result>(
+        _ path: String, _ body: () throws(S3Fault) -> Result
+    ) throws(ArchiveError) -> Result {
+        do throws(S3Fault) {
+            return try body()
+        } catch .stopped {
+            throw .stopped
+        } catch .refused(404, let reason, _) where reason.hasPrefix("NoSuchKey") {
+            throw .missing(file: location + path)
+        } catch {
+            throw .unavailable("\(location)\(path): \(RowText.line("\(error)"))")
+        }
+    }
+
+    private static func unescaped(_ text: String) -> String {
+        guard text.utf8.contains(UInt8(ascii: "&")) else { return text }
+        let entities = [
+            ("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#34;", "\""), ("&apos;", "'"),
+            ("&#39;", "'"),
+            ("&amp;", "&"),
+        ]
+        return entities.reduce(text) { $0.replacing($1.0, with: $1.1) }
+    }
+}

@@ -1,0 +1,32 @@
+// ServerNode+Backups.swift: assembles a member's scheduled backups, and says whose turn they are.
+// Belongs here: assembly. Never here: making a backup (Server/Backup).
+
+internal import Logging
+internal import Member
+internal import Settings
+internal import Storage
+
+extension ServerNode {
+    static func backups(
+        _ configuration: Configuration, _ identity: Identity, _ pages: PageStore,
+        _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
+    ) throws(NodeError) -> BackupScheduler? {
+        guard let backupMetrics = metrics.backup else { return nil }
+        let copies = try configuration.backup.copies(backupMetrics, logger)
+        return BackupScheduler(
+            settings: configuration.backup, identity: identity, pages: pages,
+            dataDirectory: configuration.dataDirectory, copies: copies, metrics: backupMetrics,
+            logger: logger, isOwnTurn: backupTurn(configuration, identity, status))
+    }
+
+    /// Tells whether this member is the one that makes backups and writes the archive.
+    static func backupTurn(
+        _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus
+    ) -> @Sendable () -> Bool {
+        let source = configuration.backup.source
+        // Without an incarnation there is no data yet.
+        return {
+            status.incarnation != 0 && (source == .member || status.leader == identity.memberID)
+        }
+    }
+}

@@ -1,0 +1,92 @@
+// ProxySettings.swift: HTTPS_PROXY, HTTP_PROXY and NO_PROXY, for the requests of backups.
+// Belongs here: which proxy serves a host. Never here: connecting (Transport/Client).
+// Source: the documentation of Go's httpproxy package, whose rules operators of etcd know.
+
+internal import Etcd
+
+/// The proxies of a process.
+package struct ProxySettings: Sendable {
+    /// A proxy that is spoken to without TLS; requests with TLS go through a tunnel.
+    package struct Proxy: Equatable, Sendable {
+        package let host: String
+        package let port: Int
+        /// The value of Proxy-Authorization; nil for none.
+        package let authorization: String?
+    }
+
+    private let secure: Proxy?
+    private let plain: Proxy?
+    private let exceptions: [String]
+
+    init(_ environment: [String: String]) throws(ConfigurationError) {
+        func value(_ name: String) -> String {
+            let values = [environment[name], environment[name.lowercased()]]
+            return values.compactMap { $0?.filter { !$0.isNewline } }.first { !$0.isEmpty } ?? ""
+        }
+        secure = try Self.proxy(value("HTTPS_PROXY"), of: "HTTPS_PROXY")
+        plain = try Self.proxy(value("HTTP_PROXY"), of: "HTTP_PROXY")
+        exceptions = value("NO_PROXY").lowercased().split { $0 == "," || $0 == " " }.map(
+            String.init)
+    }
+
+    private static func proxy(_ text: String, of name: String) throws(ConfigurationError) -> Proxy?
+    {
+        guard !text.isEmpty else { return nil }
+        let (scheme, rest) = text.contains("://") ? text.splitOnce(at: "://") : ("http", text)
+        let parts = (rest ?? "").split(separator: "@", omittingEmptySubsequences: false)
+        // Without its value, which may have a password.
+        let refusal = ConfigurationError.conflict(
+            text: "\(name) is not a URL such as http://[USER:PASSWORD@]HOST:PORT")
+        guard scheme.lowercased() == "http", let address = parts.last else { throw refusal }
+        let url: WebURL
+        do throws(ValueProblem) { url = try WebURL("http://\(address)") } catch { throw refusal }
+        var encoded: [UInt8] = []
+        percentDecoded(parts.dropLast().joined(separator: "@")).withUnsafeBytes {
+            Base64.encode($0, into: &encoded)
+        }
+        return Proxy(
+            host: url.host, port: url.port,
+            authorization: encoded.isEmpty
+                ? nil : "Basic \(String(decoding: encoded, as: UTF8.self))")
+    }
+
+    private static func percentDecoded(_ text: String) -> [UInt8] {
+        let pieces = text.split(separator: "%", omittingEmptySubsequences: false)
+        return Array(pieces[0].utf8)
+            + pieces.dropFirst().flatMap { piece in
+                UInt8(piece.prefix(2), radix: 16).map { [$0] + piece.dropFirst(2).utf8 }
+                    ?? Array("%\(piece)".utf8)
+            }
+    }
+
+    /// The proxy for a server; nil for loopback, and for what NO_PROXY names.
+    package func proxy(for host: String, port: Int, isSecure: Bool) -> Proxy? {
+        let host = host.lowercased()
+        let isExcepted = exceptions.contains { entry in
+            let domain = String(entry.drop { $0 == "*" || $0 == "." })
+            return entry == "*" || Self.network(entry, contains: host)
+                || [host, "\(host):\(port)"].contains { $0 == domain || $0.hasSuffix(".\(domain)") }
+        }
+        return isExcepted || Self.isLoopback(host) ? nil : isSecure ? secure : plain
+    }
+
+    static func isLoopback(_ host: String) -> Bool {
+        ["localhost", "::1"].contains(host) || network("127.0.0.0/8", contains: host)
+    }
+
+    /// Whether an IPv4 address lies in a network such as 10.0.0.0/8.
+    private static func network(_ entry: String, contains host: String) -> Bool {
+        func address(_ text: String) -> UInt64? {
+            let parts = text.split(separator: ".", omittingEmptySubsequences: false).map {
+                UInt8($0)
+            }
+            return parts.count == 4 && !parts.contains(nil)
+                ? parts.reduce(0) { $0 << 8 | UInt64($1 ?? 0) } : nil
+        }
+        let (base, length) = entry.splitOnce(at: "/")
+        guard let bits = length.flatMap({ UInt64($0) }), bits <= 32, let network = address(base),
+            let member = address(host)
+        else { return false }
+        return network >> (32 - bits) == member >> (32 - bits)
+    }
+}
