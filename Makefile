@@ -54,7 +54,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
-        fuzz bench bench-cluster bench-kubernetes failover steady sim sim-build sim-figures \
+        recovery fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build sim-figures \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
 help:
@@ -79,6 +79,7 @@ help:
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
+	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both from Debian)'
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
@@ -98,6 +99,7 @@ help:
 	@echo '  make bench-cluster   compare throughput and latency with three members and TLS'
 	@echo '  make bench-kubernetes compare bytes, CPU and memory with etcd on Kubernetes-sized objects (needs root);'
 	@echo '                       KUBE_BIN=DIR adds a real API server; KUBE_BENCH=--help lists the options'
+	@echo '  make bench-archive   measure the cost of continuous backup, and the speed of restore and undo'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
 	@echo '                       (STEADY="-t 60" for one minute)'
@@ -215,6 +217,11 @@ upgrade: build
 	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow \
 	    test_rolling_upgrade.py test_format_upgrade.py
 
+recovery: build
+	Tests/Conformance/tools.sh
+	cd Tests/Conformance && MINIO='$(abspath $(MINIO))' KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow \
+	    test_archive_s3.py test_undo_kubernetes.py
+
 # Without as_root.sh: under root, PostgreSQL runs as the user `postgres`, which a user namespace does not have.
 patroni: build
 	Tests/Conformance/tools.sh --patroni
@@ -278,6 +285,10 @@ bench-cluster: setup
 
 bench-kubernetes:
 	Benchmarks/kubebench.py $(SERVERS) $(if $(KUBE_BIN),--kube-bin '$(KUBE_BIN)') $(KUBE_BENCH)
+
+bench-archive: build
+	Benchmarks/setup.sh
+	Benchmarks/archive.py $(MARTLET) $(BENCH)
 
 failover: setup
 	Benchmarks/failover.sh $(FAILOVER)

@@ -13,7 +13,7 @@ extension Command {
             SnapshotSaveCommand.command, SnapshotStatusCommand.command,
             RestoreCommand.command(openArchive: ArchiveLocation.open),
         ] + BackupCommands.all + [
-
+            HistoryCommand.command, DiffCommand.command, UndoCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,
         ]

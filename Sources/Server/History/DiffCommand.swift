@@ -1,0 +1,54 @@
+// DiffCommand.swift: lists the keys that differ between two points in time.
+// Belongs here: what is said. Never here: finding the states (HistorySession.swift).
+
+internal import Etcd
+internal import Offline
+
+/// `martlet diff PREFIX --from T [--to T]`.
+enum DiffCommand {
+    static let command = Command(
+        words: ["diff"],
+        form: CommandForm(
+            usage: "diff PREFIX --from T",
+            purpose: "list the keys that were created, changed or deleted",
+            summary: """
+                Compares the keys under PREFIX at two points, and names Kubernetes objects by kind, namespace and
+                name. It shows no values. Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
+                """,
+            fileCount: 1, takesMoreFiles: true,
+            flags: [
+                CommandFlag("from", default: "", "The earlier point: \(HistoryPoint.forms)."),
+                CommandFlag(
+                    "to", default: "", "The later point. Defaults to the cluster's present state."),
+                CommandFlag("source", default: "", HistorySession.sourceHelp),
+                HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag,
+            ] + EndpointFlags.all, shared: []),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+        let (from, to) = (try HistoryPoint("from", of: flags), try HistoryPoint("to", of: flags))
+        let session = try HistorySession(flags, sourceFlag: "source")
+        guard from != nil || session.hasSource else {
+            throw .usage("--from is missing: expected \(HistoryPoint.forms)")
+        }
+        let earlier = try session.state(at: from)
+        let later =
+            to == nil
+            ? session.liveState(at: try session.header().revision) : try session.state(at: to)
+        Console.warn("from \(earlier.description)\nto \(later.description)")
+        var counts = (created: 0, changed: 0, deleted: 0)
+        try KeyDifference.forEach(
+            from: earlier.keys, to: later.keys, namespace: flags.text("namespace")
+        ) {
+            switch ($0.earlier, $0.later) {
+            case (nil, _): counts.created += 1
+            case (_, nil): counts.deleted += 1
+            default: counts.changed += 1
+            }
+            Console.say(
+                $0.line($0.earlier == nil ? "created" : $0.later == nil ? "deleted" : "changed"))
+        }
+        Console.warn(
+            "\(counts.created) created, \(counts.changed) changed, \(counts.deleted) deleted")
+    }
+}

@@ -1,0 +1,163 @@
+// HistoryCommand.swift: lists what changed under a prefix, and when.
+// Belongs here: reading the archive and the cluster in order. Never here: the lines (HistoryListing.swift).
+
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Storage
+
+/// `martlet history PREFIX [--since T]`.
+struct HistoryCommand {
+    static let command = Command(
+        words: ["history"],
+        form: CommandForm(
+            usage: "history PREFIX",
+            purpose: "list what changed and when, and point out mass deletions",
+            summary: """
+                Lists how many keys under PREFIX were created, changed and deleted in each second, and marks mass
+                deletions. Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
+                """,
+            fileCount: 1, takesMoreFiles: true,
+            flags: [
+                CommandFlag(
+                    "since", default: "1h", "Where the list starts: \(HistoryPoint.forms)."),
+                CommandFlag("source", default: "", HistorySession.sourceHelp),
+                ArchiveCatalog.timelineFlag,
+            ] + EndpointFlags.all, shared: [])
+    ) { (flags) throws(OfflineError) in
+        guard let since = try HistoryPoint("since", of: flags) else { return }
+        var command = HistoryCommand(
+            session: try HistorySession(flags, sourceFlag: "source"), since: since)
+        try command.run(source: flags.text("source"), flags: flags)
+    }
+
+    private let session: HistorySession
+    private let since: HistoryPoint
+    private var listing = HistoryListing()
+    /// The changes up to this revision are listed, or not wanted.
+    private var done: Int64 = 1
+    /// Changes before this second are not wanted.
+    private var second: Int64 = 0
+
+    private init(session: HistorySession, since: HistoryPoint) {
+        (self.session, self.since) = (session, since)
+        switch since.kind {
+        case .revision(let revision): done = max(1, revision - 1)
+        case .time(let time): second = time
+        }
+    }
+
+    private mutating func run(source: String, flags: CommandFlags) throws(OfflineError) {
+        if source.isEmpty {
+            try listCluster()
+        } else if ArchiveLocation.isArchive(source) {
+            let (catalog, timeline) = try session.archive(of: nil)
+            try list(catalog, timeline, through: .max, announces: true)
+        } else {
+            let file = try PastDatabase.open(source, for: session.bounds)
+            let read = { [session] (request: ChangesRequest) throws(OfflineError) in
+                try reading(source) { () throws(StorageError) in
+                    try session.scan(request, file.reader)
+                }
+            }
+            announce(try read(.with { $0.second = second }).earliest)
+            try list(through: file.revision, read)
+        }
+        listing.finish(
+            undo: [
+                "martlet undo", session.prefix.shellWordOrEmpty,
+                source.isEmpty ? "" : "--from \(source.shellWord)",
+            ]
+            .filter { !$0.isEmpty }.joined(separator: " ")
+                + flags.repeated(["timeline"] + EndpointFlags.repeatable))
+    }
+
+    private mutating func announce(_ revision: Int64) {
+        done = max(done, revision)
+        Console.warn("changes after \(since.explanation(revision: done))")
+    }
+
+    private mutating func listCluster() throws(OfflineError) {
+        guard let live = try session.changes({ $0.second = second }) else {
+            throw .refused(
+                "this server is etcd, or Martlet 0.9.0 or earlier: name a backup with --source")
+        }
+        announce(live.earliest)
+        if done < live.compacted, !live.archive.isEmpty {
+            do throws(OfflineError) {
+                let (catalog, timeline) = try session.archive(
+                    of: live, reaching: HistoryPoint(revision: live.compacted))
+                try list(catalog, timeline, through: live.compacted, announces: false)
+            } catch {
+                listing.note("the archive cannot be read: \(error)")
+            }
+        }
+        try list(through: live.revision) { [session] (request) throws(OfflineError) in
+            try session.changes { $0 = request } ?? .empty
+        }
+    }
+
+    /// Lists what an archive has, up to a revision.
+    private mutating func list(
+        _ catalog: ArchiveCatalog, _ timeline: UInt64, through end: Int64, announces: Bool
+    ) throws(OfflineError) {
+        let chains = try catalog.chains(of: timeline)
+        let start = try readingArchive { [second] () throws(ArchiveError) -> Int64 in
+            for (chain, _) in chains where second > 0 {
+                if let range = try chain.revisions(atStartOf: second, in: catalog.store) {
+                    return range.lowerBound
+                }
+            }
+            return 1
+        }
+        if announces { announce(start) }
+        done = max(done, start)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        for (chain, revisionMax) in chains.reversed() {
+            for window in chain.windows {
+                let last = min(end, revisionMax, window.end.revision)
+                guard done < last, window.base.end.revision < last else { continue }
+                skip(through: window.base.end.revision, "are not in the archive")
+                try rebuild.visit(chain, after: done, through: last) {
+                    (reader, revision) throws(StorageError) in
+                    try list(through: revision) { [session] (request) throws(StorageError) in
+                        try session.scan(request, reader)
+                    }
+                }
+            }
+        }
+    }
+
+    /// Lists the changes after `done`, page by page.
+    private mutating func list<Failure: Error>(
+        through end: Int64, _ read: (ChangesRequest) throws(Failure) -> ChangesResponse
+    ) throws(Failure) {
+        var position = PackedRevision(main: done + 1).rawValue
+        while position > 0, done < end {
+            let page = try read(.with { ($0.position, $0.through) = (position, end) })
+            skip(through: min(page.compacted, end), "are compacted")
+            for change in page.changes where change.second == 0 || change.second >= second {
+                listing.add(change)
+            }
+            position = page.position
+            done = max(done, position > 0 ? PackedRevision(rawValue: position).main - 1 : end)
+        }
+    }
+
+    private mutating func skip(through revision: Int64, _ reason: String) {
+        guard revision > done else { return }
+        listing.note("revisions \(done + 1) to \(revision) \(reason)")
+        done = revision
+    }
+}
+
+extension HistorySession {
+    /// Answers a request about the prefix from a database on this machine.
+    fileprivate func scan(_ request: ChangesRequest, _ reader: KeyReader) throws(StorageError)
+        -> ChangesResponse
+    {
+        var request = request
+        (request.key, request.rangeEnd) = range
+        return try ChangesResponse(request, reader: reader)
+    }
+}

@@ -1,0 +1,111 @@
+// HistoryListing.swift: the lines of `martlet history`.
+// Belongs here: grouping by second, and telling mass deletions. Never here: reading them (HistoryCommand.swift).
+
+internal import Etcd
+internal import Offline
+
+/// Prints changes as they come, in bounded memory.
+struct HistoryListing {
+    /// This many deletions in one revision, or in consecutive seconds, are a mass deletion.
+    private static let massDeletionMin: Int64 = 10
+    /// Deletions belong together while they are at most this far apart.
+    private static let burstSeconds: Int64 = 2
+
+    private struct Group {
+        var changes: RevisionChanges
+        var last: Int64
+        var lastSecond: Int64
+        /// Whether it is one revision that deleted many keys.
+        let isBulk: Bool
+
+        init(_ changes: RevisionChanges) {
+            (self.changes, last, lastSecond) = (changes, changes.revision, changes.second)
+            isBulk = changes.deleted >= HistoryListing.massDeletionMin
+        }
+
+        mutating func add(_ next: RevisionChanges) {
+            changes.add(next)
+            (last, lastSecond) = (next.revision, next.second)
+        }
+    }
+
+    /// The newest revision, which may continue on the next page.
+    private var revision: RevisionChanges?
+    private var line: Group?
+    private var burst: Group?
+    private var largest: Group?
+    private var lineCount = 0
+
+    mutating func add(_ changes: RevisionChanges) {
+        if revision?.revision == changes.revision { return revision?.add(changes) ?? () }
+        endRevision()
+        revision = changes
+    }
+
+    private mutating func endRevision() {
+        guard let changes = revision.take() else { return }
+        let group = Group(changes)
+        if let open = line, !open.isBulk, !group.isBulk, changes.second > 0,
+            open.lastSecond == changes.second
+        {
+            line?.add(changes)
+        } else {
+            endLine()
+            line = group
+        }
+        guard changes.deleted > 0 else { return }
+        if let open = burst, !open.isBulk, !group.isBulk, changes.second > 0,
+            changes.second <= open.lastSecond + Self.burstSeconds
+        {
+            burst?.add(changes)
+        } else {
+            burst = group
+        }
+        if burst?.changes.deleted ?? 0 >= largest?.changes.deleted ?? Self.massDeletionMin {
+            largest = burst
+        }
+    }
+
+    private mutating func endLine() {
+        guard let group = line.take() else { return }
+        if lineCount == 0 { say(["TIME", "REVISION", "CREATED", "CHANGED", "DELETED"], "KEYS") }
+        lineCount += 1
+        let changes = group.changes
+        let counts = [changes.created, changes.changed, changes.deleted].map {
+            $0 == 0 ? "-" : "\($0)"
+        }
+        let revisions =
+            "\(changes.revision)" + (group.last > changes.revision ? "-\(group.last)" : "")
+        let keys =
+            RowText.readable(changes.prefix, keepsLines: false) + (changes.isPartial ? "*" : "")
+        say(
+            [changes.second > 0 ? CivilTime.text(changes.second) : "not recorded", revisions]
+                + counts,
+            keys + (changes.deleted >= Self.massDeletionMin ? "  <== MASS DELETION" : ""))
+    }
+
+    private func say(_ cells: [String], _ rest: String) {
+        let padded = zip(cells, [26, 15, 7, 7, 7]).map {
+            $0 + String(repeating: " ", count: max(0, $1 - $0.count) + 2)
+        }
+        Console.say(padded.joined() + rest)
+    }
+
+    /// Says something between the lines.
+    mutating func note(_ text: String) {
+        endRevision()
+        endLine()
+        Console.warn("martlet: \(text)")
+    }
+
+    /// - Parameter undo: the start of the command that undoes changes of this prefix.
+    mutating func finish(undo: String) {
+        endRevision()
+        endLine()
+        if lineCount == 0 { Console.warn("no changes") }
+        guard let changes = largest?.changes else { return }
+        Console.warn(
+            "\nThe largest deletion removed \(changes.deleted) keys from revision \(changes.revision) on. "
+                + "To bring them back:\n  \(undo) --to \(changes.revision - 1) --deleted-only")
+    }
+}

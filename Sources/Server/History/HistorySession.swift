@@ -1,0 +1,207 @@
+// HistorySession.swift: finds a past state for `martlet history`, `diff` and `undo`.
+// Belongs here: choosing between the live history, the archive and a file. Never here: what is done with a state.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Transport
+
+/// A state of the keys.
+struct KeyState {
+    let revision: Int64
+    /// Which revision, from where, for people.
+    let description: String
+    let keys: KeyStream
+}
+
+/// One command's view of a prefix; confined to its thread.
+final class HistorySession {
+    static let sourceHelp =
+        "Backup directory or s3://BUCKET/PREFIX with a continuous backup, a backup file, or an etcd snapshot. "
+        + "By default, the cluster's history is used where it reaches, and otherwise its archive."
+    static let namespaceFlag = CommandFlag(
+        "namespace", short: "n", default: "",
+        "Only this Kubernetes namespace, and the objects in it.")
+    /// How long the archive is given to catch up with a compaction.
+    private static let archiveWaits = 15
+
+    let prefix: String
+    let client: ClusterClient
+    private let flags: CommandFlags
+    /// What the flag for a source names; empty for none.
+    private let source: String
+    private let sourceFlag: String
+    let range: (key: Bytes, end: Bytes)
+
+    init(_ flags: CommandFlags, sourceFlag: String) throws(OfflineError) {
+        guard flags.operands.count == 1, let prefix = flags.operands.first else {
+            throw .usage(
+                "expected one PREFIX, or \"\" for all keys; a time with spaces needs quotes. See --help"
+            )
+        }
+        (self.flags, self.prefix) = (flags, prefix)
+        (source, self.sourceFlag) = (flags.text(sourceFlag), sourceFlag)
+        guard !source.isEmpty || !flags.isGiven(sourceFlag) else {
+            throw .usage("--\(sourceFlag) is empty")
+        }
+        client = ClusterClient(try EndpointFlags(flags))
+        // UTF-8 has no byte 0xff.
+        let bytes = Array(prefix.utf8)
+        range = bytes.last.map { (Bytes(bytes), Bytes(bytes.dropLast() + [$0 + 1])) } ?? ([0], [0])
+    }
+
+    var hasSource: Bool { !source.isEmpty }
+    var bounds: KeyBounds { KeyBounds(key: range.key, rangeEnd: range.end) }
+
+    // MARK: the cluster
+
+    /// Asks the cluster about its history; nil if it is etcd, or Martlet 0.9.0 or earlier.
+    func changes(_ fill: (inout ChangesRequest) -> Void = { _ in }) throws(OfflineError)
+        -> ChangesResponse?
+    {
+        var request = ChangesRequest.with(fill)
+        (request.key, request.rangeEnd) = range
+        return try EndpointFlags.asking { () throws(ClientError) -> ChangesResponse? in
+            do throws(ClientError) {
+                return try client.attempt(.changes, request.encoded())
+            } catch .refused(let status) where status.code == .unimplemented {
+                return nil
+            }
+        }
+    }
+
+    /// The cluster's ID and revision.
+    func header() throws(OfflineError) -> ResponseHeader {
+        let request = RangeRequest.with { ($0.key, $0.countOnly) = (range.key, true) }
+        return (try client.call(.range, request) as HeaderAnswer).header
+    }
+
+    /// The keys that the cluster has at a revision, read in pages of about 4 MiB.
+    func liveKeys(at revision: Int64) -> KeyStream {
+        var request = RangeRequest.with {
+            ($0.key, $0.rangeEnd, $0.revision, $0.limit) = (range.key, range.end, revision, 32)
+        }
+        var (page, isLast): ([WireKeyValue], Bool) = ([], false)
+        return { [client] () throws(OfflineError) in
+            while page.isEmpty, !isLast {
+                let answer = try EndpointFlags.asking { () throws(ClientError) -> RangeAnswer? in
+                    do throws(ClientError) {
+                        return try client.attempt(.range, request.encoded())
+                    } catch .foreign where request.limit > 1 {
+                        return nil
+                    } catch .refused(EtcdError.compacted.status) {
+                        throw .foreign(
+                            reason:
+                                "revision \(revision) is compacted. Run the command again, or name a backup"
+                        )
+                    }
+                }
+                guard let answer else {
+                    // The response was too large.
+                    request.limit = max(1, request.limit / 16)
+                    continue
+                }
+                (page, isLast) = (answer.kvs.reversed(), answer.kvs.count < request.limit)
+                request.key = Bytes((page.first?.key.array ?? []) + [0])
+                let bytes = page.reduce(1) { $0 + $1.key.count + $1.value.count }
+                request.limit = max(
+                    1, min(10_000, 4 * request.limit, request.limit * (4 << 20) / Int64(bytes)))
+            }
+            return page.popLast()
+        }
+    }
+
+    func liveState(at revision: Int64, named name: String? = nil) -> KeyState {
+        KeyState(
+            revision: revision, description: "\(name ?? "revision \(revision)") of the cluster",
+            keys: liveKeys(at: revision))
+    }
+
+    // MARK: the past
+
+    /// The state at a point; nil stands for the newest state of the source.
+    func state(at point: HistoryPoint?) throws(OfflineError) -> KeyState {
+        if hasSource, !ArchiveLocation.isArchive(source) {
+            let file = try PastDatabase.open(source, for: bounds)
+            return try state(of: file, at: try file.revision(at: point), point)
+        }
+        guard !hasSource, let point else {
+            let (catalog, timeline) = try archive(of: nil)
+            return try state(in: catalog, at: try catalog.locate(point, on: timeline), point)
+        }
+        var asked = point
+        let live = try changes { if case .time(let second) = point.kind { $0.second = second } }
+        switch point.kind {
+        case .revision(let revision) where revision > live?.revision ?? .max:
+            throw .refused(
+                "revision \(revision) is in the future: the cluster is at \(live?.revision ?? 0)")
+        case .revision(let revision):
+            if revision >= live?.compacted ?? 0 { return liveState(at: revision) }
+        case .time:
+            guard let live else {
+                throw .refused(
+                    "this server records no times: name a revision, or a backup with --\(sourceFlag)"
+                )
+            }
+            guard live.earliest == live.latest || live.archive.isEmpty else { break }
+            let revision = try point.revision(
+                among: live.earliest...max(live.earliest, live.latest), in: "the cluster")
+            guard revision < live.compacted else {
+                return liveState(at: revision, named: point.explanation(revision: revision))
+            }
+            asked = HistoryPoint(revision: revision)
+        }
+        guard let live, !live.archive.isEmpty else {
+            var wanted = "it"
+            if case .revision(let revision) = asked.kind {
+                wanted = point.explanation(revision: revision)
+            }
+            throw .refused(
+                "the history is compacted up to revision \(live?.compacted ?? 0), so it does not have \(wanted). Name "
+                    + "a backup or an archive with --\(sourceFlag)")
+        }
+        let (catalog, timeline) = try archive(of: live, reaching: asked)
+        return try state(in: catalog, at: try catalog.locate(asked, on: timeline), point)
+    }
+
+    /// The archive that the flag names, or else the cluster's, and the timeline in it.
+    ///
+    /// - Parameter point: a revision that the archive is given some seconds to reach.
+    func archive(
+        of live: ChangesResponse?, reaching point: HistoryPoint? = nil
+    ) throws(OfflineError) -> (ArchiveCatalog, timeline: UInt64) {
+        var catalog = try ArchiveLocation.open(hasSource ? source : live?.archive ?? "")
+        if let named = try catalog.timeline(namedBy: flags) { return (catalog, named) }
+        guard let live else { return (catalog, try catalog.newestTimeline()) }
+        for _ in 0..<Self.archiveWaits {
+            let newest = catalog.chains.first { $0.name.timeline == live.timeline }?.end?.revision
+            guard case .revision(let revision) = point?.kind, revision > newest ?? .max else {
+                break
+            }
+            sleep(1)
+            catalog = try ArchiveCatalog(catalog.store)
+        }
+        return (catalog, live.timeline)
+    }
+
+    private func state(in catalog: ArchiveCatalog, at target: ArchiveTarget, _ point: HistoryPoint?)
+        throws(OfflineError) -> KeyState
+    {
+        if let note = target.endNote { Console.warn(note) }
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        return try state(of: try rebuild.run(to: target), at: target.revision, point)
+    }
+
+    private func state(of database: PastDatabase, at revision: Int64, _ point: HistoryPoint?)
+        throws(OfflineError) -> KeyState
+    {
+        KeyState(
+            revision: revision,
+            description:
+                "\(point?.explanation(revision: revision) ?? "revision \(revision)") of \(database.name)",
+            keys: try database.keys(in: bounds, at: revision))
+    }
+}

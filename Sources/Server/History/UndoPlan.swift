@@ -1,0 +1,265 @@
+// UndoPlan.swift: the writes of an undo, kept in an SQLite file so that they take no memory and survive a kill.
+// Belongs here: that file, and the order of the steps. Never here: making them (UndoCommand.swift) or sending them
+// (UndoExecution.swift).
+
+internal import Etcd
+internal import Glibc
+internal import Offline
+internal import Storage
+
+/// One key that is put back.
+struct UndoStep: FieldMessage {
+    var key = Bytes()
+    var value = Bytes()
+    var lease: Int64 = 0
+    /// The key's mod revision when the plan was made; 0 if it did not exist.
+    var expected: Int64 = 0
+    var isDeletion = false
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &key)
+        try fields.field(2, &value)
+        try fields.field(3, &lease)
+        try fields.field(4, &expected)
+        try fields.field(5, &isDeletion)
+    }
+}
+
+/// What a plan is for, and how far it has come.
+struct UndoHeader: FieldMessage {
+    var clusterID: UInt64 = 0
+    /// For the audit log.
+    var label = ""
+    /// The command that undoes it.
+    var reversal = ""
+    /// Whether keys whose lease is gone return without one.
+    var detachesLeases = false
+    var stepCount: Int64 = 0
+    /// The rank and number of the last step that is done.
+    var rank: Int64 = 0
+    var number: Int64 = 0
+    var doneCount: Int64 = 0
+    /// Steps among those that were not applied.
+    var skippedCount: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &clusterID)
+        try fields.field(2, &label)
+        try fields.field(3, &reversal)
+        try fields.field(4, &detachesLeases)
+        try fields.field(5, &stepCount)
+        try fields.field(6, &rank)
+        try fields.field(7, &number)
+        try fields.field(8, &doneCount)
+        try fields.field(9, &skippedCount)
+    }
+}
+
+/// The steps by rank: namespaces and definitions of resources, then owners before their dependents, then deletions.
+final class UndoPlan {
+    private static let applicationID = 0x4d55_4e31
+    private static let ownerDepthMax: Int64 = 16
+    /// That of encrypted objects, whose owners are not known.
+    private static let opaqueRank = ownerDepthMax + 2
+    private static let deletionRank = opaqueRank + 1
+
+    private(set) var path: String
+    var header = UndoHeader()
+    private var connection: Connection
+    private var insertStep: Statement?
+    private var insertOwner: Statement?
+
+    /// Starts a plan in a file without a name.
+    init() throws(OfflineError) {
+        path = "the plan"
+        connection = try ScratchTables(for: path, beside: ScratchFile.systemPlace).openConnection()
+        try storing { () throws(StorageError) in
+            try connection.execute(
+                """
+                PRAGMA application_id = \(Self.applicationID); BEGIN;
+                CREATE TABLE header(checksum INT, message BLOB);
+                CREATE TABLE step(number INTEGER PRIMARY KEY, rank INT, uid TEXT, checksum INT, message BLOB);
+                CREATE INDEX step_uid ON step(uid) WHERE uid IS NOT NULL;
+                CREATE TABLE owner(step INT, uid TEXT)
+                """)
+        }
+        insertStep = connection.statement("INSERT INTO step VALUES(?3, ?4, ?5, ?1, ?2)")
+        insertOwner = connection.statement("INSERT INTO owner VALUES(?, ?)")
+    }
+
+    /// Opens a plan that was saved; no other process can use it meanwhile.
+    init(resuming path: String) throws(OfflineError) {
+        guard InputFile.isFile(path) else {
+            throw .refused("\(path) does not exist: a plan is removed when its undo has finished")
+        }
+        self.path = path
+        connection = try reading(path) { () throws(StorageError) in try Connection(path: path) }
+        try lock()
+        header = try storing { () throws(StorageError) in
+            let row = connection.statement("SELECT checksum, message FROM header")
+            guard try connection.integer("PRAGMA application_id") == Int64(Self.applicationID),
+                try row.step()
+            else { throw .incompatible(file: path, found: "no plan of martlet undo") }
+            return try decode(row)
+        }
+    }
+
+    private func lock() throws(OfflineError) {
+        try storing { () throws(StorageError) in
+            try connection.execute(
+                """
+                PRAGMA trusted_schema = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
+                PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE; COMMIT
+                """)
+        }
+    }
+
+    func add(_ step: UndoStep, object: KubernetesObject?) throws(OfflineError) {
+        guard let insertStep, let insertOwner else { preconditionFailure("the plan is saved") }
+        header.stepCount += 1
+        let isEncrypted = step.value.withUnsafeBytes { $0.starts(with: "k8s:enc:".utf8) }
+        let isFoundation =
+            (object != nil || isEncrypted) && KubernetesObject.isFoundation(key: step.key)
+        let rank =
+            step.isDeletion
+            ? Self.deletionRank : isFoundation ? 0 : isEncrypted ? Self.opaqueRank : 1
+        try storing { () throws(StorageError) in
+            bind(step, to: insertStep)
+            insertStep.bind(3, header.stepCount)
+            insertStep.bind(4, rank)
+            if let object, !step.isDeletion {
+                insertStep.bind(5, object.uid)
+            } else {
+                insertStep.bindNull(5)
+            }
+            try insertStep.run()
+            for owner in object?.owners ?? [] where rank == 1 {
+                insertOwner.bind(1, header.stepCount)
+                insertOwner.bind(2, owner)
+                try insertOwner.run()
+            }
+        }
+    }
+
+    /// Orders the steps, and continues in a file that only this user can read.
+    func save() throws(OfflineError) {
+        (insertStep, insertOwner) = (nil, nil)
+        try storing { () throws(StorageError) in
+            for rank in 1...Self.ownerDepthMax {
+                try connection.execute(
+                    """
+                    UPDATE step SET rank = \(rank + 1) WHERE number IN \
+                    (SELECT owner.step FROM owner JOIN step USING (uid) WHERE rank = \(rank))
+                    """)
+                guard try connection.integer("SELECT changes()") != 0 else { break }
+            }
+            try connection.execute("INSERT INTO header VALUES(0, x''); COMMIT")
+        }
+        try saveProgress()
+        try copyToNamedFile()
+        // Only now, because closing any descriptor of a file releases its locks.
+        try lock()
+    }
+
+    private func copyToNamedFile() throws(OfflineError) {
+        let (descriptor, name) = try ScratchFile.create(
+            for: path, beside: ScratchFile.systemPlace, stem: "martlet-undo")
+        defer { close(descriptor) }
+        do throws(OfflineError) {
+            connection = try storing { () throws(StorageError) in
+                let copy = connection.statement("VACUUM INTO ?")
+                copy.bind(1, name)
+                try copy.run()
+                return try Connection(path: name)
+            }
+            guard fsync(descriptor) == 0 else {
+                throw .refused("\(name): \(String(cString: strerror(errno)))")
+            }
+        } catch {
+            unlink(name)
+            throw error
+        }
+        path = name
+    }
+
+    func saveProgress() throws(OfflineError) {
+        try storing { () throws(StorageError) in
+            let update = connection.statement("UPDATE header SET checksum = ?, message = ?")
+            bind(header, to: update)
+            try update.run()
+        }
+    }
+
+    /// Moves `header` past the next steps, all of one rank, and returns them; none at the end.
+    func take(countMax: Int, bytesMax: Int) throws(OfflineError) -> [UndoStep] {
+        try storing { () throws(StorageError) in
+            let rows = connection.statement(
+                "SELECT checksum, message, number FROM step WHERE rank = ? AND number > ? ORDER BY number"
+            )
+            var (steps, bytes): ([UndoStep], Int) = ([], 0)
+            while header.doneCount < header.stepCount {
+                guard header.rank <= Self.deletionRank else {
+                    throw .corrupt(file: path, offset: 0, reason: "steps are missing")
+                }
+                rows.bind(1, header.rank)
+                rows.bind(2, header.number)
+                while steps.count < countMax, try rows.step(),
+                    steps.isEmpty || bytes + rows.count(1) <= bytesMax
+                {
+                    steps.append(try decode(rows))
+                    (bytes, header.number) = (bytes + rows.count(1), rows.integer(2))
+                }
+                rows.reset()
+                guard steps.isEmpty else { break }
+                (header.rank, header.number) = (header.rank + 1, 0)
+            }
+            header.doneCount += Int64(steps.count)
+            return steps
+        }
+    }
+
+    /// Removes the file, which holds values.
+    func remove() { unlink(path) }
+
+    private func bind(_ message: some WireMessage, to statement: Statement) {
+        message.encoded().withUnsafeBytes {
+            statement.bind(1, Self.checksum($0))
+            statement.bind(2, copying: $0)
+        }
+    }
+
+    private func decode<Message: WireDecodable>(_ row: Statement) throws(StorageError) -> Message {
+        guard row.integer(0) == Self.checksum(row.bytes(1)),
+            let message = Message(valid: Array(row.bytes(1)))
+        else {
+            throw .corrupt(file: path, offset: 0, reason: "a checksum is wrong")
+        }
+        return message
+    }
+
+    private static func checksum(_ bytes: UnsafeRawBufferPointer) -> Int64 {
+        var checksum = RunningChecksum()
+        checksum.add(bytes)
+        return Int64(checksum.value)
+    }
+
+    private func storing<Result>(_ body: () throws(StorageError) -> Result) throws(OfflineError)
+        -> Result
+    {
+        do throws(StorageError) {
+            return try body()
+        } catch .sqlite(let code, _) where code & 0xff == 5 {
+            throw .refused("\(path) is in use by another martlet undo")
+        } catch .sqlite(let code, _) where code & 0xff == 13 {
+            throw .refused("there is no space for \(path): set TMPDIR to a directory with enough")
+        } catch {
+            throw .refused(
+                "\(path) cannot be used (\(error)): run martlet undo without --resume, for a new plan"
+            )
+        }
+    }
+}

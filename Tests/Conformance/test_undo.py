@@ -1,0 +1,250 @@
+"""test_undo.py: `martlet history`, `diff` and `undo`.
+
+Belongs here: times, plans, conflicts, interruptions, permissions and sources. Never here: a real API server
+(test_undo_kubernetes.py), the archive itself (test_archive.py).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from archives import archiving, contents, next_second
+from auth import guarded
+from client import Client, op_put, prefix_end
+from cluster import Cluster, wait_until
+from migration import etcdctl, martlet, refused, serving
+from server import binary
+
+pytestmark = pytest.mark.martlet
+
+ORIGINAL = {b"/app/%02d" % number: b"v%d" % number for number in range(12)}
+
+
+@pytest.fixture(autouse=True)
+def private_plans(tmp_path, monkeypatch):
+    (tmp_path / "tmp").mkdir()
+    monkeypatch.setenv("TMPDIR", str(tmp_path / "tmp"))
+    monkeypatch.setenv("TZ", "UTC")
+
+
+def fill(client, keys=None):
+    items = list((keys or ORIGINAL).items())
+    for start in range(0, len(items), 100):
+        revision = client.txn([], [op_put(*item) for item in items[start:start + 100]]).header.revision
+    return revision
+
+
+def wipe(client, prefix=b"/app/"):
+    return client.delete(prefix, prefix_end(prefix)).header.revision
+
+
+def run(server, *arguments, **more):
+    return martlet(*arguments, f"--endpoints={server.endpoint}", **more)
+
+
+def printed(text, label):
+    """The arguments of the command that follows a label."""
+    return shlex.split(re.search(rf"{label}:\s+martlet (.*)", text)[1])
+
+
+def asking(endpoints, *arguments):
+    """An undo that has made its plan, and waits for the answer."""
+    process = subprocess.Popen([binary(), "undo", *arguments, f"--endpoints={endpoints}"], text=True,
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert any(line.startswith("Plan:") for line in process.stdout)
+    return process
+
+
+def test_a_deletion_is_found_undone_and_redone(tmp_path):
+    with serving() as (server, client):
+        before = fill(client)
+        client.put(b"/apq", b"outside")
+        moment = next_second()
+        wipe(client)
+        client.put(b"/app/03", b"newer")
+        client.put(b"/app/new\n\x1b", b"x")
+        damaged = contents(client)
+        history = run(server, "history", "/app/", "--since", "10m", "ago")
+        assert re.search(rf"UTC +{before + 2} +- +- +12 +/app/\*  <== MASS DELETION", history.stdout)
+        assert "\x1b" not in history.stdout and len(history.stdout.splitlines()) <= 5
+        assert printed(history.stderr, "back")[-3:] == ["--to", str(before + 1), "--deleted-only"]
+        diff = run(server, "diff", "/app/", f"--from={moment}")
+        assert "changed   /app/03\n" in diff.stdout and "1 created, 1 changed, 11 deleted" in diff.stderr
+        assert f"revision {before + 1} (" in diff.stderr
+        run(server, "undo", "/app/", f"--to={moment}", "--dry-run")
+        run(server, "undo", "/app/", f"--to={moment}", stdin="no\n", status=1)
+        assert contents(client) == damaged
+        with client.watch() as stream:
+            stream.create(b"/app/", prefix_end(b"/app/"))
+            undone = run(server, "undo", "/app/", f"--to={moment}", stdin="yes\n").stdout
+            assert len(stream.events(13)) == 13
+        assert "Plan: 11 to recreate, 1 to revert, 1 to delete." in undone
+        assert contents(client) == ORIGINAL | {b"/apq": b"outside"}
+        martlet(*printed(undone, "To undo this undo"), "--yes")
+        assert contents(client) == damaged
+        martlet(*printed(history.stderr, "back"), "--yes")
+        assert contents(client) == ORIGINAL | damaged and not list((tmp_path / "tmp").iterdir())
+
+
+def test_times_are_local_and_the_history_view_has_them(monkeypatch):
+    with serving() as (server, client):
+        before = fill(client)
+        moment = next_second()
+        second = int(time.time())
+        wipe(client)
+        rows = run(server, "shell", "--format=csv", "SELECT DISTINCT time FROM history WHERE deleted").stdout
+        assert moment[:-1].replace("T", " ") <= rows.split("\n")[1].strip('"') <= next_second()[:-1].replace("T", " ")
+        monkeypatch.setenv("TZ", "XYZ-5:30")
+        local = time.strftime("%H:%M:%S", time.gmtime(second + 19_800))
+        said = run(server, "diff", "/app/", f"--from={local}").stderr
+        assert re.search(rf'revision {before} \("{local}" is \S+ {local} \+05:30\)', said), said
+        for typed, saying in [("soon", "expected a revision"), ("2999-01-01", "in the future"), ("", "not valid")]:
+            refused("undo", "/app/", f"--to={typed}", f"--endpoints={server.endpoint}", saying=saying, status=2)
+        refused("undo", "/app/", "--to=99", f"--endpoints={server.endpoint}", saying="in the future")
+
+
+def test_a_key_that_changes_after_the_plan_is_left_alone():
+    with serving(flags=("--max-txn-ops=3",)) as (server, client):
+        before = fill_singly(client)
+        wipe(client)
+        process = asking(server.endpoint, "/app/", f"--to={before}")
+        client.put(b"/app/07", b"somebody's")
+        _, errors = process.communicate("yes\n")
+        assert process.returncode == 1 and "left /app/07 alone: it has changed" in errors
+        assert contents(client) == ORIGINAL | {b"/app/07": b"somebody's"}
+
+
+def fill_singly(client):
+    return [client.put(*item).header.revision for item in ORIGINAL.items()][-1]
+
+
+def test_keys_whose_lease_is_gone_are_skipped_or_detached():
+    with serving() as (server, client):
+        leases = {name: client.grant(600).ID for name in (b"/app/kept", b"/app/gone", b"/app/late")}
+        before = [client.put(key, b"v", lease=lease).header.revision for key, lease in leases.items()][-1]
+        wipe(client)
+        client.revoke(leases[b"/app/gone"])
+        process = asking(server.endpoint, "/app/", f"--to={before}")
+        assert "lease is gone: 1; they are skipped" in process.stdout.readline()
+        client.revoke(leases[b"/app/late"])
+        assert "left /app/late alone: its lease has ended" in process.communicate("yes\n")[1]
+        assert {item.key: item.lease for item in client.prefix(b"/").kvs} == {b"/app/kept": leases[b"/app/kept"]}
+        detach = ("undo", "/app/", f"--to={before}", "--expired-leases=detach", "--yes")
+        run(server, *detach)
+        assert [item.lease for item in client.prefix(b"/").kvs] == [0, leases[b"/app/kept"], 0]
+        assert "Nothing to write" in run(server, *detach).stdout
+
+
+@pytest.mark.cluster
+def test_it_survives_a_leader_kill_and_is_resumed_after_its_own():
+    keys = {b"/app/%05d" % number: b"%d" % number for number in range(30_000)}
+    with Cluster(3) as cluster:
+        leader = cluster.members[cluster.leader()]
+        client = cluster.client(cluster.follower())
+        before = fill(client, keys)
+        wipe(client)
+        process = asking(f"{leader.endpoint},{cluster.endpoints}", "/app/", f"--to={before}")
+        print("yes", file=process.stdin, flush=True)
+        resume = printed(process.stdout.readline(), "continue with")
+        wait_until(lambda: client.get(b"/app/00000"), "the first transaction")
+        process.kill()
+        process.communicate()
+        assert not client.get(b"/app/29999") and Path(resume[2]).stat().st_mode & 0o077 == 0
+        client.compact(client.put(b"/app/29999", b"newer").header.revision)
+        with serving() as (other, _):
+            refused(*resume[:3], f"--endpoints={other.endpoint}", saying="is for cluster")
+        with subprocess.Popen([binary(), *resume], text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as again:
+            again.stdout.readline()
+            leader.kill()
+            assert "left 1 key alone" in again.stderr.read()
+        assert contents(client) == keys | {b"/app/29999": b"newer"}
+        refused(*resume, saying="does not exist")
+
+
+def test_it_needs_the_callers_permission_and_is_audited(tmp_path):
+    audit = tmp_path / "audit.log"
+    with guarded(f"--martlet-audit-log={audit}") as (users, server):
+        users.auth.make("reader", "r", (0, b"/app/", b"/app0"))
+        users.auth.make("writer", "w", (2, b"/app/", b"/app0"))
+        fill(users.root)
+        moment = next_second()
+        wipe(users.root)
+        undo = ("undo", "/app/", f"--to={moment}", "--yes")
+        assert "MASS DELETION" in run(server, "history", "/app/", "--user=reader:r").stdout
+        assert "permission denied" in run(server, "history", "/", "--user=writer:w", status=1).stderr
+        assert "permission denied" in run(server, *undo, "--user=reader:r", status=1).stderr
+        assert contents(users.root) == {}
+        assert "writer:w" not in run(server, *undo, "--user=writer:w").stdout
+        assert contents(users.root) == ORIGINAL
+    calls = [json.loads(line) for line in audit.read_text().splitlines()]
+    assert [(call["user"], call["code"]) for call in calls if call.get("undo", "").startswith("/app/ to revision")] == [
+        ("reader", "PermissionDenied"), ("writer", "OK")]
+
+
+def test_after_a_compaction_the_archive_is_the_source(tmp_path):
+    with archiving(tmp_path / "backups") as server, Client(server.endpoint) as client:
+        before = fill(client)
+        moment = next_second()
+        wipe(client)
+        for _ in range(2):
+            client.compact(client.put(b"/app/later").header.revision, physical=True)
+        client.put(b"/app/live")
+        history = run(server, "history", "/app/")
+        assert f"--to {before} " in history.stderr and "martlet:" not in history.stderr
+        rows = [line.split()[4:7] for line in history.stdout.splitlines()[1:]]
+        assert [sum(int(row[column].replace("-", "0")) for row in rows) for column in range(3)] == [14, 1, 12]
+        assert "backups/archive/" in run(server, "undo", "/app/", f"--to={moment}", "--yes").stdout
+        assert contents(client) == ORIGINAL
+
+
+@pytest.mark.parametrize("etcd", ["", "3.5"])
+def test_a_snapshot_is_a_source_also_for_etcd(tmp_path, etcd):
+    snapshot = tmp_path / "snapshot.db"
+    with serving(etcd=etcd) as (server, client):
+        before = fill(client)
+        client.put(b"/app/00", b"second")
+        if etcd:
+            etcdctl(server, "snapshot", "save", str(snapshot))
+        else:
+            run(server, "snapshot", "save", snapshot)
+        client.compact(client.put(b"/other", b"kept").header.revision)
+        wipe(client)
+        assert "compacted" in run(server, "undo", "/app/", f"--to={before}", status=1).stderr
+        run(server, "undo", "/app/", f"--from={snapshot}", "--yes")
+        assert contents(client, b"/app/") == ORIGINAL | {b"/app/00": b"second"}
+        run(server, "undo", "/app/", f"--from={snapshot}", f"--to={before}", "--yes")
+        assert contents(client) == ORIGINAL | {b"/other": b"kept"}
+        snapshot.write_bytes(snapshot.read_bytes()[:-4096])
+        assert str(snapshot) in run(server, "undo", "", f"--from={snapshot}", "--yes", status=1).stderr
+
+
+def test_owners_of_one_namespace_return_before_their_dependents():
+    def field(number, data):
+        return bytes([number << 3 | 2, len(data)]) + data
+
+    def builtin(kind, namespace, name, owner=b""):
+        metadata = field(1, name) + field(3, namespace) + field(5, name) + (owner and field(13, field(4, owner)))
+        return b"k8s\0" + field(1, field(2, kind)) + field(2, field(1, metadata))
+
+    custom = {"apiVersion": "v1", "kind": "Shop", "metadata": {"name": "s", "namespace": "shop", "uid": "s"}}
+    ordered = {
+        b"/registry/namespaces/shop": builtin(b"Namespace", b"", b"shop"),
+        b"/registry/x.example/shops/shop/s": json.dumps(custom).encode(),
+        b"/registry/replicasets/shop/r": builtin(b"ReplicaSet", b"shop", b"r", b"s"),
+        b"/registry/pods/shop/p": builtin(b"Pod", b"shop", b"p", b"r"),
+        b"/registry/secrets/shop/token": b"k8s:enc:aescbc:v1:key:...",
+    }
+    with serving() as (server, client):
+        before = fill(client, ordered | {b"/registry/pods/other/p": builtin(b"Pod", b"other", b"p")})
+        wipe(client, b"/registry/")
+        plan = run(server, "undo", "/registry/", "-n", "shop", f"--to={before}", "--yes").stdout
+        assert "(Pod shop/p)" in plan and "(Shop shop/s)" in plan and "kube-controller-manager" in plan
+        found = sorted(client.prefix(b"/").kvs, key=lambda item: item.mod_revision)
+        assert [(item.key, item.value) for item in found] == list(ordered.items())
