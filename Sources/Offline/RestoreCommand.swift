@@ -61,7 +61,7 @@ package enum RestoreCommand {
         let understood =
             point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
         Console.say("restoring \(understood) of timeline \(target.chain.name.timeline.idText)")
-        if let note = target.endNote { Console.say(note) }
+        if let note = target.endNote { Console.warn(note) }
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: plan.directory)
         _ = try rebuild.run(to: target)
         let builder = try plan.adopt(try rebuild.image())

@@ -221,6 +221,7 @@ class Client:
     def __init__(self, endpoint: str, *, credentials: grpc.ChannelCredentials | None = None,
                  metadata: list | None = None, seconds: float = CALL_SECONDS,
                  options: list[tuple[str, object]] = CHANNEL_OPTIONS) -> None:
+        self.endpoint = endpoint
         self.metadata = metadata
         self.seconds = seconds
         self.channel = (

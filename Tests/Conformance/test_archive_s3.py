@@ -50,7 +50,7 @@ def test_an_idle_member_makes_no_request_and_a_busy_one_only_uploads(bucket):
         assert bucket.requests == []
         revision = client.put(b"/b").header.revision
         wait_until(lambda: metric(server, "revision") == revision, "the upload")
-        assert [method for method, _ in bucket.requests] == ["PUT"]
+        assert [method for method, path in bucket.requests if "/base/" not in path] == ["PUT"]
 
 
 def test_a_dead_bucket_costs_a_gap_and_no_write(bucket):
@@ -70,6 +70,14 @@ def test_a_dead_bucket_costs_a_gap_and_no_write(bucket):
         assert metric(server, "gaps_total") == 1 and len(windows(PLACE)) == 2
     with restored(PLACE) as client:
         assert set(contents(client)) == {b"/before", b"/after"}
+
+
+def test_an_emptied_bucket_is_noticed(bucket):
+    with Server(FLAGS) as server, Client(server.endpoint) as client:
+        wait_archived(PLACE, client.put(b"/a").header.revision)
+        bucket.objects.clear()
+        wait_until(lambda: client.put(b"/b") and windows(PLACE), "a new base")
+        assert metric(server, "gaps_total") == 1
 
 
 def run_with_faults(rounds, points, outage):

@@ -117,3 +117,18 @@ def test_an_older_endpoint_does_not_answer_for_the_others(old):
         assert format_of(older.endpoint).startswith("format 1: ")
         wait_until(lambda: format_of(server.endpoint) == "format 2", "format 2")
         assert format_of(f"{older.endpoint},{server.endpoint}") == "format 2"
+
+
+@pytest.mark.cluster
+def test_revisions_of_an_older_leader_have_no_time(old):
+    with Cluster(3, start=False) as cluster:
+        start(cluster, [old] * 3)
+        first, second, _ = cluster.members
+        cluster.hand_over(second)
+        switch(cluster, first, binary())
+        for leader, timed in [(second, "0"), (first, "1"), (second, "1")]:
+            cluster.hand_over(leader)
+            cluster.client(leader).put(b"/key")
+            rows = martlet("shell", f"--endpoints={first.endpoint}", "--format=csv", "SELECT count(time) FROM history")
+            assert rows.stdout.split()[-1] == timed
+        refused("undo", "/key", "--to=now", f"--endpoints={first.endpoint}", saying="no times for revisions 4 to 4")

@@ -90,7 +90,7 @@ def test_status_refuses_what_is_no_snapshot(snapshot: Path, tmp_path: Path) -> N
     refused("snapshot", "status", tmp_path / "text", saying="not an etcd database")
     refused("snapshot", "status", snapshot, "-w", "yaml", saying="expected simple", status=2)
     refused("snapshot", "status", saying="usage: martlet snapshot status", status=2)
-    refused("snapshot", "frobnicate", saying="martlet snapshot restore FILE", status=2)
+    refused("snapshot", "frobnicate", saying="martlet snapshot restore ", status=2)
 
 
 # ---- restore ---------------------------------------------------------------------------------------

@@ -9,13 +9,14 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import shutil
 import subprocess
 import time
 from pathlib import Path
 
 import pytest
 
-from archives import archiving, contents, next_second
+from archives import CONTINUOUS, archiving, contents, next_second, restored, wait_archived
 from auth import guarded
 from client import Client, op_put, prefix_end
 from cluster import Cluster, wait_until
@@ -108,6 +109,7 @@ def test_times_are_local_and_the_history_view_has_them(monkeypatch):
         for typed, saying in [("soon", "expected a revision"), ("2999-01-01", "in the future"), ("", "not valid")]:
             refused("undo", "/app/", f"--to={typed}", f"--endpoints={server.endpoint}", saying=saying, status=2)
         refused("undo", "/app/", "--to=99", f"--endpoints={server.endpoint}", saying="in the future")
+        refused("history", "/app/\udcff", f"--endpoints={server.endpoint}", saying="not valid UTF-8", status=2)
 
 
 def test_a_key_that_changes_after_the_plan_is_left_alone():
@@ -165,7 +167,7 @@ def test_it_survives_a_leader_kill_and_is_resumed_after_its_own():
             leader.kill()
             assert "left 1 key alone" in again.stderr.read()
         assert contents(client) == keys | {b"/app/29999": b"newer"}
-        refused(*resume, saying="does not exist")
+        refused(*resume, saying="a plan is removed")
 
 
 def test_it_needs_the_callers_permission_and_is_audited(tmp_path):
@@ -202,6 +204,73 @@ def test_after_a_compaction_the_archive_is_the_source(tmp_path):
         assert [sum(int(row[column].replace("-", "0")) for row in rows) for column in range(3)] == [14, 1, 12]
         assert "backups/archive/" in run(server, "undo", "/app/", f"--to={moment}", "--yes").stdout
         assert contents(client) == ORIGINAL
+
+
+def test_a_source_that_ends_before_the_time_is_refused(tmp_path):
+    with archiving(tmp_path / "backups") as server, Client(server.endpoint) as client:
+        wait_archived(tmp_path / "backups", fill(client))
+        shutil.copytree(tmp_path / "backups" / "archive", tmp_path / "stale")
+        run(server, "snapshot", "save", tmp_path / "stale.db")
+        wanted = client.put(b"/app/later").header.revision
+        moment = next_second()
+        server.flags = []
+        server.restart()
+        wipe(client.wait_ready())
+        for source in ("stale", "stale.db"):
+            refused("undo", "/app/", f"--from={tmp_path / source}", f"--to={moment}", f"--endpoints={server.endpoint}",
+                    saying=f"(not have revision|but not) {wanted}")
+
+
+def test_revisions_that_a_rollback_discarded_are_not_used(tmp_path):
+    with archiving(tmp_path / "backups") as server, Client(server.endpoint) as client:
+        server.stop()
+        shutil.copytree(server.data_dir, tmp_path / "copy", symlinks=True)
+        server.start()
+        for _ in range(6):
+            discarded = client.wait_ready().put(b"/app/key", b"discarded").header.revision
+        wait_archived(tmp_path / "backups", discarded)
+        server.stop()
+        shutil.rmtree(server.data_dir)
+        shutil.move(tmp_path / "copy", server.data_dir)
+        next_second()
+        server.flags, flags = [], server.flags
+        server.start()
+        wanted = client.wait_ready().put(b"/app/key", b"wanted").header.revision
+        client.compact(client.put(b"/app/key", b"mistake").header.revision)
+        server.flags = flags
+        server.restart()
+        refused("undo", "/app/", f"--to={wanted}", "--yes", f"--endpoints={server.endpoint}", saying="another time")
+
+
+def test_a_test_restore_beside_the_cluster_is_not_taken_for_it(tmp_path):
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        wait_archived(folder, fill(client))
+        with restored(folder, serving=(f"--martlet-backup-dir={folder}", *CONTINUOUS)):
+            wait_archived(folder, 1_000_000_000)
+        next_second()
+        wait_archived(folder, wanted := client.put(b"/app/later").header.revision)
+        wipe(client)
+        wait_until(lambda: f"revision {wanted + 1} " in martlet("backup", "list", folder).stdout, "the deletion")
+        refused("snapshot", "restore", f"--from={folder}", f"--data-dir={tmp_path / 'new'}", saying="at the same time")
+        run(server, "undo", "/app/", f"--from={folder}", f"--to={wanted}", "--yes")
+        assert contents(client) == ORIGINAL | {b"/app/later": b""}
+
+
+def test_a_time_that_a_restore_discarded_comes_from_the_parent_timeline(tmp_path):
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        too_early = client.put(b"/app/key", b"1").header.revision
+        next_second()
+        client.put(b"/app/key", b"2")
+        moment = next_second()
+        wipe(client)
+    with restored(folder, f"--to={too_early}", serving=(f"--martlet-backup-dir={folder}", *CONTINUOUS)) as client:
+        wait_archived(folder, 1_000_000_000)
+        later = next_second()
+        undo = ("undo", "/app/", "--yes", f"--endpoints={client.endpoint}")
+        assert "before a restore" in martlet(*undo, f"--to={moment}").stdout and contents(client) == {b"/app/key": b"2"}
+        assert "of the cluster" in martlet(*undo, f"--to={later}").stdout and contents(client) == {b"/app/key": b"1"}
 
 
 @pytest.mark.parametrize("etcd", ["", "3.5"])

@@ -11,6 +11,8 @@ package struct ChangesRequest: FieldMessage, Hashable {
     package var position: Int64 = 0
     /// The last revision of the list.
     package var through: Int64 = 0
+    /// The revision whose time is wanted; 0 for none.
+    package var revision: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -21,6 +23,7 @@ package struct ChangesRequest: FieldMessage, Hashable {
         try fields.field(3, &second)
         try fields.field(4, &position)
         try fields.field(5, &through)
+        try fields.field(6, &revision)
     }
 }
 
@@ -38,6 +41,8 @@ package struct ChangesResponse: FieldMessage, Hashable {
     package var timeline: UInt64 = 0
     /// The directory or bucket of the continuous backup; only the role root is told.
     package var archive = ""
+    /// When the asked revision was made; 0 if that is not recorded.
+    package var second: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -51,6 +56,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
         try fields.field(6, &position)
         try fields.field(7, &timeline)
         try fields.field(8, &archive)
+        try fields.field(9, &second)
     }
 }
 

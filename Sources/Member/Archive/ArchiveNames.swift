@@ -34,7 +34,7 @@ enum NumberedName {
 package struct ChainName: Equatable, Sendable {
     package let timeline: UInt64
     /// Seconds since 1970.
-    let created: Int64
+    package let created: Int64
     let nonce: UInt32
 
     static let folders = [BaseName.folder, PartName.folder, SegmentName.folder]

@@ -48,6 +48,7 @@ package final class Archiver {
     private static let aheadMilliseconds: UInt64 = 5000
     private static let baseAgeSecondsMax: Int64 = 86_400
     private static let removalsPerStep = 8
+    private static let objectivesPerCheck: UInt64 = 10
 
     private let settings: ArchiverSettings
     private let store: any ArchiveStore
@@ -58,8 +59,9 @@ package final class Archiver {
     private var generator: SeededGenerator
     private var tail: LogTail?
     private var upload: BaseUpload?
-    /// When the newest usable base of the chain was completed.
-    private var baseSince: Int64?
+    /// The newest usable base of the chain.
+    private var base: BaseName?
+    private var baseCheckedAt: Tick?
     private var logBytesSinceBase = 0
     private var bufferedSince: Tick?
     private var aheadSince: Tick?
@@ -146,13 +148,15 @@ package final class Archiver {
 
     private func resume(_ chain: ArchiveChain, with found: LogTail) {
         (tail, aheadSince, isRetentionDue) = (found, nil, true)
-        let base = chain.bases.last
-        let reach = base.flatMap(chain.reach)
-        baseSince = reach?.index == found.end.index ? base?.since : nil
+        // What the chain lacks has waited already, with the member that wrote it before.
+        bufferedSince = Tick(milliseconds: 0)
+        let newest = chain.bases.last
+        let reach = newest.flatMap(chain.reach)
+        base = reach?.index == found.end.index ? newest : nil
         logBytesSinceBase = chain.segments.reduce(0) { min($0 + $1.byteCount, 1 << 60) }
         report(.resumed(chain.name, revision: found.end.revision))
-        if let base, baseSince == nil {
-            report(.gap(after: (reach ?? base.end).revision, reason: "a log file is missing"))
+        if let newest, base == nil {
+            report(.gap(after: (reach ?? newest.end).revision, reason: "a log file is missing"))
         }
     }
 
@@ -164,7 +168,7 @@ package final class Archiver {
             index: state.index, hash: state.databaseHash, revision: state.header.revision,
             second: try second(of: state.header.revision) ?? clock)
         suspend()
-        (tail, baseSince) = (LogTail(chain: name, end: end, cursor: state.index), nil)
+        (tail, base) = (LogTail(chain: name, end: end, cursor: state.index), nil)
         report(.started(name))
     }
 
@@ -192,11 +196,12 @@ package final class Archiver {
             logBytesSinceBase += byteCount
             report(.wroteSegment(revision: current.end.revision, byteCount: byteCount))
             startBaseIfDue(clock: clock)
+            if !isUrgent { try checkBase(of: current.chain, now: now) }
         }
         if isUnbroken == false, !isUrgent, let timeline = try timeline() {
             try startChain(of: timeline, clock: clock)
             report(.gap(after: current.end.revision, reason: Self.releasedReason))
-        } else if current.cursor >= committed, baseSince != nil {
+        } else if current.cursor >= committed, base != nil {
             completeAt = now
         }
         return isFull
@@ -204,15 +209,26 @@ package final class Archiver {
 
     // MARK: bases
 
+    /// Reads the newest manifest now and then: a bucket takes uploads although somebody has emptied it.
+    private func checkBase(of chain: ChainName, now: Tick) throws(ArchiveError) {
+        let last = baseCheckedAt ?? now
+        baseCheckedAt = last
+        guard let base, now.since(last) >= Self.objectivesPerCheck * settings.rpoMilliseconds else {
+            return
+        }
+        baseCheckedAt = now
+        _ = try store.read(chain.path + BaseName.folder + base.text)
+    }
+
     /// A base bounds the time of a restore, and lets retention remove what is before it.
     private func startBaseIfDue(clock: Int64) {
         guard upload == nil, let tail else { return }
         let state = pages.committedState
-        if let baseSince {
+        if let base {
             let bytesMax = max(
                 settings.logBytesPerBaseMin, 2 * Int(state.pageCount) * PageLimits.pageBytes)
             let ageMax = min(settings.retentionSeconds, Self.baseAgeSecondsMax)
-            guard logBytesSinceBase >= bytesMax || abs(clock - baseSince) >= ageMax else { return }
+            guard logBytesSinceBase >= bytesMax || abs(clock - base.since) >= ageMax else { return }
         }
         upload = BaseUpload(in: tail.chain, at: tail.end, state: state, nonce: nonce())
         logBytesSinceBase = 0
@@ -220,7 +236,7 @@ package final class Archiver {
 
     /// Writes the next file of a base; true if there is more to do at once.
     private func proceedWithBase(now: Tick, clock: Int64) throws(ArchiveError) -> Bool {
-        if baseSince == nil { startBaseIfDue(clock: clock) }
+        if base == nil { startBaseIfDue(clock: clock) }
         guard var current = upload, let tail else { return false }
         guard current.hasAllParts else {
             guard now >= nextPart else { return false }
@@ -240,7 +256,7 @@ package final class Archiver {
         let name = try current.finish(
             logEnd: tail.end.index, second: try second(of: current.end.header.revision) ?? clock,
             clock: clock, timeline: timeline, in: store)
-        (upload, baseSince, isRetentionDue) = (nil, name.since, true)
+        (upload, base, isRetentionDue) = (nil, name, true)
         report(.wroteBase(revision: name.end.revision, byteCount: current.byteCount))
         return true
     }
@@ -249,7 +265,7 @@ package final class Archiver {
 
     /// Removes a few obsolete files; true if there are more, which after a failure wait for the next base.
     private func removeSome(clock: Int64) -> Bool {
-        guard let tail, baseSince != nil else { return false }
+        guard let tail, base != nil else { return false }
         do throws(ArchiveError) {
             if isRetentionDue {
                 isRetentionDue = false

@@ -22,6 +22,7 @@ extension ChangesResponse {
             let range = try times.revisions(atStartOf: request.second)
             (earliest, latest) = (range.lowerBound, range.upperBound)
         }
+        second = try times.second(of: request.revision) ?? 0
         guard request.position > 0 else { return }
         try scan(request, reader)
         for index in changes.indices {

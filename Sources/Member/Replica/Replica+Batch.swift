@@ -422,6 +422,10 @@ extension Replica {
         if try meta.value(.incarnation) == nil {
             // Zero stands for none.
             try meta.set(.incarnation, to: Int64(bitPattern: settings.incarnation | 1))
+            if let clock = settings.wallClock, try meta.value(.revisionFloor) == header.revision {
+                try RevisionTimeWriter(connection: connection).recordRestore(
+                    to: header.revision, at: clock())
+            }
         }
         try connection.execute("COMMIT")
         let payload = try pages.encode(header: header)

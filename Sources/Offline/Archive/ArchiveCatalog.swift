@@ -18,10 +18,15 @@ package struct ArchiveTarget {
     /// Changes without a revision, such as those of users, count if they were committed before this second.
     let second: Int64?
 
-    /// A warning for the newest state or a time after the archive's last change, which the archive may have missed.
+    /// Whether the archive has no later change, so that it may have missed some before the asked time.
+    package var isAtEnd: Bool { second != nil && chain.end?.revision == revision }
+
+    /// A warning if that is so.
     package var endNote: String? {
-        guard second != nil, let end = chain.end, end.revision == revision else { return nil }
-        return "the last change in the archive was made at \(CivilTime.text(end.second))"
+        guard isAtEnd, let end = chain.end else { return nil }
+        return
+            "martlet: the archive's last change was made at \(CivilTime.text(end.second)). If the cluster had "
+            + "later ones, they are missing"
     }
 }
 
@@ -89,15 +94,21 @@ package struct ArchiveCatalog {
 
     /// The timeline that descends from all others.
     ///
-    /// - Throws: if there are unrelated ones. The newest may be a cluster that was bootstrapped empty by mistake.
+    /// - Throws: if there is none, or an ancestor has continued beside it. The newest may be a test restore, or
+    ///   a cluster that was bootstrapped empty by mistake.
     package func newestTimeline() throws(OfflineError) -> UInt64 {
+        var kind = "unrelated timelines"
         for timeline in timelines
         where try Set(lineage(of: timeline).map(\.id)).isSuperset(of: timelines) {
-            return timeline
+            let start =
+                chains.filter { $0.name.timeline == timeline }.map(\.name.created).min() ?? 0
+            let others = chains.filter { $0.name.timeline != timeline }
+            guard others.contains(where: { $0.end?.second ?? 0 > start }) else { return timeline }
+            kind = "timelines that were written at the same time"
         }
         throw .refused(
-            "\(store.location) has unrelated timelines (\(timelines.map(\.idText).joined(separator: ", "))): choose "
-                + "one with --timeline. \"martlet backup list\" describes them")
+            "\(store.location) has \(kind) (\(timelines.map(\.idText).joined(separator: ", "))): choose one with "
+                + "--timeline. \"martlet backup list\" describes them")
     }
 
     /// The chains of a timeline and of its ancestors, in the order in which they are searched.

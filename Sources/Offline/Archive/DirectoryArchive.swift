@@ -39,6 +39,10 @@ package final class DirectoryArchive: ArchiveStore {
         guard try onDisk({ () throws(DiskError) in try disk.exists(name) }) else {
             throw .missing(file: name)
         }
+        // Opening a pipe would wait for a writer.
+        guard InputFile.isFile(name) else {
+            throw .corrupt(file: name, reason: "it is not a regular file")
+        }
         do throws(OfflineError) {
             // The directory may be read-only, which `Disk` does not allow.
             return try InputFile.contents(of: name, bytesMax: Self.fileBytesMax)

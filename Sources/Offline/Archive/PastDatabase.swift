@@ -74,6 +74,20 @@ package final class PastDatabase {
         try batches.finish()
     }
 
+    /// The ID of its timeline; nil for etcd's.
+    package func timeline() throws(OfflineError) -> UInt64? {
+        try reading(name) { () throws(StorageError) in
+            try StoreTimeline(storedOn: reader.connection)?.id
+        }
+    }
+
+    /// When a revision was made; nil if that is not recorded.
+    package func second(of revision: Int64) throws(OfflineError) -> Int64? {
+        try reading(name) { () throws(StorageError) in
+            try RevisionTimes(connection: reader.connection).second(of: revision)
+        }
+    }
+
     /// The revision of a point; nil stands for the newest.
     package func revision(at point: HistoryPoint?) throws(OfflineError) -> Int64 {
         guard let point else { return revision }

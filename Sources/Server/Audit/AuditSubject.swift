@@ -36,14 +36,7 @@ enum AuditSubject {
         case .deleteRange:
             let request = try DeleteRangeRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)
-        case .txn:
-            let request = try TxnRequest(decoding: message)
-            var shown = Shown()
-            txn(request, &json, &shown)
-            let all = count(request)
-            if shown.operations < all { json.number("operations", Int64(all)) }
-            let undo = try UndoLabel(decoding: message).text
-            if !undo.isEmpty { json.key("undo", undo) }
+        case .txn: try transaction(message, &json)
         case .compact:
             json.number("revision", try CompactionRequest(decoding: message).revision)
         case .watch:
@@ -96,6 +89,18 @@ enum AuditSubject {
             break
         }
         return json.encodedFields
+    }
+
+    /// The first operations of a transaction, and the undo that it belongs to.
+    private static func transaction(_ message: [UInt8], _ json: inout JSONLine) throws(WireError) {
+        let request = try TxnRequest(decoding: message)
+        var shown = Shown()
+        txn(request, &json, &shown)
+        let all = count(request)
+        if shown.operations < all { json.number("operations", Int64(all)) }
+        // A malformed label must not hide the operations.
+        let undo = UndoLabel(valid: message)?.text ?? Bytes()
+        if !undo.isEmpty { json.key("undo", undo) }
     }
 
     /// Names that are waited for, and keys that stand for a place there.

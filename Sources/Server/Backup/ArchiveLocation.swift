@@ -26,8 +26,8 @@ enum ArchiveLocation {
             if !catalog.chains.isEmpty { return catalog }
         }
         throw .refused(
-            "\(text) has no continuous backup with a complete base: the members need --martlet-backup-continuous. "
-                + "To use a scheduled backup, name its file")
+            "\(text) has no archive with a complete base. If the members have --martlet-backup-continuous, the "
+                + "leader's log says why. To use a scheduled backup, name its file")
     }
 
     private static func stores(at text: String) throws(OfflineError) -> (String) -> any ArchiveStore

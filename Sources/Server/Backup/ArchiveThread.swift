@@ -96,6 +96,8 @@ final class ArchiveThread: @unchecked Sendable {
         while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
             pause = settings.pollMilliseconds
             guard isOwnTurn() else {
+                // What it has buffered is committed, and its successor may be stopped next.
+                if hadTurn { _ = step(isLast: true, failures: &failures) }
                 idlePolls += 1
                 if hadTurn || idlePolls > Self.heldPolls { hold(nil) }
                 archiver.suspend()
@@ -112,6 +114,8 @@ final class ArchiveThread: @unchecked Sendable {
             }
             if hasMore { pause = 0 }
         }
+        // Its turn may have begun since the last poll.
+        if !hadTurn, isOwnTurn() { _ = step(isLast: false, failures: &failures) }
         while !abandoning.wasGiven, step(isLast: true, failures: &failures) == true {}
     }
 

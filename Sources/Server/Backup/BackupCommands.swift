@@ -54,10 +54,16 @@ enum BackupCommands {
     {
         for timeline in timelines {
             let chains = try chains(of: timeline, in: catalog)
-            let windows = chains.flatMap(\.windows).map { "  \($0.text)" }
-            Console.say(
-                windows.isEmpty
-                    ? "  nothing can be restored" : windows.joined(separator: "\n  gap\n"))
+            let windows = chains.flatMap(\.windows)
+            if windows.isEmpty { Console.say("  nothing can be restored") }
+            for (previous, window) in zip([nil] + windows, windows) {
+                if let previous {
+                    let isRollback = window.base.end.revision < previous.end.revision
+                    Console.say(
+                        isRollback ? "  rollback: revision numbers are used again" : "  gap")
+                }
+                Console.say("  \(window.text)")
+            }
             if chains.contains(where: { $0.windows.last?.end.revision != $0.end?.revision }) {
                 Console.say(
                     "  a file is missing, so later revisions cannot be restored: run \"martlet backup verify\""

@@ -31,10 +31,12 @@ enum DiffCommand {
         guard from != nil || session.hasSource else {
             throw .usage("--from is missing: expected \(HistoryPoint.forms)")
         }
-        let earlier = try session.state(at: from)
+        let isOffline = session.hasSource && to != nil
+        let earlier = try session.state(at: from, isOffline: isOffline)
         let later =
             to == nil
-            ? session.liveState(at: try session.header().revision) : try session.state(at: to)
+            ? session.liveState(at: try session.header().revision)
+            : try session.state(at: to, isOffline: isOffline)
         Console.warn("from \(earlier.description)\nto \(later.description)")
         var counts = (created: 0, changed: 0, deleted: 0)
         try KeyDifference.forEach(

@@ -113,7 +113,13 @@ struct HistoryCommand {
         if announces { announce(start) }
         done = max(done, start)
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
-        for (chain, revisionMax) in chains.reversed() {
+        for (position, (chain, revisionMax)) in chains.enumerated().reversed() {
+            // A newer chain that starts before this one's end follows a rollback, which has discarded these changes.
+            let isDiscarded = chains[..<position].contains {
+                $0.chain.name.timeline == chain.name.timeline
+                    && $0.chain.bases[0].end.revision < chain.end?.revision ?? 0
+            }
+            guard !isDiscarded else { continue }
             for window in chain.windows {
                 let last = min(end, revisionMax, window.end.revision)
                 guard done < last, window.base.end.revision < last else { continue }

@@ -42,6 +42,9 @@ final class HistorySession {
                 "expected one PREFIX, or \"\" for all keys; a time with spaces needs quotes. See --help"
             )
         }
+        guard !prefix.unicodeScalars.contains("\u{fffd}") else {
+            throw .usage("PREFIX is not valid UTF-8: use the part before the first invalid byte")
+        }
         (self.flags, self.prefix) = (flags, prefix)
         (source, self.sourceFlag) = (flags.text(sourceFlag), sourceFlag)
         guard !source.isEmpty || !flags.isGiven(sourceFlag) else {
@@ -123,85 +126,120 @@ final class HistorySession {
     // MARK: the past
 
     /// The state at a point; nil stands for the newest state of the source.
-    func state(at point: HistoryPoint?) throws(OfflineError) -> KeyState {
+    ///
+    /// - Parameter isOffline: whether only the source is asked, as when the cluster is lost.
+    func state(at point: HistoryPoint?, isOffline: Bool = false) throws(OfflineError) -> KeyState {
+        let live =
+            isOffline
+            ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
+        // The cluster's own times know of changes that a backup of it may lack.
+        var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
+        if let live, live.latest > 0, live.earliest == live.latest {
+            exact = HistoryPoint(revision: live.latest)
+        }
         if hasSource, !ArchiveLocation.isArchive(source) {
             let file = try PastDatabase.open(source, for: bounds)
-            return try state(of: file, at: try file.revision(at: point), point)
+            let isOwn = try file.timeline() == live?.timeline
+            return try state(
+                of: file, at: try file.revision(at: isOwn ? exact ?? point : point), point, live)
         }
-        guard !hasSource, let point else {
-            let (catalog, timeline) = try archive(of: nil)
-            return try state(in: catalog, at: try catalog.locate(point, on: timeline), point)
+        if !hasSource, let point, let state = try liveState(at: point, exact: exact, live) {
+            return state
         }
-        var asked = point
-        let live = try changes { if case .time(let second) = point.kind { $0.second = second } }
-        switch point.kind {
-        case .revision(let revision) where revision > live?.revision ?? .max:
-            throw .refused(
-                "revision \(revision) is in the future: the cluster is at \(live?.revision ?? 0)")
-        case .revision(let revision):
-            if revision >= live?.compacted ?? 0 { return liveState(at: revision) }
-        case .time:
+        let (catalog, timeline) = try archive(of: live, reaching: exact)
+        let isOwn = timeline == live?.timeline
+        let target = try catalog.locate(isOwn ? exact ?? point : point, on: timeline)
+        if isOwn, target.isAtEnd, let point, let live, target.revision < live.latest {
+            _ = try point.revision(among: target.revision...live.latest, in: catalog.store.location)
+        }
+        if let note = target.endNote { Console.warn(note) }
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+    }
+
+    /// The state from the cluster's history; nil if its archive has to be asked.
+    private func liveState(
+        at point: HistoryPoint, exact: HistoryPoint?, _ live: ChangesResponse?
+    ) throws(OfflineError) -> KeyState? {
+        guard case .revision(let revision) = exact?.kind else {
             guard let live else {
                 throw .refused(
                     "this server records no times: name a revision, or a backup with --\(sourceFlag)"
                 )
             }
-            guard live.earliest == live.latest || live.archive.isEmpty else { break }
-            let revision = try point.revision(
-                among: live.earliest...max(live.earliest, live.latest), in: "the cluster")
-            guard revision < live.compacted else {
-                return liveState(at: revision, named: point.explanation(revision: revision))
+            if live.archive.isEmpty {
+                _ = try point.revision(
+                    among: live.earliest...max(live.earliest, live.latest), in: "the cluster")
             }
-            asked = HistoryPoint(revision: revision)
+            return nil
         }
-        guard let live, !live.archive.isEmpty else {
-            var wanted = "it"
-            if case .revision(let revision) = asked.kind {
-                wanted = point.explanation(revision: revision)
-            }
-            throw .refused(
-                "the history is compacted up to revision \(live?.compacted ?? 0), so it does not have \(wanted). Name "
-                    + "a backup or an archive with --\(sourceFlag)")
+        let name = point.explanation(revision: revision)
+        guard let live else { return liveState(at: revision) }
+        guard revision <= live.revision else {
+            throw .refused("\(name) is in the future: the cluster is at \(live.revision)")
         }
-        let (catalog, timeline) = try archive(of: live, reaching: asked)
-        return try state(in: catalog, at: try catalog.locate(asked, on: timeline), point)
+        guard revision < live.compacted else { return liveState(at: revision, named: name) }
+        guard live.archive.isEmpty else { return nil }
+        throw .refused(
+            "the history is compacted up to revision \(live.compacted), so it does not have \(name). Name a backup or "
+                + "an archive with --\(sourceFlag); only the role root is told where the cluster's own archive is"
+        )
     }
 
-    /// The archive that the flag names, or else the cluster's, and the timeline in it.
+    /// The archive that the flag names, or else the cluster's, and the timeline in it: the cluster's if it is there.
     ///
-    /// - Parameter point: a revision that the archive is given some seconds to reach.
+    /// - Parameter point: a revision that the cluster's archive is given some seconds to reach.
     func archive(
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil
     ) throws(OfflineError) -> (ArchiveCatalog, timeline: UInt64) {
         var catalog = try ArchiveLocation.open(hasSource ? source : live?.archive ?? "")
         if let named = try catalog.timeline(namedBy: flags) { return (catalog, named) }
-        guard let live else { return (catalog, try catalog.newestTimeline()) }
-        for _ in 0..<Self.archiveWaits {
+        guard let live, !hasSource || catalog.timelines.contains(live.timeline) else {
+            return (catalog, try catalog.newestTimeline())
+        }
+        for _ in 0..<Self.archiveWaits where !live.archive.isEmpty {
             let newest = catalog.chains.first { $0.name.timeline == live.timeline }?.end?.revision
-            guard case .revision(let revision) = point?.kind, revision > newest ?? .max else {
-                break
-            }
+            guard case .revision(let revision) = point?.kind, revision > newest ?? .max,
+                revision <= live.revision
+            else { break }
             sleep(1)
             catalog = try ArchiveCatalog(catalog.store)
         }
         return (catalog, live.timeline)
     }
 
-    private func state(in catalog: ArchiveCatalog, at target: ArchiveTarget, _ point: HistoryPoint?)
-        throws(OfflineError) -> KeyState
-    {
-        if let note = target.endNote { Console.warn(note) }
-        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
-        return try state(of: try rebuild.run(to: target), at: target.revision, point)
+    private func state(
+        of database: PastDatabase, at revision: Int64, _ point: HistoryPoint?,
+        _ live: ChangesResponse?
+    ) throws(OfflineError) -> KeyState {
+        var description =
+            "\(point?.explanation(revision: revision) ?? "revision \(revision)") of \(database.name)"
+        if let live, let timeline = try database.timeline() {
+            if timeline != live.timeline {
+                description += ", which is of another cluster, or of this one before a restore"
+            } else if try isOfOtherHistory(database, at: revision) {
+                let reason =
+                    "was made at another time than in the cluster, whose data was once put back from a copy"
+                guard hasSource else {
+                    throw .refused(
+                        "\(description) \(reason). To use it all the same, name it with --\(sourceFlag)"
+                    )
+                }
+                description += ", which \(reason)"
+            }
+        }
+        return KeyState(
+            revision: revision, description: description,
+            keys: try database.keys(in: bounds, at: revision))
     }
 
-    private func state(of database: PastDatabase, at revision: Int64, _ point: HistoryPoint?)
-        throws(OfflineError) -> KeyState
+    /// Whether a revision has another time than the cluster's of that number: a rollback reuses the numbers.
+    private func isOfOtherHistory(_ database: PastDatabase, at revision: Int64) throws(OfflineError)
+        -> Bool
     {
-        KeyState(
-            revision: revision,
-            description:
-                "\(point?.explanation(revision: revision) ?? "revision \(revision)") of \(database.name)",
-            keys: try database.keys(in: bounds, at: revision))
+        guard let theirs = try database.second(of: revision),
+            let ours = try changes({ $0.revision = revision })?.second
+        else { return false }
+        return ours != 0 && ours != theirs
     }
 }

@@ -102,6 +102,7 @@ enum UndoCommand {
             + flags.repeated(EndpointFlags.repeatable)
         Console.say("If this is interrupted, continue with: \(resumption)")
         Console.say("To undo this undo: \(RowText.line(plan.header.reversal))")
+        let earlier = plan.header.doneCount - plan.header.skippedCount
         do throws(OfflineError) {
             try UndoExecution(plan, client: client).run()
         } catch {
@@ -112,7 +113,8 @@ enum UndoCommand {
         }
         plan.remove()
         let skipped = Int(plan.header.skippedCount)
-        Console.say("Put \(Units.count(Int(plan.header.stepCount) - skipped, "key")) back.")
+        Console.say(
+            "Put \(Units.count(Int(plan.header.stepCount - earlier) - skipped, "key")) back.")
         guard skipped == 0 else {
             throw .refused(
                 "left \(Units.count(skipped, "key")) alone: run the command again to see a new plan"

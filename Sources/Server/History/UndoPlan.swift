@@ -94,7 +94,7 @@ final class UndoPlan {
     /// Opens a plan that was saved; no other process can use it meanwhile.
     init(resuming path: String) throws(OfflineError) {
         guard InputFile.isFile(path) else {
-            throw .refused("\(path) does not exist: a plan is removed when its undo has finished")
+            throw .refused("\(path) is not a file: a plan is removed when its undo has finished")
         }
         self.path = path
         connection = try reading(path) { () throws(StorageError) in try Connection(path: path) }
@@ -258,7 +258,7 @@ final class UndoPlan {
             throw .refused("there is no space for \(path): set TMPDIR to a directory with enough")
         } catch {
             throw .refused(
-                "\(path) cannot be used (\(error)): run martlet undo without --resume, for a new plan"
+                "\(path) is not an intact plan, or cannot be written: run martlet undo without --resume, for a new one"
             )
         }
     }

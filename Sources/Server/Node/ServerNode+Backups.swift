@@ -1,4 +1,4 @@
-// ServerNode+Backups.swift: assembles a member's scheduled backups, and says whose turn they are.
+// ServerNode+Backups.swift: assembles a member's scheduled and continuous backups, and says whose turn they are.
 // Belongs here: assembly. Never here: making a backup (Server/Backup).
 
 internal import Logging
@@ -19,8 +19,19 @@ extension ServerNode {
             logger: logger, isOwnTurn: backupTurn(configuration, identity, status))
     }
 
+    static func archive(
+        _ configuration: Configuration, _ identity: Identity, _ store: OpenedStore,
+        _ checkpoints: CheckpointWork,
+        _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
+    ) throws(NodeError) -> ArchiveThread? {
+        try ArchiveThread(
+            configuration, store, writer: identity.memberID, checkpoints: checkpoints,
+            metrics: metrics.archive,
+            logger: logger, isOwnTurn: backupTurn(configuration, identity, status))
+    }
+
     /// Tells whether this member is the one that makes backups and writes the archive.
-    static func backupTurn(
+    private static func backupTurn(
         _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus
     ) -> @Sendable () -> Bool {
         let source = configuration.backup.source

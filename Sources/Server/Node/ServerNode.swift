@@ -95,9 +95,8 @@ final class ServerNode {
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, beginning, logger)
         let stored = try ServerNode.claim(configuration, directory, beginning, client, logger)
-        (identity, hasCompany) = (
-            stored.identity, stored.initialMembers.count + stored.peers.count > 1
-        )
+        identity = stored.identity
+        hasCompany = stored.initialMembers.count + stored.peers.count > 1
         metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
         let settings = ServerNode.settings(configuration, stored, group)
@@ -106,10 +105,8 @@ final class ServerNode {
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
         let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
-        archive = try ArchiveThread(
-            configuration, opened, writer: identity.memberID, checkpoints: checkpoints,
-            metrics: metrics.archive,
-            logger: logger, isOwnTurn: ServerNode.backupTurn(configuration, identity, status))
+        archive = try ServerNode.archive(
+            configuration, identity, opened, checkpoints, status, metrics, logger)
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)

@@ -79,10 +79,7 @@ package struct RevisionTimes {
         }
         // The next span begins at `low + 1`, if there is one.
         let latest = max(1, low)
-        guard let before = try span(atOrBefore: low) else { return 1...latest }
-        // The revisions that a restore skips were never made.
-        let floor = try MetaTable(connection: connection).value(.revisionFloor)
-        return (floor == latest ? latest : min(before.last, latest))...latest
+        return min(try span(atOrBefore: low)?.last ?? 1, latest)...latest
     }
 }
 
@@ -114,6 +111,12 @@ package final class RevisionTimeWriter {
             "\(delete) LIMIT \(Self.trimmedRowsMax)) AND last < ? AND second < ?")
         drop = connection.statement("\(delete) DESC LIMIT \(Self.droppedRowsMax)) AND second > ?")
         newest = try times.span(atOrBefore: .max)
+    }
+
+    /// Records when a restored store began to serve, as the time of the revision that the restore raised it to.
+    package func recordRestore(to revision: Int64, at clock: Int64) throws(StorageError) {
+        guard newest?.last ?? 0 < revision else { return }
+        try record(revision...revision, at: clock, compacted: 0)
     }
 
     /// Records the revisions of a batch; the time never decreases, and stands still while the clock is behind it.

@@ -86,9 +86,8 @@ import Testing
     @Test("cut: keys, bases, times and leases are those of the revision")
     func cut() throws {
         let rig = try Rig(encodes: true)
-        let (first, other) = (
-            String(repeating: "abcdefgh", count: 100), String(repeating: "z", count: 900)
-        )
+        let first = (0..<200).map { "field \($0 * 7919)" }.joined()
+        let other = String(repeating: "z", count: 900)
         try rig.put("a", first, lease: 7, at: 1)
         try rig.put("b", first, lease: 8, at: 1)
         try rig.put("a", first + "2", at: 1)

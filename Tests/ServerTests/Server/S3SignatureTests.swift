@@ -62,7 +62,8 @@ import Testing
     func access() throws {
         let key = ["AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"]
         let plain = try BucketAccess(key)
-        #expect(plain.region == "us-east-1" && plain.endpoint == nil && plain.sessionToken.isEmpty)
+        #expect(plain.region == "us-east-1" && plain.endpoint == nil)
+        #expect(plain.source == .key(AccessKey(id: "a", secret: "b", sessionToken: "")))
         let other = try BucketAccess(
             key.merging([
                 "AWS_DEFAULT_REGION": "eu-west-1", "AWS_ENDPOINT_URL": "http://minio:9000/",
