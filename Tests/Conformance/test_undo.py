@@ -145,13 +145,16 @@ def test_keys_whose_lease_is_gone_are_skipped_or_detached():
 
 
 @pytest.mark.cluster
-def test_it_survives_a_leader_kill_and_is_resumed_after_its_own():
+def test_it_survives_a_leader_kill_and_is_resumed_after_its_own(shim):
     keys = {b"/app/%05d" % number: b"%d" % number for number in range(30_000)}
-    with Cluster(3) as cluster:
+    with Cluster(3, shim=shim) as cluster:
         leader = cluster.members[cluster.leader()]
         client = cluster.client(cluster.follower())
         before = fill(client, keys)
         wipe(client)
+        # So that the undo lasts long enough to be interrupted.
+        for member in cluster.members:
+            member.slow_disk(30)
         process = asking(f"{leader.endpoint},{cluster.endpoints}", "/app/", f"--to={before}")
         print("yes", file=process.stdin, flush=True)
         resume = printed(process.stdout.readline(), "continue with")

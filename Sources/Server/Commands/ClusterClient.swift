@@ -17,6 +17,8 @@ final class ClusterClient {
 
     private let endpoints: EndpointFlags
     private var connection: (client: GRPCClient, token: String)?
+    /// Further connections to the same member, for calls that run together.
+    private var pool: [GRPCClient] = []
     /// The endpoint that is tried first.
     private var position = 0
     private var hasConnected = false
@@ -61,9 +63,34 @@ final class ClusterClient {
         }
     }
 
+    /// Makes calls at the same time, once each; returns the responses up to the first call that fails.
+    ///
+    /// The caller repeats the others with `attempt`, which also reports the error.
+    func attemptTogether<Response: WireDecodable>(_ method: Method, _ requests: [[UInt8]])
+        -> [Response]
+    {
+        guard let token = connection?.token, requests.count > 1 else { return [] }
+        var responses: [Response] = []
+        do throws(ClientError) {
+            let target = endpoints.target(endpoints.urls[position % endpoints.urls.count])
+            while pool.count < requests.count { pool.append(try GRPCClient(to: target)) }
+            for (client, request) in zip(pool, requests) {
+                try client.begin(
+                    method.path, request, token: token, timeoutMilliseconds: Self.callMilliseconds)
+                try client.flush()
+            }
+            for client in pool.prefix(requests.count) {
+                responses.append(try client.response(to: method))
+            }
+        } catch {
+            pool = []
+        }
+        return responses
+    }
+
     /// Has the next call go to the next endpoint.
     func skipMember() {
-        connection = nil
+        (connection, pool) = (nil, [])
         position += 1
     }
 

@@ -102,6 +102,11 @@ extension GRPCClient {
         _ method: Method, _ request: [UInt8], token: String = "", timeoutMilliseconds: Int? = nil
     ) throws(ClientError) -> Response {
         try begin(method.path, request, token: token, timeoutMilliseconds: timeoutMilliseconds)
+        return try response(to: method)
+    }
+
+    /// Waits for the one response of the call that was begun.
+    func response<Response: WireDecodable>(to method: Method) throws(ClientError) -> Response {
         guard let message = try next(), try next() == nil else {
             throw .foreign(reason: "there is not exactly one response to \(method.path)")
         }

@@ -11,6 +11,8 @@ internal import Transport
 final class UndoExecution {
     /// Below etcd's default of 1.5 MiB for a request.
     private static let bytesMax = 512 << 10
+    /// Transactions in flight, which share the cluster's fsyncs.
+    private static let concurrency = 8
     private static let shownMax: Int64 = 100
 
     private let plan: UndoPlan
@@ -25,10 +27,15 @@ final class UndoExecution {
 
     func run() throws(OfflineError) {
         let progress = Progress("writing", total: UInt64(clamping: plan.header.stepCount))
-        while case let steps = try plan.take(countMax: countMax, bytesMax: Self.bytesMax),
-            !steps.isEmpty
+        while case let batches = try plan.take(
+            Self.concurrency, countMax: countMax, bytesMax: Self.bytesMax),
+            !batches.isEmpty
         {
-            try apply(steps)
+            let answers: [TxnAnswer] = client.attemptTogether(.txn, batches.map(request))
+            for (index, steps) in batches.enumerated()
+            where index >= answers.count || !answers[index].succeeded {
+                try apply(steps)
+            }
             try plan.saveProgress()
             progress.update(UInt64(clamping: plan.header.doneCount))
         }

@@ -194,32 +194,43 @@ final class UndoPlan {
         }
     }
 
-    /// Moves `header` past the next steps, all of one rank, and returns them; none at the end.
-    func take(countMax: Int, bytesMax: Int) throws(OfflineError) -> [UndoStep] {
-        try storing { () throws(StorageError) in
-            let rows = connection.statement(
-                "SELECT checksum, message, number FROM step WHERE rank = ? AND number > ? ORDER BY number"
-            )
-            var (steps, bytes): ([UndoStep], Int) = ([], 0)
-            while header.doneCount < header.stepCount {
-                guard header.rank <= Self.deletionRank else {
-                    throw .corrupt(file: path, offset: 0, reason: "steps are missing")
-                }
-                rows.bind(1, header.rank)
-                rows.bind(2, header.number)
-                while steps.count < countMax, try rows.step(),
-                    steps.isEmpty || bytes + rows.count(1) <= bytesMax
-                {
-                    steps.append(try decode(rows))
-                    (bytes, header.number) = (bytes + rows.count(1), rows.integer(2))
-                }
-                rows.reset()
-                guard steps.isEmpty else { break }
-                (header.rank, header.number) = (header.rank + 1, 0)
+    /// Moves `header` past the next steps, all of one rank, and returns them in batches; none at the end.
+    func take(_ batchesMax: Int, countMax: Int, bytesMax: Int) throws(OfflineError) -> [[UndoStep]]
+    {
+        var batches: [[UndoStep]] = []
+        while batches.count < batchesMax, header.doneCount < header.stepCount {
+            let steps = try storing { () throws(StorageError) in
+                try takeBatch(countMax: countMax, bytesMax: bytesMax)
             }
-            header.doneCount += Int64(steps.count)
-            return steps
+            if !steps.isEmpty {
+                batches.append(steps)
+            } else if batches.isEmpty {
+                (header.rank, header.number) = (header.rank + 1, 0)
+            } else {
+                break
+            }
         }
+        return batches
+    }
+
+    private func takeBatch(countMax: Int, bytesMax: Int) throws(StorageError) -> [UndoStep] {
+        guard header.rank <= Self.deletionRank else {
+            throw .corrupt(file: path, offset: 0, reason: "steps are missing")
+        }
+        let rows = connection.statement(
+            "SELECT checksum, message, number FROM step WHERE rank = ? AND number > ? ORDER BY number"
+        )
+        rows.bind(1, header.rank)
+        rows.bind(2, header.number)
+        var (steps, bytes): ([UndoStep], Int) = ([], 0)
+        while steps.count < countMax, try rows.step(),
+            steps.isEmpty || bytes + rows.count(1) <= bytesMax
+        {
+            steps.append(try decode(rows))
+            (bytes, header.number) = (bytes + rows.count(1), rows.integer(2))
+        }
+        header.doneCount += Int64(steps.count)
+        return steps
     }
 
     /// Removes the file, which holds values.

@@ -137,7 +137,8 @@ public final class GRPCClient {
         return RPCStatus(code, StatusMessage.decode(fields["grpc-message"] ?? ""))
     }
 
-    private func flush() throws(ClientError) {
+    /// Sends what it can of the open call, without waiting for the answer.
+    package func flush() throws(ClientError) {
         while true {
             var bytes: UnsafePointer<UInt8>?
             let count = nghttp2_session_mem_send(session, &bytes)
