@@ -104,7 +104,7 @@ final class UndoPlanner {
         if counts.owned > 0 {
             Console.say(
                 "Objects with owners: \(counts.owned). Stop or restart kube-controller-manager first: it remembers "
-                    + "deleted owners, and would collect their dependents again.")
+                    + "deleted owners, and may collect their dependents again.")
         }
     }
 }
