@@ -111,7 +111,7 @@ def test_alerts_and_dashboard_ask_for_metrics_that_there_are(tmp_path: Path):
 
     text = " ".join(asked) + (MONITORING / "martlet.rules.yml").read_text()
     names = set(re.findall(r"\b(?:etcd|grpc_server|martlet|process)_[a-z_]+(?=[{\[) ])", text))
-    with Server([f"--martlet-backup-dir={tmp_path / 'backups'}"]) as server:
+    with Server([f"--martlet-backup-dir={tmp_path / 'backups'}", "--martlet-backup-continuous"]) as server:
         there = set(re.findall(r"^# TYPE (\S+)", requests.get(server.url + "/metrics", timeout=20).text, re.M))
     assert len(names) > 20
     assert {name.removesuffix("_bucket") for name in names} - there == set()

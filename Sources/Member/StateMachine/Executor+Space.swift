@@ -9,7 +9,7 @@ package import Storage
 /// What the quota means in bytes.
 package enum QuotaMarks {
     /// What an empty store has in use: its tables and their indexes begin with a page each.
-    private static let emptyStoreBytes: Int64 = 17 * 4096
+    private static let emptyStoreBytes: Int64 = 18 * 4096
 
     /// The bytes that may be in use under a quota that somebody gave, for which an empty store counts nothing.
     package static func limit(_ quota: Int64) -> Int64 {
