@@ -48,6 +48,7 @@ enum ArchiveLocation {
         do throws(ConfigurationError) {
             let bucket = S3Bucket(
                 place, try BucketAccess(ProcessArguments.environment, for: text, read: readText))
+            for warning in bucket.warnings { Console.warn(warning) }
             return { S3Archive(bucket, root: $0) }
         } catch {
             throw .refused("\(error)")

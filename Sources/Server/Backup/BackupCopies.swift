@@ -116,8 +116,8 @@ final class BackupCopies: Sendable {
 extension BackupSettings {
     /// What copies backups, by the flag and the variables of this process; nil if nothing is to.
     func copies(_ metrics: BackupMetrics, _ logger: Logger) throws(NodeError) -> BackupCopies? {
-        try openBucket().map {
-            BackupCopies(to: $0, from: directory, metrics: metrics, logger: logger)
-        }
+        guard let bucket = try openBucket() else { return nil }
+        for warning in bucket.warnings { logger.warning("\(warning)") }
+        return BackupCopies(to: bucket, from: directory, metrics: metrics, logger: logger)
     }
 }

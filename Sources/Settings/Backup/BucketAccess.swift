@@ -56,7 +56,7 @@ package struct BucketAccess: Sendable {
             variables.first("AWS_REGION", "AWS_DEFAULT_REGION") ?? profile["region"] ?? "us-east-1"
         trustedCAFile = variables.first("AWS_CA_BUNDLE") ?? ""
         endpoint = try variables.url("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-        proxies = try ProxySettings(environment)
+        proxies = ProxySettings(environment)
         guard let source = try Self.source(variables, profile, region: region) else {
             throw .conflict(
                 text: """

@@ -17,29 +17,32 @@ package struct ProxySettings: Sendable {
     private let secure: Proxy?
     private let plain: Proxy?
     private let exceptions: [String]
+    /// A warning for each variable that names no usable proxy, without its value, which may have a password.
+    ///
+    /// Such a variable is often set for other programs, so it must not keep a member from starting.
+    package let warnings: [String]
 
-    init(_ environment: [String: String]) throws(ConfigurationError) {
+    init(_ environment: [String: String]) {
         func value(_ name: String) -> String {
             let values = [environment[name], environment[name.lowercased()]]
             return values.compactMap { $0?.filter { !$0.isNewline } }.first { !$0.isEmpty } ?? ""
         }
-        secure = try Self.proxy(value("HTTPS_PROXY"), of: "HTTPS_PROXY")
-        plain = try Self.proxy(value("HTTP_PROXY"), of: "HTTP_PROXY")
+        secure = Self.proxy(value("HTTPS_PROXY"))
+        plain = Self.proxy(value("HTTP_PROXY"))
+        warnings = ["HTTPS_PROXY", "HTTP_PROXY"]
+            .filter { !value($0).isEmpty && Self.proxy(value($0)) == nil }
+            .map { "\($0) is ignored: it is not a URL such as http://[USER:PASSWORD@]HOST:PORT" }
         exceptions = value("NO_PROXY").lowercased().split { $0 == "," || $0 == " " }.map(
             String.init)
     }
 
-    private static func proxy(_ text: String, of name: String) throws(ConfigurationError) -> Proxy?
-    {
+    private static func proxy(_ text: String) -> Proxy? {
         guard !text.isEmpty else { return nil }
         let (scheme, rest) = text.contains("://") ? text.splitOnce(at: "://") : ("http", text)
         let parts = (rest ?? "").split(separator: "@", omittingEmptySubsequences: false)
-        // Without its value, which may have a password.
-        let refusal = ConfigurationError.conflict(
-            text: "\(name) is not a URL such as http://[USER:PASSWORD@]HOST:PORT")
-        guard scheme.lowercased() == "http", let address = parts.last else { throw refusal }
+        guard scheme.lowercased() == "http", let address = parts.last else { return nil }
         let url: WebURL
-        do throws(ValueProblem) { url = try WebURL("http://\(address)") } catch { throw refusal }
+        do throws(ValueProblem) { url = try WebURL("http://\(address)") } catch { return nil }
         var encoded: [UInt8] = []
         percentDecoded(parts.dropLast().joined(separator: "@")).withUnsafeBytes {
             Base64.encode($0, into: &encoded)

@@ -32,8 +32,8 @@ import Testing
     }
 
     @Test("proxy: loopback and what NO_PROXY names are reached directly")
-    func proxy() throws {
-        let proxies = try ProxySettings([
+    func proxy() {
+        let proxies = ProxySettings([
             "https_proxy": "proxy:3128", "NO_PROXY": ".svc, example.com,10.0.0.0/8,minio:9000",
         ])
         func isProxied(_ host: String) -> Bool {
@@ -45,5 +45,16 @@ import Testing
         #expect(direct.filter(isProxied) == [])
         #expect(["notexample.com", "11.0.0.1", "s3.amazonaws.com"].filter { !isProxied($0) } == [])
         #expect(proxies.proxy(for: "plain", port: 80, isSecure: false) == nil)
+        #expect(proxies.warnings == [])
+    }
+
+    @Test(
+        "proxy: a variable that cannot be used is ignored, with a warning that has no password",
+        arguments: ["socks5://u:secret@proxy:1080", "https://u:secret@proxy", "http://proxy:port"])
+    func unusableProxy(text: String) {
+        let proxies = ProxySettings(["HTTPS_PROXY": text])
+        #expect(proxies.proxy(for: "s3.amazonaws.com", port: 443, isSecure: true) == nil)
+        #expect(proxies.warnings.map { $0.hasPrefix("HTTPS_PROXY is ignored") } == [true])
+        #expect(!proxies.warnings.joined().contains("secret"))
     }
 }

@@ -50,6 +50,8 @@ struct S3Bucket {
     private let region: String
     private let credentials: S3Credentials
     let place: BucketLocation
+    /// Which variables of the environment are ignored, and why.
+    let warnings: [String]
     /// How fast files are sent; nil for as fast as they are taken.
     var bytesPerSecond: Int64?
     /// Sent with each request that creates an object.
@@ -63,7 +65,7 @@ struct S3Bucket {
     private static let partsMax = 10_000
 
     init(_ place: BucketLocation, _ access: BucketAccess) {
-        self.place = place
+        (self.place, warnings) = (place, access.proxies.warnings)
         (region, credentials) = (access.region, S3Credentials(access))
         if let endpoint = access.endpoint {
             (target, root) = (access.target(endpoint), "\(endpoint.path)/\(place.bucket)")
