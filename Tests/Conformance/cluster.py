@@ -38,10 +38,10 @@ STEADY = ("--election-timeout=5000", "--heartbeat-interval=500")
 # Any explicit timeout disables fast failover, which replaces a leader that a busy machine starves for 250 ms.
 NO_FAST_FAILOVER = "--election-timeout=1000"
 # A member that came back is reached at once; one that is gone fails the call at once.
-# grpc.min_reconnect_backoff_ms stays at its default of 20 s, because it is the deadline of the TLS handshake.
+# Despite its name, grpc.min_reconnect_backoff_ms is the deadline of a connection attempt, with its TLS handshake.
 OPTIONS = CHANNEL_OPTIONS + [
     ("grpc.enable_retries", 0), ("grpc.initial_reconnect_backoff_ms", 50),
-    ("grpc.max_reconnect_backoff_ms", 200)]
+    ("grpc.min_reconnect_backoff_ms", 5000), ("grpc.max_reconnect_backoff_ms", 200)]
 
 
 def wait_until(condition: Callable[[], object], what: str, seconds: float = AGREE_SECONDS):
