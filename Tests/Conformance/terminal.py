@@ -23,7 +23,9 @@ class Terminal:
     def __init__(self, *words: str, program: object = None, columns: int = 120) -> None:
         self._outer, inner = pty.openpty()
         fcntl.ioctl(inner, termios.TIOCSWINSZ, struct.pack("HHHH", 40, columns, 0, 0))
-        self.process = subprocess.Popen(["setsid", "--ctty", str(program or binary()), *words], stdin=inner,
+        # A test run that a script started in the background ignores SIGINT, and its children would too.
+        start = ["env", "--default-signal=INT", "setsid", "--ctty"]
+        self.process = subprocess.Popen([*start, str(program or binary()), *words], stdin=inner,
                                         stdout=inner, stderr=inner, env={**os.environ, "TERM": "dumb"})
         os.close(inner)
         self._unread = ""
