@@ -45,7 +45,9 @@ def test_a_session(server):
         assert "default at 127.0.0.1" in ask(terminal, ".leader")
         assert "|0|0" in ask(terminal, ".describe default")
 
-        _, titles, row = ask(terminal, "SELECT * FROM keys;").splitlines()
+        # A line that is typed before libedit has turned off the terminal's echo appears twice.
+        *echoes, titles, row = ask(terminal, "SELECT * FROM keys;").splitlines()
+        assert set(echoes) == {"SELECT * FROM keys;"}
         assert titles.split() == ["key", "value", "create_revision", "mod_revision", "version", "lease", "size"]
         assert len(row) <= 120 and "\\x00xxx" in row and "NULL" in row
         assert "x" * 500 in ask(terminal, "SELECT value FROM keys;")
