@@ -109,7 +109,8 @@ struct EtcdReport {
             else {
                 return 0
             }
-            return Int64(min(max(sum / count, 0), 1e6) * 1e6)
+            // Rounded up, because 0 means unknown, and an fsync in memory can take less than a microsecond.
+            return Int64((min(max(sum / count, 0), 1e6) * 1e6).rounded(.up))
         }
         if let build = series.first(where: { $0.key.hasPrefix("martlet_build_info{") })?.key {
             report.release = String(build.split(separator: "\"").dropFirst().first ?? "")

@@ -20,6 +20,17 @@ import Testing
         }
     }
 
+    @Test func anFsyncBelowAMicrosecondIsKnown() {
+        var etcd = EtcdReport(.empty)
+        etcd.add(
+            metrics: """
+                etcd_server_quota_backend_bytes 2.147483648e+09
+                etcd_disk_wal_fsync_duration_seconds_sum 4.453e-06
+                etcd_disk_wal_fsync_duration_seconds_count 5
+                """)
+        #expect(etcd.report.fsyncMicroseconds == 1)
+    }
+
     @Test func aHungMemberDoesNotCountTowardTheQuorum() {
         let diagnosis = Diagnosis(
             Survey(reports: reports { $0.set(.hung, if: $0.id == 3) }), ignoring: [.noBackups])
