@@ -132,7 +132,7 @@ let package = Package(
         .target(
             name: "Settings",
             dependencies: [
-                "Member", "Storage", "Etcd", "CResolver", "CYAML",
+                "Member", "Storage", "Etcd", "Calls", "CResolver", "CYAML",
             ],
             path: "Sources/Settings", swiftSettings: strict),
         .target(

@@ -2,6 +2,7 @@
 // Belongs here: taking them apart. Never here: which there are (V2KeysRequest.swift).
 // Source: etcd 3.5's answers to the same forms. Names and values are bytes: clients need not send UTF-8.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Transport
@@ -72,27 +73,8 @@ struct V2Form {
     static func decode(
         _ text: ArraySlice<UInt8>, plusIsSpace: Bool
     ) throws(Malformed) -> [UInt8] {
-        var malformed: Int?
-        let decoded = [UInt8](unsafeUninitializedCapacity: text.count) { room, count in
-            var place = text.startIndex
-            while place < text.endIndex {
-                var byte = text[place]
-                if byte == UInt8(ascii: "%") {
-                    guard place + 2 < text.endIndex,
-                        let high = HTTPRequest.hexValue(text[place + 1]),
-                        let low = HTTPRequest.hexValue(text[place + 2])
-                    else { return malformed = place }
-                    byte = high << 4 | low
-                    place += 2
-                } else if plusIsSpace, byte == UInt8(ascii: "+") {
-                    byte = UInt8(ascii: " ")
-                }
-                room[count] = byte
-                count += 1
-                place += 1
-            }
-        }
-        guard let malformed else { return decoded }
+        let decoded = PercentDecoding(text, plusIsSpace: plusIsSpace)
+        guard let malformed = decoded.firstMalformed else { return decoded.bytes }
         throw Malformed(escape: String(decoding: text[malformed...].prefix(3), as: UTF8.self))
     }
 }

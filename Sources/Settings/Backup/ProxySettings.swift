@@ -2,6 +2,7 @@
 // Belongs here: which proxy serves a host. Never here: connecting (Transport/Client).
 // Source: the documentation of Go's httpproxy package, whose rules operators of etcd know.
 
+internal import Calls
 internal import Etcd
 
 /// The proxies of a process.
@@ -44,22 +45,14 @@ package struct ProxySettings: Sendable {
         let url: WebURL
         do throws(ValueProblem) { url = try WebURL("http://\(address)") } catch { return nil }
         var encoded: [UInt8] = []
-        percentDecoded(parts.dropLast().joined(separator: "@")).withUnsafeBytes {
+        let login = ArraySlice(parts.dropLast().joined(separator: "@").utf8)
+        PercentDecoding(login, plusIsSpace: false).bytes.withUnsafeBytes {
             Base64.encode($0, into: &encoded)
         }
         return Proxy(
             host: url.host, port: url.port,
             authorization: encoded.isEmpty
                 ? nil : "Basic \(String(decoding: encoded, as: UTF8.self))")
-    }
-
-    private static func percentDecoded(_ text: String) -> [UInt8] {
-        let pieces = text.split(separator: "%", omittingEmptySubsequences: false)
-        return Array(pieces[0].utf8)
-            + pieces.dropFirst().flatMap { piece in
-                UInt8(piece.prefix(2), radix: 16).map { [$0] + piece.dropFirst(2).utf8 }
-                    ?? Array("%\(piece)".utf8)
-            }
     }
 
     /// The proxy for a server; nil for loopback, and for what NO_PROXY names.

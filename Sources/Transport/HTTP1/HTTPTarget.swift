@@ -1,5 +1,5 @@
 // HTTPTarget.swift: cuts a request target into path and query.
-// Belongs here: percent-decoding of the query. Never here: routes.
+// Belongs here: the names and values of the query. Never here: routes.
 // Source: RFC 3986 section 3.4; RFC 9112 section 3.2; the form encoding of HTML for `+`.
 
 internal import Calls
@@ -42,32 +42,8 @@ extension HTTPRequest {
 
     /// Decodes `%XX` and `+`; what is not properly encoded stands for itself.
     private static func decode(_ text: Substring) -> String {
-        let bytes = Array(text.utf8)
-        var decoded: [UInt8] = []
-        decoded.reserveCapacity(bytes.count)
-        var index = 0
-        while index < bytes.count {
-            let byte = bytes[index]
-            if byte == UInt8(ascii: "%"), index + 2 < bytes.count,
-                let high = hexValue(bytes[index + 1]), let low = hexValue(bytes[index + 2])
-            {
-                decoded.append(high << 4 | low)
-                index += 3
-                continue
-            }
-            decoded.append(byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
-            index += 1
-        }
-        return String(decoding: decoded, as: UTF8.self)
-    }
-
-    /// The value of a hexadecimal digit; nil for another letter.
-    public static func hexValue(_ digit: UInt8) -> UInt8? {
-        switch digit {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
-        case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
-        case UInt8(ascii: "A")...UInt8(ascii: "F"): digit - UInt8(ascii: "A") + 10
-        default: nil
-        }
+        String(
+            decoding: PercentDecoding(ArraySlice(text.utf8), plusIsSpace: true).bytes, as: UTF8.self
+        )
     }
 }
