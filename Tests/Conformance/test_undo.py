@@ -11,6 +11,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import threading
 import time
 from pathlib import Path
 
@@ -121,6 +122,25 @@ def test_a_key_that_changes_after_the_plan_is_left_alone():
         _, errors = process.communicate("yes\n")
         assert process.returncode == 1 and "left /app/07 alone: it has changed" in errors
         assert contents(client) == ORIGINAL | {b"/app/07": b"somebody's"}
+
+
+def test_a_key_that_is_created_and_deleted_all_the_time_does_not_hold_up_the_others():
+    with serving() as (server, client):
+        before = fill(client)
+        wipe(client)
+        process = asking(server.endpoint, "/app/", f"--to={before}")
+
+        def flap():
+            while process.poll() is None:
+                client.put(b"/app/07", b"somebody's")
+                client.delete(b"/app/07")
+
+        thread = threading.Thread(target=flap)
+        thread.start()
+        _, errors = process.communicate("yes\n")
+        thread.join()
+        assert process.returncode == ("left /app/07 alone" in errors)
+        assert contents(client) | {b"/app/07": b"v7"} == ORIGINAL
 
 
 def fill_singly(client):

@@ -13,6 +13,8 @@ final class UndoExecution {
     private static let bytesMax = 512 << 10
     /// Transactions in flight, which share the cluster's fsyncs.
     private static let concurrency = 8
+    /// Attempts of one transaction. It fails again only if a key changes between two of them.
+    private static let attemptsMax = 4
     private static let shownMax: Int64 = 100
 
     private let plan: UndoPlan
@@ -44,7 +46,7 @@ final class UndoExecution {
 
     private func apply(_ steps: [UndoStep]) throws(OfflineError) {
         var steps = steps
-        while !steps.isEmpty {
+        for _ in 0..<Self.attemptsMax where !steps.isEmpty {
             let answer: TxnAnswer
             do throws(ClientError) {
                 answer = try client.attempt(.txn, request(for: steps))
@@ -54,6 +56,13 @@ final class UndoExecution {
             guard !answer.succeeded else { return }
             steps = try withoutConflicts(steps)
         }
+        if steps.count > 1 { return try applyHalves(steps) }
+        if let step = steps.first { skip(step, "another client keeps creating and deleting it") }
+    }
+
+    private func applyHalves(_ steps: [UndoStep]) throws(OfflineError) {
+        try apply(Array(steps[..<(steps.count / 2)]))
+        try apply(Array(steps[(steps.count / 2)...]))
     }
 
     private func request(for steps: [UndoStep]) -> [UInt8] {
@@ -82,8 +91,7 @@ final class UndoExecution {
             || status.message.contains("larger than max")
         if isTooLarge, steps.count > 1 {
             if status == EtcdError.tooManyOperations.status { countMax = steps.count / 2 }
-            try apply(Array(steps[..<(steps.count / 2)]))
-            return try apply(Array(steps[(steps.count / 2)...]))
+            return try applyHalves(steps)
         }
         if isTooLarge { return skip(steps[0], "it is larger than --max-request-bytes allows") }
         if status == EtcdError.leaseNotFound.status {
