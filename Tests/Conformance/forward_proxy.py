@@ -42,9 +42,9 @@ class Passing(socketserver.StreamRequestHandler):
             back.join()
 
     def back(self, other: socket.socket) -> None:
-        while piece := other.recv(1 << 16):
-            self.wfile.write(piece)
         with suppress(OSError):  # The client may be gone.
+            while piece := other.recv(1 << 16):
+                self.wfile.write(piece)
             self.request.shutdown(socket.SHUT_WR)
 
 
