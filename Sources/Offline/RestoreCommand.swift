@@ -43,7 +43,7 @@ package enum RestoreCommand {
                     "usage: martlet snapshot restore FILE [flags], or --from DIR|s3://BUCKET/PREFIX; see --help"
                 )
             }
-            guard source.contains("://") || InputFile.isDirectory(source) else {
+            guard ArchiveCatalog.isArchive(source) else {
                 return try restore(file: source, flags)
             }
             try restore(flags) { () throws(OfflineError) in try openArchive(source) }

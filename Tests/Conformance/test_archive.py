@@ -154,6 +154,8 @@ def test_a_restore_starts_a_timeline_and_an_unrelated_one_must_be_chosen(tmp_pat
         with restored(tmp_path, *flags) as client:
             assert contents(client) == expected
     restore = ("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}")
+    warning = martlet(*restore[:3], f"--data-dir={tmp_path / 'newest'}").stderr
+    assert f"lacks its changes up to revision {fork + 1}" in warning and f"--timeline={parent}" in warning
     refused(*restore, f"--to={fork + 1}", saying="does not have revision")
     refused(*restore, "--to=1d ago", saying="It has:\n  timeline")
     with archiving(tmp_path):

@@ -47,6 +47,11 @@ package struct ArchiveCatalog {
             .filter { !$0.bases.isEmpty }
     }
 
+    /// Whether a flag's value names an archive rather than a file.
+    package static func isArchive(_ text: String) -> Bool {
+        text.contains("://") || InputFile.isDirectory(text)
+    }
+
     /// The timelines, with the most recent first.
     package var timelines: [UInt64] {
         var seen = Set<UInt64>()
@@ -92,7 +97,7 @@ package struct ArchiveCatalog {
         return lineage
     }
 
-    /// The timeline that descends from all others.
+    /// The timeline that descends from all others; warns if it lacks revisions of its parent.
     ///
     /// - Throws: if there is none, or an ancestor has continued beside it. The newest may be a test restore, or
     ///   a cluster that was bootstrapped empty by mistake.
@@ -103,12 +108,27 @@ package struct ArchiveCatalog {
             let start =
                 chains.filter { $0.name.timeline == timeline }.map(\.name.created).min() ?? 0
             let others = chains.filter { $0.name.timeline != timeline }
-            guard others.contains(where: { $0.end?.second ?? 0 > start }) else { return timeline }
+            guard others.contains(where: { $0.end?.second ?? 0 > start }) else {
+                try warnOfDiscardedRevisions(timeline)
+                return timeline
+            }
             kind = "timelines that were written at the same time"
         }
         throw .refused(
             "\(store.location) has \(kind) (\(timelines.map(\.idText).joined(separator: ", "))): choose one with "
                 + "--timeline. \"martlet backup list\" describes them")
+    }
+
+    /// An idle cluster writes nothing, so the archive cannot tell a test restore beside it from its successor.
+    private func warnOfDiscardedRevisions(_ timeline: UInt64) throws(OfflineError) {
+        for (id, revision) in try lineage(of: timeline).dropFirst() {
+            let last = chains.first { $0.name.timeline == id }?.end?.revision ?? 0
+            guard last > revision else { continue }
+            Console.warn(
+                "martlet: using timeline \(timeline.idText), which left timeline \(id.idText) at revision \(revision) "
+                    + "and lacks its changes up to revision \(last). If that restore was only a test, "
+                    + "use --timeline=\(id.idText)")
+        }
     }
 
     /// The chains of a timeline and of its ancestors, in the order in which they are searched.

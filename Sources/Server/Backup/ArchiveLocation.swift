@@ -12,11 +12,6 @@ enum ArchiveLocation {
     /// Below the backup directory, or the bucket's prefix.
     static let folder = "archive/"
 
-    /// Whether a flag's value names an archive rather than a file.
-    static func isArchive(_ text: String) -> Bool {
-        text.contains("://") || InputFile.isDirectory(text)
-    }
-
     /// Lists the archive of a backup directory or bucket; the archive's own folder may be named too.
     @Sendable
     static func open(_ text: String) throws(OfflineError) -> ArchiveCatalog {

@@ -50,7 +50,7 @@ struct HistoryCommand {
     private mutating func run(source: String, flags: CommandFlags) throws(OfflineError) {
         if source.isEmpty {
             try listCluster()
-        } else if ArchiveLocation.isArchive(source) {
+        } else if ArchiveCatalog.isArchive(source) {
             let (catalog, timeline) = try session.archive(of: nil)
             try list(catalog, timeline, through: .max, announces: true)
         } else {

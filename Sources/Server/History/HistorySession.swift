@@ -137,7 +137,7 @@ final class HistorySession {
         if let live, live.latest > 0, live.earliest == live.latest {
             exact = HistoryPoint(revision: live.latest)
         }
-        if hasSource, !ArchiveLocation.isArchive(source) {
+        if hasSource, !ArchiveCatalog.isArchive(source) {
             let file = try PastDatabase.open(source, for: bounds)
             let isOwn = try file.timeline() == live?.timeline
             return try state(

@@ -46,7 +46,7 @@ enum UndoCommand {
         let point = try HistoryPoint("to", of: flags)
         let (isDryRun, isConfirmed) = (try flags.boolean("dry-run"), try flags.boolean("yes"))
         let session = try HistorySession(flags, sourceFlag: "from")
-        guard point != nil || session.hasSource && !ArchiveLocation.isArchive(flags.text("from"))
+        guard point != nil || session.hasSource && !ArchiveCatalog.isArchive(flags.text("from"))
         else {
             throw .usage("--to is missing: expected \(HistoryPoint.forms)")
         }
