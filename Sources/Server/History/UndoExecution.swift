@@ -13,7 +13,9 @@ final class UndoExecution {
     private static let bytesMax = 512 << 10
     /// Transactions in flight, which share the cluster's fsyncs.
     private static let concurrency = 8
-    /// Attempts of one transaction. It fails again only if a key changes between two of them.
+    /// Attempts of one transaction.
+    ///
+    /// It fails again only if a key changes between two of them.
     private static let attemptsMax = 4
     private static let shownMax: Int64 = 100
 
@@ -97,6 +99,13 @@ final class UndoExecution {
         if status == EtcdError.leaseNotFound.status {
             let kept = try withoutLostLeases(steps)
             if kept != steps { return try apply(kept) }
+        }
+        if status == EtcdError.permissionDenied.status {
+            let (first, last) = (steps[0].key, steps[steps.count - 1].key)
+            throw .refused(
+                "permission denied: this user may not write all keys from "
+                    + "\(RowText.readable(first, keepsLines: false)) to \(RowText.readable(last, keepsLines: false))"
+            )
         }
         try EndpointFlags.asking { () throws(ClientError) in throw error }
     }
