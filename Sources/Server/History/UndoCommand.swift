@@ -106,6 +106,7 @@ enum UndoCommand {
         do throws(OfflineError) {
             try UndoExecution(plan, client: client).run()
         } catch {
+            guard !plan.isCorrupt else { throw .refused("the undo is incomplete: \(error)") }
             throw .refused(
                 "\(error)\nThe undo is incomplete. Continue with: \(resumption)\n"
                     + "Otherwise remove that file, which holds values"

@@ -69,6 +69,8 @@ final class UndoPlan {
 
     private(set) var path: String
     var header = UndoHeader()
+    /// Whether it has turned out that it cannot be resumed.
+    private(set) var isCorrupt = false
     private var connection: Connection
     private var insertStep: Statement?
     private var insertOwner: Statement?
@@ -267,9 +269,12 @@ final class UndoPlan {
             throw .refused("\(path) is in use by another martlet undo")
         } catch .sqlite(let code, _) where code & 0xff == 13 {
             throw .refused("there is no space for \(path): set TMPDIR to a directory with enough")
+        } catch .sqlite(let code, let message) where [8, 10, 14].contains(code & 0xff) {
+            throw .refused("\(path) cannot be read or written: \(message)")
         } catch {
+            isCorrupt = true
             throw .refused(
-                "\(path) is not an intact plan, or cannot be written: run martlet undo without --resume, for a new one"
+                "\(path) is not an intact plan: remove it, and run martlet undo without --resume, for a new one"
             )
         }
     }
