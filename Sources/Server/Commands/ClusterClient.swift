@@ -25,6 +25,8 @@ final class ClusterClient {
 
     init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
 
+    private var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
+
     /// Makes a call; an error of the cluster ends the command.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
@@ -38,7 +40,9 @@ final class ClusterClient {
         _ method: Method, _ request: [UInt8]
     ) throws(ClientError) -> Response {
         let deadline = MonotonicClock.nanoseconds + Self.patienceNanoseconds
+        var attemptCount = 0
         while true {
+            attemptCount += 1
             do throws(ClientError) {
                 let (client, token) = if let connection { connection } else { try connect() }
                 connection = nil
@@ -53,9 +57,13 @@ final class ClusterClient {
                 }
             } catch {
                 guard hasConnected, Self.isTransient(error) else { throw error }
-                guard MonotonicClock.nanoseconds < deadline else {
+                // A frozen member takes the whole time, and the others may well have a quorum.
+                guard MonotonicClock.nanoseconds < deadline || attemptCount < endpoints.urls.count
+                else {
                     throw .connection(
-                        reason: "\(error). The cluster may have no quorum: see \"martlet status\"")
+                        reason:
+                            "\(currentURL): \(error). The cluster may have no quorum: see \"martlet status\""
+                    )
                 }
                 skipMember()
                 usleep(Self.pauseMicroseconds)
@@ -72,7 +80,7 @@ final class ClusterClient {
         guard let token = connection?.token, requests.count > 1 else { return [] }
         var responses: [Response] = []
         do throws(ClientError) {
-            let target = endpoints.target(endpoints.urls[position % endpoints.urls.count])
+            let target = endpoints.target(currentURL)
             while pool.count < requests.count { pool.append(try GRPCClient(to: target)) }
             for (client, request) in zip(pool, requests) {
                 try client.begin(
@@ -97,7 +105,7 @@ final class ClusterClient {
     private func connect() throws(ClientError) -> (GRPCClient, String) {
         var reasons: [String] = []
         for _ in endpoints.urls {
-            let url = endpoints.urls[position % endpoints.urls.count]
+            let url = currentURL
             let client: GRPCClient
             do throws(ClientError) {
                 client = try GRPCClient(to: endpoints.target(url))
