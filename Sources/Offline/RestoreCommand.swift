@@ -54,7 +54,7 @@ package enum RestoreCommand {
         _ flags: CommandFlags, from open: () throws(OfflineError) -> ArchiveCatalog
     ) throws(OfflineError) {
         let (plan, point) = (try StorePlan(flags), try HistoryPoint("to", of: flags))
-        let catalog = try open()
+        var catalog = try open()
         let named = try catalog.timeline(namedBy: flags)
         let timeline = if let named { named } else { try catalog.newestTimeline() }
         let target = try catalog.locate(point, on: timeline)

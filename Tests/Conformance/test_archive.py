@@ -9,6 +9,7 @@ import re
 import shutil
 import threading
 import urllib.request
+from contextlib import contextmanager
 
 import pytest
 
@@ -16,7 +17,7 @@ from archives import CONTINUOUS, archiving, contents, next_second, restored, wai
 from auth import Auth
 from client import Client
 from cluster import Cluster, wait_until
-from migration import martlet, refused
+from migration import martlet, refused, restore_flags
 from objects import object_value
 from server import Server
 
@@ -160,6 +161,68 @@ def test_a_restore_starts_a_timeline_and_an_unrelated_one_must_be_chosen(tmp_pat
     refused(*restore, "--to=1d ago", saying="It has:\n  timeline")
     with archiving(tmp_path):
         refused(*restore, saying="unrelated timelines")
+
+
+@pytest.mark.parametrize("is_new_timeline", [False, True])
+def test_later_changes_without_a_base_are_not_passed_over(tmp_path, is_new_timeline):
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        kept = put_archived(client, folder, b"/a", b"1")
+        server.stop()
+        [older] = (folder / "archive").iterdir()
+        if is_new_timeline:
+            shutil.rmtree(server.data_dir)
+            martlet("snapshot", "restore", f"--from={folder}", *restore_flags(server))
+        older.rename(tmp_path / "aside")
+        server.start()
+        wait_until(lambda: windows(folder), "a base")
+        put_archived(client.wait_ready(), folder, b"/a", b"2")
+    [base] = folder.glob("archive/*/base/*")
+    base.unlink()
+    (tmp_path / "aside").rename(older)
+    missing = f"{base.parents[1].name}/ has later changes"
+    assert missing in martlet("backup", "list", folder).stdout
+    refused("backup", "verify", folder, saying=missing)
+    refused("snapshot", "restore", f"--from={folder}", f"--data-dir={tmp_path / 'new'}", saying=missing)
+    with restored(folder, f"--timeline={older.name.split('-')[0]}", f"--to={kept}") as client:
+        assert contents(client) == {b"/a": b"1"}
+
+
+@contextmanager
+def with_copy(folder, flags_of_copy):
+    """A server with an archive, and a stopped one with a copy of its data directory."""
+    with archiving(folder) as server, Server(flags_of_copy, start=False) as copy:
+        server.stop()
+        shutil.copytree(server.data_dir, copy.data_dir, symlinks=True, dirs_exist_ok=True)
+        yield server.start(), copy
+
+
+def test_the_chain_of_a_running_copy_is_not_taken_for_the_clusters(tmp_path):
+    flags = [f"--martlet-backup-dir={tmp_path}", *CONTINUOUS]
+    with with_copy(tmp_path, flags) as (server, copy), Client(server.endpoint) as client:
+        [chain] = (tmp_path / "archive").iterdir()
+        put_archived(client, tmp_path, b"/a", b"original")
+        with Client(copy.start().endpoint) as other:
+            wait_until(lambda: "archived a base" in copy.log(), "the copy's base")
+            wait_until(lambda: client.put(b"/a", b"original") and other.put(b"/a", b"copy")
+                       and "at the same time" in martlet("backup", "list", tmp_path).stdout, "both chains")
+        copy.stop()
+    refused("backup", "verify", tmp_path, saying="at the same time")
+    refused("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}", saying=chain.name)
+    with restored(tmp_path, f"--timeline={chain.name}") as client:
+        assert contents(client) == {b"/a": b"original"}
+
+
+def test_two_writers_of_one_chain_are_named(tmp_path):
+    with with_copy(tmp_path, [f"--martlet-backup-dir={tmp_path}", *CONTINUOUS]) as (server, copy):
+        copy.start()
+        wait_until(lambda: all("continuing the archive" in each.log() for each in (server, copy)), "both writers")
+        for each in (server, copy):
+            with Client(each.endpoint) as client:
+                client.put(b"/a", each.endpoint.encode())
+        copy.stop()
+    refused("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}",
+            saying="A copy of the data directory")
 
 
 def test_retention_keeps_a_whole_chain_and_foreign_files(tmp_path):

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from archives import CONTINUOUS, archiving, contents, next_second, restored, wait_archived
+from archives import CONTINUOUS, archiving, contents, next_second, restored, wait_archived, windows
 from auth import guarded
 from client import Client, op_put, prefix_end
 from cluster import Cluster, wait_until
@@ -263,6 +263,43 @@ def test_revisions_that_a_rollback_discarded_are_not_used(tmp_path):
         server.flags = flags
         server.restart()
         refused("undo", "/app/", f"--to={wanted}", "--yes", f"--endpoints={server.endpoint}", saying="another time")
+
+
+def test_changes_that_a_rollback_discarded_return_from_the_archive(tmp_path):
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        client.put(b"/app/a", b"1")
+        server.stop()
+        shutil.copytree(server.data_dir, tmp_path / "copy", symlinks=True)
+        server.start()
+        client.wait_ready().put(b"/app/a", b"2")
+        client.put(b"/app/b", b"2")
+        next_second()
+        moment = next_second()
+        client.put(b"/app/a", b"3")
+        server.stop()
+        shutil.rmtree(server.data_dir)
+        shutil.move(tmp_path / "copy", server.data_dir)
+        next_second()
+        server.start()
+        client.wait_ready().put(b"/app/b", b"new")
+        wait_until(lambda: len(windows(folder)) == 2, "the base after the rollback")
+        listing = martlet("history", "/app/", f"--source={folder}")
+        assert "put back from a copy" in listing.stdout + listing.stderr
+        run(server, "undo", "/app/", f"--from={folder}", f"--to={moment}", "--yes")
+        assert contents(client) == {b"/app/a": b"2", b"/app/b": b"2"}
+
+
+@pytest.mark.cluster
+def test_a_frozen_member_that_is_listed_first_is_passed_over():
+    with Cluster(3) as cluster:
+        client = cluster.client(cluster.members[cluster.leader()])
+        before = fill(client)
+        wipe(client)
+        frozen = cluster.members[cluster.follower()]
+        frozen.pause()
+        martlet("undo", "/app/", f"--to={before}", "--yes", f"--endpoints={frozen.endpoint},{cluster.endpoints}")
+        assert contents(client) == ORIGINAL
 
 
 def test_a_test_restore_beside_the_cluster_is_not_taken_for_it(tmp_path):

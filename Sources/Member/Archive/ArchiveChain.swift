@@ -51,12 +51,30 @@ package struct ArchiveChain {
 
     /// The segment that has the entry after an index.
     func segment(after index: UInt64) -> SegmentName? {
+        segments[firstPosition(after: index)...].first { $0.first <= index + 1 }
+    }
+
+    /// The position of the first segment that ends after an index.
+    private func firstPosition(after index: UInt64) -> Int {
         var (low, high) = (0, segments.count)
         while low < high {
             let middle = (low + high) / 2
             if segments[middle].end.index > index { high = middle } else { low = middle + 1 }
         }
-        return segments[low...].first { $0.first <= index + 1 }
+        return low
+    }
+
+    /// Whether another segment ends at the same entry in another state.
+    func isContradicted(_ segment: SegmentName) -> Bool {
+        segments[firstPosition(after: segment.end.index - 1)...].prefix {
+            $0.end.index == segment.end.index
+        }
+        .contains { $0.end.hash != segment.end.hash }
+    }
+
+    /// Whether more than one writer has archived some entry.
+    var hasOverlaps: Bool {
+        zip(segments, segments.dropFirst()).contains { $1.first <= $0.end.index }
     }
 
     /// The newest state to which the log leads from a base; nil if it does not even complete the base.

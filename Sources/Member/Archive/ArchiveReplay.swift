@@ -7,6 +7,9 @@ package import Storage
 
 /// One replay into a file; confined to its thread.
 package final class ArchiveReplay {
+    private static let twoWriters =
+        ". A copy of the data directory may have been started with the same backup flags"
+
     private let store: any ArchiveStore
     private let chain: ArchiveChain
     private let base: BaseName
@@ -119,6 +122,10 @@ package final class ArchiveReplay {
             }
             entries = try chain.contents(of: next, in: store).entries.reversed()
             segment = next
+            guard !chain.isContradicted(next) else {
+                throw corruption(
+                    "another file has other changes for entry \(next.end.index)\(Self.twoWriters)")
+            }
             logBytes += next.byteCount
         }
     }
@@ -148,7 +155,9 @@ package final class ArchiveReplay {
     /// Compares the hash of all pages with the one that the cluster had.
     private func verify() throws(ArchiveError) {
         guard pages.databaseHash() == expectedHash else {
-            throw corruption("its entries do not lead to the hash that the cluster had")
+            throw corruption(
+                "its entries do not lead to the hash that the cluster had\(chain.hasOverlaps ? Self.twoWriters : "")"
+            )
         }
         verifiedRevision = revision
     }

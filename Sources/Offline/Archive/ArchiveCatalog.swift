@@ -34,7 +34,9 @@ package struct ArchiveTarget {
 package struct ArchiveCatalog {
     package let store: any ArchiveStore
     /// Those that have a base; the most recent comes first.
-    package let chains: [ArchiveChain]
+    package private(set) var chains: [ArchiveChain]
+    /// Those whose first base is missing, or not complete.
+    let baseless: [ArchiveChain]
 
     package static let timelineFlag = CommandFlag(
         "timeline", default: "",
@@ -43,8 +45,8 @@ package struct ArchiveCatalog {
 
     package init(_ store: any ArchiveStore) throws(OfflineError) {
         self.store = store
-        chains = try readingArchive { () throws(ArchiveError) in try ArchiveChain.list(in: store) }
-            .filter { !$0.bases.isEmpty }
+        let all = try readingArchive { () throws(ArchiveError) in try ArchiveChain.list(in: store) }
+        (chains, baseless) = (all.filter { !$0.bases.isEmpty }, all.filter { $0.bases.isEmpty })
     }
 
     /// Whether a flag's value names an archive rather than a file.
@@ -59,9 +61,16 @@ package struct ArchiveCatalog {
     }
 
     /// The value of `--timeline`; nil if it is not given.
-    package func timeline(namedBy flags: CommandFlags) throws(OfflineError) -> UInt64? {
+    ///
+    /// If it names a chain, the chain's rivals are left out.
+    package mutating func timeline(namedBy flags: CommandFlags) throws(OfflineError) -> UInt64? {
         let text = flags.text("timeline")
         guard !text.isEmpty else { return nil }
+        if let chain = chains.first(where: { [text, text + "/"].contains($0.name.path) }) {
+            let names = rivals(of: chain).map(\.name)
+            chains.removeAll { names.contains($0.name) }
+            return chain.name.timeline
+        }
         if let timeline = UInt64(text, radix: 16), timelines.contains(timeline) { return timeline }
         throw .usage(
             "--timeline: \(store.location) has \(timelines.map(\.idText).joined(separator: ", ")), but not \(text)"
@@ -85,7 +94,7 @@ package struct ArchiveCatalog {
     }
 
     /// A timeline and its ancestors, each with its last revision that belongs to the first one's history.
-    private func lineage(of timeline: UInt64) throws(OfflineError) -> [(
+    func lineage(of timeline: UInt64) throws(OfflineError) -> [(
         id: UInt64, revision: Int64
     )] {
         var lineage = [(id: timeline, revision: Int64.max)]
@@ -97,7 +106,7 @@ package struct ArchiveCatalog {
         return lineage
     }
 
-    /// The timeline that descends from all others; warns if it lacks revisions of its parent.
+    /// The timeline that descends from all others.
     ///
     /// - Throws: if there is none, or an ancestor has continued beside it. The newest may be a test restore, or
     ///   a cluster that was bootstrapped empty by mistake.
@@ -109,7 +118,7 @@ package struct ArchiveCatalog {
                 chains.filter { $0.name.timeline == timeline }.map(\.name.created).min() ?? 0
             let others = chains.filter { $0.name.timeline != timeline }
             guard others.contains(where: { $0.end?.second ?? 0 > start }) else {
-                try warnOfDiscardedRevisions(timeline)
+                try check(newest: timeline)
                 return timeline
             }
             kind = "timelines that were written at the same time"
@@ -119,16 +128,8 @@ package struct ArchiveCatalog {
                 + "--timeline. \"martlet backup list\" describes them")
     }
 
-    /// An idle cluster writes nothing, so the archive cannot tell a test restore beside it from its successor.
-    private func warnOfDiscardedRevisions(_ timeline: UInt64) throws(OfflineError) {
-        for (id, revision) in try lineage(of: timeline).dropFirst() {
-            let last = chains.first { $0.name.timeline == id }?.end?.revision ?? 0
-            guard last > revision else { continue }
-            Console.warn(
-                "martlet: using timeline \(timeline.idText), which left timeline \(id.idText) at revision \(revision) "
-                    + "and lacks its changes up to revision \(last). If that restore was only a test, "
-                    + "use --timeline=\(id.idText)")
-        }
+    package func newestChain(of timeline: UInt64) -> ArchiveChain? {
+        chains.first { $0.name.timeline == timeline }
     }
 
     /// The chains of a timeline and of its ancestors, in the order in which they are searched.
@@ -142,6 +143,24 @@ package struct ArchiveCatalog {
 
     /// Finds a point; nil stands for the newest state.
     package func locate(_ point: HistoryPoint?, on timeline: UInt64) throws(OfflineError)
+        -> ArchiveTarget
+    {
+        let target = try search(point, on: timeline)
+        try check(target)
+        return target
+    }
+
+    /// Whether a time falls into a chain of a timeline that a later chain has replaced.
+    package func isInEarlierChain(_ point: HistoryPoint?, on timeline: UInt64) -> Bool {
+        guard case .time(let second) = point?.kind else { return false }
+        let own = chains.filter { $0.name.timeline == timeline }
+        return own.first?.bases[0].since ?? 0 > second
+            && own.dropFirst().contains {
+                $0.bases[0].since <= second && second <= $0.end?.second ?? 0
+            }
+    }
+
+    private func search(_ point: HistoryPoint?, on timeline: UInt64) throws(OfflineError)
         -> ArchiveTarget
     {
         let candidates = try chains(of: timeline)

@@ -26,7 +26,7 @@ enum BackupCommands {
 
     private static func command(
         _ name: String, _ purpose: String, _ summary: String,
-        _ run: @escaping @Sendable (ArchiveCatalog, [UInt64]) throws(OfflineError) -> Void
+        _ run: @escaping @Sendable (ArchiveCatalog, [UInt64], [String]) throws(OfflineError) -> Void
     ) -> Command {
         let form = CommandForm(
             usage: "backup \(name) DIR|s3://BUCKET/PREFIX", purpose: purpose, summary: summary,
@@ -34,9 +34,23 @@ enum BackupCommands {
             flags: [CommandFlag("timeline", default: "", "The only timeline to look at.")],
             shared: [])
         return Command(words: ["backup", name], form: form) { (flags) throws(OfflineError) in
-            let catalog = try ArchiveLocation.open(flags.files[0])
-            try run(catalog, try catalog.timeline(namedBy: flags).map { [$0] } ?? catalog.timelines)
+            var catalog = try ArchiveLocation.open(flags.files[0])
+            let named = try catalog.timeline(namedBy: flags)
+            try run(
+                catalog, named.map { [$0] } ?? catalog.timelines, conflicts(in: catalog, of: named))
         }
+    }
+
+    /// What would make a restore of the newest state refuse, although the files of each chain may be intact.
+    private static func conflicts(in catalog: ArchiveCatalog, of timeline: UInt64?) -> [String] {
+        guard let newest = timeline.flatMap(catalog.newestChain) ?? catalog.chains.first else {
+            return []
+        }
+        return [
+            catalog.missingBase(after: newest, isAnyTimeline: timeline == nil),
+            catalog.rivalry(of: newest),
+        ]
+        .compactMap { $0.map(RowText.line) }
     }
 
     private static func chains(of timeline: UInt64, in catalog: ArchiveCatalog) throws(OfflineError)
@@ -50,7 +64,8 @@ enum BackupCommands {
     }
 
     @Sendable
-    private static func list(_ catalog: ArchiveCatalog, _ timelines: [UInt64]) throws(OfflineError)
+    private static func list(_ catalog: ArchiveCatalog, _ timelines: [UInt64], conflicts: [String])
+        throws(OfflineError)
     {
         for timeline in timelines {
             let chains = try chains(of: timeline, in: catalog)
@@ -76,10 +91,13 @@ enum BackupCommands {
                 "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(readableSize(logBytes)) of log"
             )
         }
+        for conflict in conflicts { Console.say(conflict) }
     }
 
     @Sendable
-    private static func verify(_ catalog: ArchiveCatalog, _ timelines: [UInt64])
+    private static func verify(
+        _ catalog: ArchiveCatalog, _ timelines: [UInt64], conflicts: [String]
+    )
         throws(OfflineError)
     {
         var faultCount = 0
@@ -99,6 +117,7 @@ enum BackupCommands {
                 }
             }
         }
+        guard conflicts.isEmpty else { throw .refused(conflicts.joined(separator: "\n")) }
         guard faultCount == 0 else { throw .refused("the archive has missing or corrupt files") }
         Console.say("all files are intact")
     }

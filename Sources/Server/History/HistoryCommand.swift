@@ -113,17 +113,19 @@ struct HistoryCommand {
         if announces { announce(start) }
         done = max(done, start)
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
-        for (position, (chain, revisionMax)) in chains.enumerated().reversed() {
-            // A newer chain that starts before this one's end follows a rollback, which has discarded these changes.
-            let isDiscarded = chains[..<position].contains {
-                $0.chain.name.timeline == chain.name.timeline
-                    && $0.chain.bases[0].end.revision < chain.end?.revision ?? 0
+        for (chain, revisionMax) in chains.reversed() {
+            if let rivalry = catalog.rivalry(of: chain) { throw .refused(rivalry) }
+            if catalog.isDiscarded(chain), let last = chain.windows.last {
+                guard last.end.second >= second else { continue }
+                listing.note(
+                    "not listed, because the data directory was then put back from a copy: \(last.text). diff and "
+                        + "undo can read that history if you name the archive and a time")
+                continue
             }
-            guard !isDiscarded else { continue }
             for window in chain.windows {
                 let last = min(end, revisionMax, window.end.revision)
-                guard done < last, window.base.end.revision < last else { continue }
-                skip(through: window.base.end.revision, "are not in the archive")
+                skip(through: min(window.base.end.revision, last), "are not in the archive")
+                guard done < last else { continue }
                 try rebuild.visit(chain, after: done, through: last) {
                     (reader, revision) throws(StorageError) in
                     try list(through: revision) { [session] (request) throws(StorageError) in

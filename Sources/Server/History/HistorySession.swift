@@ -148,8 +148,10 @@ final class HistorySession {
         }
         let (catalog, timeline) = try archive(of: live, reaching: exact)
         let isOwn = timeline == live?.timeline
-        let target = try catalog.locate(isOwn ? exact ?? point : point, on: timeline)
-        if isOwn, target.isAtEnd, let point, let live, target.revision < live.latest {
+        // After a rollback, the cluster's times no longer tell what it had in the discarded period.
+        let usesOwnTimes = isOwn && !catalog.isInEarlierChain(point, on: timeline)
+        let target = try catalog.locate(usesOwnTimes ? exact ?? point : point, on: timeline)
+        if usesOwnTimes, target.isAtEnd, let point, let live, target.revision < live.latest {
             _ = try point.revision(among: target.revision...live.latest, in: catalog.store.location)
         }
         if let note = target.endNote { Console.warn(note) }
@@ -198,7 +200,7 @@ final class HistorySession {
             return (catalog, try catalog.newestTimeline())
         }
         for _ in 0..<Self.archiveWaits where !live.archive.isEmpty {
-            let newest = catalog.chains.first { $0.name.timeline == live.timeline }?.end?.revision
+            let newest = catalog.newestChain(of: live.timeline)?.end?.revision
             guard case .revision(let revision) = point?.kind, revision > newest ?? .max,
                 revision <= live.revision
             else { break }
