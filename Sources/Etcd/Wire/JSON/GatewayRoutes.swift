@@ -2,33 +2,31 @@
 // Belongs here: paths, and the messages of a method. Never here: what a method does.
 // Source: the HTTP options in etcd's rpc.proto, v3lock.proto and v3election.proto; /v3beta/ is read as /v3/.
 
-internal import Etcd
-
 /// One method as the gateway serves it.
-struct GatewayRoute: Sendable {
+package struct GatewayRoute: Sendable {
     /// The `:path` of the same method in gRPC.
-    let path: String
+    package let path: String
     /// The request, by its place in the table of messages.
-    let request: Int
+    package let request: Int
     /// The response.
-    let response: Int
+    package let response: Int
 }
 
-enum GatewayRoutes {
+package enum GatewayRoutes {
     /// Whether a path belongs to the gateway, known or not.
-    static func owns(_ path: String) -> Bool {
+    package static func owns(_ path: String) -> Bool {
         path.hasPrefix("/v3/") || path.hasPrefix("/v3beta/")
     }
 
     /// The method of a path.
-    static func route(_ path: String) -> GatewayRoute? {
+    package static func route(_ path: String) -> GatewayRoute? {
         guard owns(path) else { return nil }
         let name = path.hasPrefix("/v3/") ? path.dropFirst(4) : path.dropFirst(8)
         return all[String(name)]
     }
 
     /// By the path after `/v3/`.
-    static let all: [String: GatewayRoute] = {
+    package static let all: [String: GatewayRoute] = {
         var routes: [String: GatewayRoute] = [:]
         let table = DescriptorTable.etcd
         for line in lines.split(separator: "\n") {
