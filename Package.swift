@@ -160,15 +160,18 @@ let package = Package(
             swiftSettings: strict,
             // A library that is too old has to end the start, not the first call of what it lacks.
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])]),
-        // Answers as clients read them, for the simulator and for tests. Like the simulator it is built
-        // with testing enabled, for it uses the server's inner parts: see the Makefile.
+        // Responses as clients read them, for the simulator, the testbed and tests.
         .target(
             name: "EtcdResponses", dependencies: ["Etcd"], path: "Simulation/Responses",
             swiftSettings: strict),
+        // The timeline and the syntax of scenarios, for the simulator and the testbed.
+        .target(name: "SimulationShared", path: "Simulation/Shared", swiftSettings: strict),
+        // It is built with testing enabled, because it uses the server's inner parts: see the Makefile.
         .target(
             name: "Simulation",
-            dependencies: simulated + ["EtcdResponses", "Lab"],
-            path: "Simulation", exclude: ["Responses", "Run", "Main", "Example", "Scenarios"],
+            dependencies: simulated + ["EtcdResponses", "SimulationShared", "Lab"],
+            path: "Simulation",
+            exclude: ["Responses", "Shared", "Run", "Main", "Example", "Scenarios"],
             swiftSettings: strict),
         // Experiments on failover. It needs the core alone, so that a researcher builds it in seconds.
         .target(
@@ -213,7 +216,7 @@ let package = Package(
             swiftSettings: strict),
         .testTarget(
             name: "SimulationTests",
-            dependencies: simulated + ["Simulation"],
+            dependencies: simulated + ["Simulation", "SimulationShared"],
             swiftSettings: strict),
         // What the fuzzers do, without libFuzzer. Its folder `Linked` has links to files of ServerTests.
         .testTarget(

@@ -4,14 +4,6 @@
 
 import Synchronization
 
-/// A fault while it lasts.
-struct FaultBand {
-    let word: String
-    let places: [Int]
-    let from: Moment
-    var to: Moment
-}
-
 /// A fault that came by a rule.
 struct FaultOccurrence: Equatable {
     let word: FaultKeyword

@@ -21,20 +21,9 @@
 //   fault transfer every 2s..10s                    no `last` for what happens at once
 //   faults all                                      every seed has every fault of the list
 
-/// What is wrong with a scenario's text.
-public struct ScenarioError: Error, Equatable, CustomStringConvertible {
-    let file: String
-    let line: Int
-    let text: String
-
-    /// The file, the line and the complaint.
-    public var description: String { "\(file):\(line): \(text)" }
-}
-
 /// Reads the text of a scenario.
 public struct ScenarioParser {
-    private let file: String
-    private var line = 0
+    private var line = ScenarioLine(file: "")
     private var scenario = Scenario()
 
     /// Former keywords that are still accepted, each with its documented name.
@@ -60,21 +49,18 @@ public struct ScenarioParser {
     /// The documented name of a keyword, which may be an alias.
     static func keyword(_ word: Substring) -> String { aliases[word] ?? String(word) }
 
-    private init(file: String) {
-        self.file = file
-    }
+    private init() {}
 
     /// The scenario that a text describes.
     public static func parse(
         _ text: String, file: String
     ) throws(ScenarioError) -> Scenario {
-        var parser = ScenarioParser(file: file)
+        var parser = ScenarioParser()
         let name = file.split(separator: "/").last ?? ""
         parser.scenario.name = String(name.prefix { $0 != "." })
-        for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
-            parser.line += 1
-            let words = line.prefix { $0 != "#" }.split { $0 == " " || $0 == "\t" }
-            if !words.isEmpty { try parser.take(words) }
+        for line in ScenarioLine.all(of: text, file: file) {
+            parser.line = line
+            if !line.words.isEmpty { try parser.take(line.words) }
         }
         guard !parser.scenario.workloads.isEmpty else {
             throw parser.error("no workload: add a line such as `workload kv`")
@@ -82,22 +68,21 @@ public struct ScenarioParser {
         return parser.scenario
     }
 
-    private func error(_ text: String) -> ScenarioError {
-        ScenarioError(file: file, line: line, text: text)
-    }
+    private func error(_ text: String) -> ScenarioError { line.error(text) }
 
     private mutating func take(_ words: [Substring]) throws(ScenarioError) {
         let rest = words.dropFirst()
         switch Self.keyword(words[0]) {
-        case "members": scenario.members = try range(try only(rest), .count)
-        case "duration": scenario.duration = try range(try only(rest), .time)
-        case "election": scenario.election = try range(try only(rest), .time)
-        case "buggify": scenario.chance = try range(try only(rest), .share)
-        case "upgrade": scenario.upgrade = try range(try only(rest), .share)
-        case "etcd": scenario.etcd = try range(try only(rest), .share)
+        case "members": scenario.members = try line.range(try line.only(rest), .count)
+        case "duration": scenario.duration = try line.range(try line.only(rest), .time)
+        case "election": scenario.election = try line.range(try line.only(rest), .time)
+        case "buggify": scenario.chance = try line.range(try line.only(rest), .share)
+        case "upgrade": scenario.upgrade = try line.range(try line.only(rest), .share)
+        case "etcd": scenario.etcd = try line.range(try line.only(rest), .share)
         case "network": try settings(rest, Self.network)
         case "disk": try settings(rest, Self.disk)
-        case "automatic-membership": scenario.organised = try range(try only(rest), .share)
+        case "automatic-membership":
+            scenario.organised = try line.range(try line.only(rest), .share)
         case "clock": try settings(rest, [("drift", \.drift, .share)])
         case "log": try settings(rest, [("retention", \.retention, .size)])
         case "store":
@@ -105,15 +90,15 @@ public struct ScenarioParser {
         case "workload": try workload(rest)
         case "fault": try fault(Array(rest))
         case "faults":
-            guard try only(rest) == "all" else { throw error("`faults` takes the word `all`") }
+            guard try line.only(rest) == "all" else { throw error("`faults` takes the word `all`") }
             scenario.keepsAllRules = true
         case "detector":
-            guard try only(rest) == "random" else {
+            guard try line.only(rest) == "random" else {
                 throw error("`detector` takes the word `random`")
             }
             scenario.hasRandomDetector = true
         case "require":
-            guard try only(rest) == "responses" else {
+            guard try line.only(rest) == "responses" else {
                 throw error("`require` takes the word `responses`")
             }
             scenario.requiresResponses = true
@@ -147,13 +132,6 @@ public struct ScenarioParser {
         [("sync", \.sync, .time), ("stall", \.stall, .share), ("slow", \.slow, .time)]
     }
 
-    private func only(_ words: ArraySlice<Substring>) throws(ScenarioError) -> Substring {
-        guard words.count == 1, let word = words.first else {
-            throw error("one value is expected here, not \(words.count)")
-        }
-        return word
-    }
-
     private mutating func settings(
         _ words: ArraySlice<Substring>, _ known: [Setting]
     ) throws(ScenarioError) {
@@ -163,7 +141,7 @@ public struct ScenarioParser {
                 let names = known.map(\.name).joined(separator: ", ")
                 throw error("unknown setting `\(name)`: use \(names)")
             }
-            scenario[keyPath: setting.path] = try range(value, setting.unit)
+            scenario[keyPath: setting.path] = try line.range(value, setting.unit)
         }
     }
 
@@ -187,7 +165,7 @@ public struct ScenarioParser {
                 let names = workload.options.map(\.name).joined(separator: ", ")
                 throw error("workload \(kind) has no option `\(name)`: use \(names)")
             }
-            workload[String(name)] = try number(value, Workload.unit(of: String(name)))
+            workload[String(name)] = try line.number(value, Workload.unit(of: String(name)))
         }
         for (name, value) in workload.options {
             guard let least = workload.least(name), value < least.value else { continue }
@@ -213,12 +191,12 @@ public struct ScenarioParser {
         while let key = rest.popFirst() {
             guard let value = rest.popFirst() else { throw error("`\(key)` needs a value") }
             switch key {
-            case "every": rule.every = try range(value, .time)
+            case "every": rule.every = try line.range(value, .time)
             case "last":
                 guard word.takesTime else {
                     throw error("fault \(name) is instantaneous: remove `last`")
                 }
-                rule.last = try range(value, .time)
+                rule.last = try line.range(value, .time)
             default: throw error("unknown keyword `\(key)`: use every or last")
             }
         }
@@ -230,27 +208,5 @@ public struct ScenarioParser {
             throw error("fault \(name) needs \(what): `last 500ms..5s`")
         }
         scenario.rules.append(rule)
-    }
-
-    // MARK: numbers
-
-    private func range(
-        _ text: Substring, _ unit: ScenarioUnit
-    ) throws(ScenarioError) -> ClosedRange<UInt64> {
-        guard let dots = text.firstRange(of: "..") else {
-            let value = try number(text, unit)
-            return value...value
-        }
-        let low = try number(text[..<dots.lowerBound], unit)
-        let high = try number(text[dots.upperBound...], unit)
-        guard low <= high else { throw error("`\(text)` ends before it begins") }
-        return low...high
-    }
-
-    private func number(_ text: Substring, _ unit: ScenarioUnit) throws(ScenarioError) -> UInt64 {
-        guard let value = unit.value(of: text) else {
-            throw error("`\(text)` is not a valid number here: use \(unit.advice)")
-        }
-        return value
     }
 }

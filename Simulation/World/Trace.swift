@@ -1,38 +1,5 @@
 // Trace.swift: what happened, as a number always and as text on demand.
-// Belongs here: the events worth a line, the hash. Never here: pictures (Report/Picture.swift).
-
-/// What a line of the trace can be about.
-enum TraceKind: UInt8 {
-    case started, ended, becameLeader, checkpoint, snapshotFetched, fault, healed
-    case call, answer, phase, member, reported
-    /// A message of the consensus core is sent.
-    case message
-    /// The process that a message is for takes it.
-    case arrived
-    /// A message waits until its way is open again.
-    case heldBack
-    /// A message is gone: by chance, for want of a connection or with it; or a fault stops its kind.
-    case lost, filtered
-    /// What a harness notes.
-    case own
-    /// A member no longer leads, though it still runs.
-    case deposed
-    /// A rule was found broken.
-    case broken
-}
-
-/// One line of the trace; Documentation/Simulation.md explains the numbers of each kind.
-struct TraceEvent {
-    let time: Moment
-    let kind: TraceKind
-    /// The machine; -1 if it is about none.
-    let node: Int
-    let first: UInt64
-    let second: UInt64
-    let text: String
-    /// Tells a message that was sent, with what becomes of it, from all others; 0 in other lines.
-    let message: UInt32
-}
+// Belongs here: the lines that are kept, the hash. Never here: pictures (Report/Picture.swift).
 
 /// The record of a run.
 final class Trace {
@@ -106,26 +73,5 @@ final class Trace {
             }
             mix(rest)
         }
-    }
-}
-
-extension TraceEvent {
-    /// The line as text.
-    var line: String { "\(time.seconds) \(content)" }
-
-    /// The line without its time.
-    var content: String {
-        let place = node < 0 ? "-" : "n\(node)"
-        let number = message == 0 ? "" : " #\(message)"
-        return "\(place) \(kind) \(first) \(second) \(text)\(number)"
-    }
-}
-
-extension Moment {
-    /// Seconds since the world began, with all six digits behind the point.
-    var seconds: String {
-        let digits = String(microseconds % 1_000_000)
-        let zeros = String(repeating: "0", count: 6 - digits.utf8.count)
-        return "\(microseconds / 1_000_000).\(zeros)\(digits)"
     }
 }

@@ -5,6 +5,7 @@ import Foundation
 import Testing
 
 @testable import Simulation
+@testable import SimulationShared
 
 @Suite("picture")
 struct PictureTests {

@@ -20,7 +20,7 @@ enum Rules {
         "Simulation/World", "Simulation/Disk", "Simulation/Network",
         "Simulation/Node", "Simulation/Clients", "Simulation/Faults", "Simulation/Scenario",
         "Simulation/Report", "Simulation/History", "Simulation/Checkers", "Simulation/Responses",
-        "Simulation/Archive",
+        "Simulation/Archive", "Simulation/Shared",
         "Simulation/Figures", "Lab/Core", "Lab/Experiment", "Lab/Results", "Lab/Conditions",
         "Lab/Detectors",
     ]

@@ -1,5 +1,5 @@
 // PictureRows.swift: which events of a run are drawn, and what became of the messages among them.
-// Belongs here: choosing and pairing. Never here: shapes and colours (Picture.swift).
+// Belongs here: choosing and pairing. Never here: shapes and colours (TimelinePage.swift).
 
 /// What is drawn of a run: an event in each row, from top to bottom.
 struct PictureRows {

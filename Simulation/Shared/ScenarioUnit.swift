@@ -2,7 +2,7 @@
 // Belongs here: suffixes and bounds. Never here: which word takes which unit (ScenarioParser.swift).
 
 /// What a number of a scenario counts.
-enum ScenarioUnit {
+package enum ScenarioUnit {
     /// Microseconds.
     case time
     /// Millionths.
@@ -43,7 +43,7 @@ enum ScenarioUnit {
     }
 
     /// The number that a text stands for; nil if it has another unit, or none where one is wanted.
-    func value(of text: Substring) -> UInt64? {
+    package func value(of text: Substring) -> UInt64? {
         for (suffix, factor) in suffixes where text.hasSuffix(suffix) {
             guard let value = Double(text.dropLast(suffix.utf8.count)) else { continue }
             let result = value * factor

@@ -1,5 +1,5 @@
 // PictureStyle.swift: the colours of pictures, by day and by night.
-// Belongs here: the style sheet. Never here: what is drawn (PictureRows.swift), shapes (Picture.swift).
+// Belongs here: the style sheet. Never here: what is drawn (PictureRows.swift), shapes (TimelinePage.swift).
 // All text has a contrast of 4.5 or more on its ground (WCAG 2.2, 1.4.3), lines and marks of 3 (1.4.11).
 
 /// How pictures look.
