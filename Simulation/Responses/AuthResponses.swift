@@ -2,14 +2,16 @@
 // Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
 // Source: etcd rpc.proto.
 
-@testable import Etcd
+package import Etcd
 
 /// AuthenticateResponse.
-struct DecodedLogin: DecodedResponse {
-    var header: DecodedHeader?
-    var token = ""
+package struct DecodedLogin: DecodedResponse {
+    package var header: DecodedHeader?
+    package var token = ""
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)

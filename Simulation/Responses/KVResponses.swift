@@ -3,15 +3,15 @@
 // Source: etcd rpc.proto and kv.proto; the server itself never reads answers. What a proto3 message may
 // lack is optional where that tells answers apart.
 
-@testable import Etcd
+package import Etcd
 
 /// ResponseHeader.
-struct DecodedHeader: WireDecodable {
-    var value = ResponseHeader.empty
+package struct DecodedHeader: WireDecodable {
+    package var value = ResponseHeader.empty
 
-    static var empty: Self { Self() }
+    package static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: value.clusterID = try reader.uint64(field)
@@ -25,24 +25,22 @@ struct DecodedHeader: WireDecodable {
 }
 
 /// An answer with a header.
-protocol DecodedResponse: WireDecodable {
+package protocol DecodedResponse: WireDecodable {
     var header: DecodedHeader? { get }
-
-    init()
 }
 
 extension DecodedResponse {
-    static var empty: Self { Self() }
-
     /// The store's revision that the header names; 0 without one.
-    var revision: Int64 { header?.value.revision ?? 0 }
+    package var revision: Int64 { header?.value.revision ?? 0 }
 }
 
 /// An answer of which only the header counts: CompactionResponse, LeaseRevokeResponse.
-struct DecodedPlain: DecodedResponse {
-    var header: DecodedHeader?
+package struct DecodedPlain: DecodedResponse {
+    package var header: DecodedHeader?
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)
@@ -53,13 +51,15 @@ struct DecodedPlain: DecodedResponse {
 }
 
 /// RangeResponse.
-struct DecodedRange: DecodedResponse {
-    var header: DecodedHeader?
-    var kvs: [WireKeyValue] = []
-    var more = false
-    var count: Int64 = 0
+package struct DecodedRange: DecodedResponse {
+    package var header: DecodedHeader?
+    package var kvs: [WireKeyValue] = []
+    package var more = false
+    package var count: Int64 = 0
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)
@@ -73,11 +73,13 @@ struct DecodedRange: DecodedResponse {
 }
 
 /// PutResponse.
-struct DecodedPut: DecodedResponse {
-    var header: DecodedHeader?
-    var prevKV: WireKeyValue?
+package struct DecodedPut: DecodedResponse {
+    package var header: DecodedHeader?
+    package var prevKV: WireKeyValue?
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)
@@ -89,12 +91,14 @@ struct DecodedPut: DecodedResponse {
 }
 
 /// DeleteRangeResponse.
-struct DecodedDeleteRange: DecodedResponse {
-    var header: DecodedHeader?
-    var deleted: Int64 = 0
-    var prevKVs: [WireKeyValue] = []
+package struct DecodedDeleteRange: DecodedResponse {
+    package var header: DecodedHeader?
+    package var deleted: Int64 = 0
+    package var prevKVs: [WireKeyValue] = []
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)
@@ -107,12 +111,14 @@ struct DecodedDeleteRange: DecodedResponse {
 }
 
 /// TxnResponse.
-struct DecodedTxn: DecodedResponse {
-    var header: DecodedHeader?
-    var succeeded = false
-    var responses: [DecodedResponseOp] = []
+package struct DecodedTxn: DecodedResponse {
+    package var header: DecodedHeader?
+    package var succeeded = false
+    package var responses: [DecodedResponseOp] = []
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)
@@ -125,16 +131,16 @@ struct DecodedTxn: DecodedResponse {
 }
 
 /// ResponseOp.
-enum DecodedResponseOp: WireDecodable {
+package enum DecodedResponseOp: WireDecodable {
     case none
     case range(DecodedRange)
     case put(DecodedPut)
     case deleteRange(DecodedDeleteRange)
     case txn(DecodedTxn)
 
-    static var empty: Self { .none }
+    package static var empty: Self { .none }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: self = .range(try reader.fresh(field))
@@ -149,7 +155,7 @@ enum DecodedResponseOp: WireDecodable {
 
 extension ProtoReader {
     /// Reads a message field that may be absent; one that comes twice is merged, as proto3 has it.
-    mutating func message<Message: WireDecodable>(
+    package mutating func message<Message: WireDecodable>(
         _ field: FieldTag, intoOptional message: inout Message?
     ) throws(WireError) {
         var value = message ?? .empty
@@ -158,7 +164,7 @@ extension ProtoReader {
     }
 
     /// Reads a message field as a value of its own.
-    mutating func fresh<Message: WireDecodable>(
+    package mutating func fresh<Message: WireDecodable>(
         _ field: FieldTag
     ) throws(WireError) -> Message {
         var value = Message.empty

@@ -2,15 +2,17 @@
 // Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
 // Source: etcd rpc.proto.
 
-@testable import Etcd
+package import Etcd
 
 /// LeaseGrantResponse and LeaseKeepAliveResponse, which have the same fields.
-struct DecodedLease: DecodedResponse {
-    var header: DecodedHeader?
-    var id: Int64 = 0
-    var ttl: Int64 = 0
+package struct DecodedLease: DecodedResponse {
+    package var header: DecodedHeader?
+    package var id: Int64 = 0
+    package var ttl: Int64 = 0
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)
@@ -23,12 +25,14 @@ struct DecodedLease: DecodedResponse {
 }
 
 /// LeaseTimeToLiveResponse.
-struct DecodedTimeToLive: DecodedResponse {
-    var header: DecodedHeader?
-    var ttl: Int64 = 0
-    var granted: Int64 = 0
+package struct DecodedTimeToLive: DecodedResponse {
+    package var header: DecodedHeader?
+    package var ttl: Int64 = 0
+    package var granted: Int64 = 0
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)

@@ -2,15 +2,15 @@
 // Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
 // Source: etcd rpc.proto, SnapshotResponse.
 
-@testable import Etcd
+package import Etcd
 
 /// SnapshotResponse.
-struct DecodedSnapshot: WireDecodable {
-    var blob = Bytes()
+package struct DecodedSnapshot: WireDecodable {
+    package var blob = Bytes()
 
-    static var empty: Self { Self() }
+    package static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 3: blob = try reader.bytes(field)

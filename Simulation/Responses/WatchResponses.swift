@@ -2,17 +2,17 @@
 // Belongs here: plain copies of the messages. Never here: what they should say (the simulator's checkers, tests).
 // Source: etcd rpc.proto, WatchResponse; kv.proto, Event.
 
-@testable import Etcd
+package import Etcd
 
 /// mvccpb.Event.
-struct DecodedEvent: WireDecodable {
-    var type: Int32 = 0
-    var kv: WireKeyValue?
-    var prevKV: WireKeyValue?
+package struct DecodedEvent: WireDecodable {
+    package var type: Int32 = 0
+    package var kv: WireKeyValue?
+    package var prevKV: WireKeyValue?
 
-    static var empty: Self { Self() }
+    package static var empty: Self { Self() }
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: type = try reader.int32(field)
@@ -25,17 +25,19 @@ struct DecodedEvent: WireDecodable {
 }
 
 /// WatchResponse.
-struct DecodedWatch: DecodedResponse {
-    var header: DecodedHeader?
-    var watchID: Int64 = 0
-    var created = false
-    var canceled = false
-    var compactRevision: Int64 = 0
-    var cancelReason = ""
-    var fragment = false
-    var events: [DecodedEvent] = []
+package struct DecodedWatch: DecodedResponse {
+    package var header: DecodedHeader?
+    package var watchID: Int64 = 0
+    package var created = false
+    package var canceled = false
+    package var compactRevision: Int64 = 0
+    package var cancelReason = ""
+    package var fragment = false
+    package var events: [DecodedEvent] = []
 
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
             case 1: try reader.message(field, intoOptional: &header)

@@ -4,9 +4,9 @@
 
 internal import CZlib
 
-enum Gzip {
+package enum Gzip {
     /// What compressed bytes are.
-    enum Unpacked: Equatable {
+    package enum Unpacked: Equatable {
         case message([UInt8])
         /// More than allowed: the size that the bytes claim, or up to where they were read.
         case tooLarge(Int)
@@ -43,7 +43,7 @@ enum Gzip {
     }
 
     /// The message in compressed bytes, of which no more than `bytesMax` is unpacked.
-    static func unpack(_ bytes: [UInt8], bytesMax: Int) -> Unpacked {
+    package static func unpack(_ bytes: [UInt8], bytesMax: Int) -> Unpacked {
         guard !bytes.isEmpty else { return .message([]) }
         guard bytes.count >= frameBytes else { return .damaged("unexpected EOF") }
         let claimed = bytes.suffix(4).reversed().reduce(0) { $0 << 8 | Int($1) }

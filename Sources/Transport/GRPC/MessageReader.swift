@@ -3,9 +3,9 @@
 // answered with. Source: gRPC over HTTP/2, "Length-Prefixed-Message". Invariant: memory grows only
 // with bytes that arrived.
 
-struct MessageReader {
+package struct MessageReader {
     /// What the bytes so far make.
-    enum Outcome: Equatable {
+    package enum Outcome: Equatable {
         case needsMore
         case message([UInt8])
         /// A whole message that is compressed.
@@ -21,6 +21,8 @@ struct MessageReader {
     private var length = 0
     private var partial: [UInt8] = []
 
+    package init() {}
+
     /// Bytes held for a message that is not complete.
     var partialBytes: Int { partial.count }
 
@@ -30,7 +32,7 @@ struct MessageReader {
     /// Takes bytes from the front of `bytes` until a message is complete or they are used up.
     ///
     /// - Parameter takesPacked: whether messages may be compressed.
-    mutating func next(
+    package mutating func next(
         _ bytes: inout UnsafeRawBufferPointer, bytesMax: Int, takesPacked: Bool = false
     ) -> Outcome {
         while prefixCount < 5 {

@@ -2,7 +2,7 @@
 // Belongs here: percent-encoding, both ways. Never here: which texts there are.
 // Source: gRPC over HTTP/2, "Status-Message": bytes 0x20...0x7E except % stand for themselves.
 
-enum StatusMessage {
+package enum StatusMessage {
     /// The percent-encoded text, cut to `Limits.statusMessageBytesMax` between characters.
     static func encode(_ message: String) -> [UInt8] {
         var bytes: [UInt8] = []
@@ -25,7 +25,7 @@ enum StatusMessage {
     }
 
     /// The text of a header; what is not encoded as it should be stands for itself.
-    static func decode(_ header: String) -> String {
+    package static func decode(_ header: String) -> String {
         var bytes: [UInt8] = []
         var rest = Array(header.utf8)[...]
         while let byte = rest.popFirst() {
