@@ -76,7 +76,7 @@ package enum System {
     }
 
     /// Writes a file.
-    static func write(_ text: String, toFile path: String) throws(LabError) {
+    package static func write(_ text: String, toFile path: String) throws(LabError) {
         guard let file = fopen(path, "w") else {
             throw LabError("\(path): \(String(cString: strerror(errno)))")
         }

@@ -82,6 +82,6 @@ struct Findings {
 
     private func save() {
         // Without it the next run takes for new what is not: no reason to end this one.
-        _ = System.write(all.map { $0.line + "\n" }.joined(), toFile: path)
+        _ = System.didWrite(all.map { $0.line + "\n" }.joined(), toFile: path)
     }
 }

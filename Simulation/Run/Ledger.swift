@@ -32,7 +32,7 @@ struct Ledger {
                 description: "this build has no planted bugs: build with `make sim-build`")
         }
         self.options = options
-        guard System.write("", toFile: output) else {
+        guard System.didWrite("", toFile: output) else {
             throw OptionError(
                 description: "\(output) cannot be written: choose a directory with --output")
         }
@@ -48,7 +48,7 @@ struct Ledger {
                 "\(bug.name): \(line.seeds.map { "seed \($0), \(line.rule)" } ?? "not found")")
         }
         guard
-            System.write(
+            System.didWrite(
                 Self.table(lines, seconds: Int(options.seconds)), toFile: path)
         else {
             System.complain("\(path): cannot be written")

@@ -194,7 +194,7 @@ struct SeedSweep {
     }
 
     private func leave(_ text: String, in file: String) {
-        System.say(System.write(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
+        System.say(System.didWrite(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
     }
 
     // MARK: runs

@@ -31,11 +31,9 @@ extension System {
     static var isTerminal: Bool { isatty(STDERR_FILENO) == 1 }
 
     /// Writes a file; false if that fails.
-    static func write(_ text: String, toFile path: String) -> Bool {
-        guard let file = fopen(path, "w") else { return false }
-        let bytes = Array(text.utf8)
-        let written = bytes.withUnsafeBytes { fwrite($0.baseAddress, 1, $0.count, file) }
-        return fclose(file) == 0 && written == bytes.count
+    static func didWrite(_ text: String, toFile path: String) -> Bool {
+        do throws(LabError) { try write(text, toFile: path) } catch { return false }
+        return true
     }
 
     /// The names of a directory that end so, in order.
