@@ -8,7 +8,7 @@ SHELL := /bin/bash
 
 PACKAGES := libsqlite3-dev libssl-dev liblz4-dev libnghttp2-dev zlib1g-dev libyaml-dev pkg-config
 MODULES := sqlite3 openssl liblz4 libnghttp2 zlib yaml-0.1
-SOURCES := $(wildcard Package.swift Sources Tests Simulation Lab Benchmarks Fuzz)
+SOURCES := $(wildcard Package.swift Sources Tests Simulation Lab Testbed Benchmarks Fuzz)
 MARTLET := .build/release/martlet
 # The Swift runtime is linked statically, so the binary runs on hosts without Swift. Cross-module optimization saves
 # an eighth of a read's CPU time. The server's modules call each other constantly, so the size limit for inlining
@@ -52,7 +52,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -Xfrontend -Xswiftc -assume-single-threaded \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
-.PHONY: help setup setup-python build run cluster demo-kubernetes format lint \
+.PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
         recovery fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build sim-figures \
         sim-ledger sim-twice harness lab deb tarball image try-packages clean
@@ -64,6 +64,7 @@ help:
 	@echo '  make demo-kubernetes failover demo: API servers on three members, one of which is killed (KUBE_BIN=DIR)'
 	@echo 'Build and package:'
 	@echo '  make build           build the release binary, $(MARTLET)'
+	@echo '  make testbed         build $(MARTLET)-testbed too, which tests etcd clients under faults'
 	@echo '  make deb             build packages for Debian and Ubuntu'
 	@echo '  make tarball         build a self-contained archive for other Linux systems'
 	@echo '  make image           build a container image'
@@ -83,6 +84,7 @@ help:
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both from Debian)'
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
+	@echo '  make testbed-seeds   check that the testbed accuses no correct client in 50 seeds (FLAGS=--help)'
 	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
 	@echo '  make try-packages    test install, upgrade, removal, migration from etcd and rollback on clean systems'
 	@echo 'Deterministic simulation and failover experiments:'
@@ -119,6 +121,9 @@ setup-python:
 
 build: setup
 	swift build $(RELEASE) --product martlet
+
+testbed: build
+	swift build $(RELEASE) --product martlet-testbed
 
 run: build
 	@echo
@@ -173,7 +178,7 @@ conformance: conformance-ready
 	$(PYTEST) -q -m 'timed and $(GATE)' || status=$$?; \
 	exit $$status
 
-conformance-ready: build
+conformance-ready: testbed
 	Tests/Conformance/tools.sh --etcd
 	Tools/lint/python.sh --install
 
@@ -184,7 +189,7 @@ conformance-ready: build
 test: setup setup-python
 	@{ if [ "$$(id -u)" = 0 ] || sudo -n true; then Tests/Conformance/tools.sh --etcd; fi; } >/dev/null 2>&1 &
 	swift package resolve
-	@nice -n 15 $(MAKE) build >/dev/null 2>&1 & release=$$!; \
+	@nice -n 15 $(MAKE) testbed >/dev/null 2>&1 & release=$$!; \
 	trap 'kill $$(jobs -p) 2>/dev/null || true' EXIT; \
 	$(MAKE) --no-print-directory unit-build; \
 	unit=0; nice -n 15 $(MAKE) --no-print-directory unit-run > .build/unit.txt 2>&1 || unit=$$?; \
@@ -235,6 +240,10 @@ browser: build
 v2: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && MARTLET_V2_REQUESTS=100000 MARTLET_V2_SEED=$(or $(SEED),22) $(PYTEST) -q test_v2_random.py
+
+testbed-seeds: testbed
+	Tests/Conformance/tools.sh
+	$(PYTHON) Tests/Conformance/samples.py $(FLAGS)
 
 # Rebuilds the server with coverage, which is too slow for `make test`; there, FuzzTests run fixed inputs instead.
 fuzz: setup
@@ -297,7 +306,7 @@ steady: setup
 	Benchmarks/steady.sh $(STEADY)
 
 # The results are in .build/packages.
-deb tarball image: build
+deb tarball image: testbed
 	Packaging/$@.sh
 
 # Creates Debian root file systems, which takes minutes and needs root.

@@ -30,6 +30,8 @@ let package = Package(
     name: "martlet",
     products: [
         .executable(name: "martlet", targets: ["martlet"]),
+        // A cluster that injects faults into the connections of etcd clients: Documentation/Testbed.md.
+        .executable(name: "martlet-testbed", targets: ["martlet-testbed"]),
         .library(name: "Raft", targets: ["Raft"]),
         // For experiments with a failure detector of another package: Documentation/Lab.md.
         .library(name: "Lab", targets: ["Lab"]),
@@ -189,6 +191,21 @@ let package = Package(
         .executableTarget(
             name: "lock-example", dependencies: ["Simulation", "SimulationCommand"],
             path: "Simulation/Example", exclude: ["lock.txt"], swiftSettings: strict),
+        // Child processes that cannot outlive the testbed, and the owners of sockets.
+        .target(name: "CTestbed", path: "Testbed/C"),
+        // All of its state belongs to the main actor.
+        .executableTarget(
+            name: "martlet-testbed",
+            dependencies: [
+                "Calls", "Etcd", "EtcdResponses", "Lab", "Machine", "Raft", "SimulationShared",
+                "Transport", "CNGHTTP2", "CTestbed",
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            path: "Testbed", exclude: ["C", "Examples"],
+            swiftSettings: strict + [.defaultIsolation(MainActor.self)]),
         .target(
             name: "TestSupport", dependencies: ["Storage"], path: "Tests/Support",
             swiftSettings: strict),

@@ -52,7 +52,7 @@ enum SourceTree {
 
     private static let folders = [
         ".ci", "Sources", "Tests", "Simulation", "Benchmarks", "Fuzz", "Documentation",
-        "Packaging", "Lab", "Deploy", "Tools",
+        "Packaging", "Lab", "Deploy", "Tools", "Testbed",
     ]
     private static let endings: Set<String> = [
         "swift", "py", "sh", "md", "h", "c", "txt", "ini", "modulemap", "go", "yaml",

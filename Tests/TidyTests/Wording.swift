@@ -17,7 +17,7 @@ enum Wording {
     ]
 
     /// Folders whose string literals reach users.
-    private static let productFolders = ["Sources", "Simulation", "Lab"]
+    private static let productFolders = ["Sources", "Simulation", "Lab", "Testbed"]
 
     /// Files whose strings are a format on disk.
     private static let formats: Set<String> = ["MigrationState.swift"]

@@ -1,0 +1,83 @@
+// Client.swift: one process that uses the cluster, and the checks of its behaviour.
+// Belongs here: passing observations to the checkers. Never here: the rules (the checkers).
+
+import Glibc
+
+/// Judges one kind of behaviour of one client.
+protocol Checker: AnyObject {
+    /// What the client still has to do, such as "resume a watch"; nil if nothing.
+    var expectation: String? { get }
+
+    func observe(_ observation: Observation)
+    /// Follows `observe` for a response of the KV service.
+    func observe(_ execution: Execution, of call: Call)
+    /// Reports what is overdue.
+    func evaluate()
+    /// Drops all expectations, and what is known of watches, leases and locks.
+    func forget()
+}
+
+final class Client {
+    let pid: pid_t
+    let name: String
+    let lane: Int
+    let watches: WatchChecker
+    let leases: LeaseChecker
+    let locks: LockChecker
+    let retries: RetryChecker
+    let logins: LoginChecker
+    let reporter: Reporter
+    private let checkers: [any Checker]
+
+    init(pid: pid_t, _ journal: Journal) {
+        self.pid = pid
+        name = ProcessEntry(pid).map { "\(printable($0.name))[\(pid)]" } ?? "the program"
+        lane = journal.addLane(name)
+        reporter = Reporter(client: name, lane: lane, journal: journal)
+        (watches, leases) = (WatchChecker(reporter), LeaseChecker(reporter))
+        (locks, retries) = (LockChecker(reporter), RetryChecker(reporter))
+        logins = LoginChecker(reporter)
+        checkers = [watches, leases, locks, retries, logins]
+    }
+
+    var isAlive: Bool { pid == 0 || ProcessEntry(pid) != nil }
+    var isSettled: Bool { checkers.allSatisfy { $0.expectation == nil } }
+
+    func observe(_ observation: Observation) {
+        for checker in checkers { checker.observe(observation) }
+        guard case .response(let call, let message) = observation,
+            let execution = Execution(call, response: message)
+        else { return }
+        for checker in checkers { checker.observe(execution, of: call) }
+    }
+
+    func evaluate() {
+        for checker in checkers { checker.evaluate() }
+    }
+
+    /// Ends the checks of a client that has finished, and remarks on those that were not decided.
+    func giveUpChecks() {
+        for checker in checkers {
+            checker.evaluate()
+            if let expectation = checker.expectation {
+                reporter.journal.remark(
+                    "Not judged: \(name) finished before it had to \(expectation).")
+            }
+            checker.forget()
+        }
+    }
+}
+
+/// What checkers need to report on their client.
+struct Reporter {
+    let client: String
+    let lane: Int
+    let journal: Journal
+
+    func report(_ rule: Rule, _ evidence: [String], isSuspicion: Bool = false) {
+        journal.add(
+            Finding(
+                rule: rule, client: client, lane: lane, evidence: evidence,
+                isSuspicion: isSuspicion, fault: journal.latestFault))
+    }
+}

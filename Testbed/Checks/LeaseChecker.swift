@@ -1,0 +1,172 @@
+// LeaseChecker.swift: checks that a client keeps renewing its leases, and replaces those that have expired.
+// Belongs here: leases and their keys. Never here: locks (LockChecker.swift).
+
+import Calls
+import Etcd
+import EtcdResponses
+import SimulationShared
+
+final class LeaseChecker: Checker {
+    private final class Lease {
+        let id: Int64
+        var ttl: UInt64 = 0
+        var renewed = Moment.now
+        /// Whether the client has renewed it, and has not canceled that.
+        var isRenewing = false
+        /// A key that is attached to it and is not a lock.
+        var key: Bytes?
+        /// The fault after which it has not been renewed, and whether the cluster stayed available during it.
+        var interruption: (time: Moment, wasAvailable: Bool)?
+        var revokedByTestbed: Moment?
+        /// When the client was told that it no longer exists.
+        var told: Moment?
+        var usesAfterEnd = 0
+        var isReplaced = false
+
+        init(_ id: Int64) { self.id = id }
+
+        var name: String { "lease \(String(id, radix: 16))" }
+        var isPastTTL: Bool { renewed.age > ttl }
+        var needsReplacement: Bool { told != nil && key != nil && isRenewing && !isReplaced }
+    }
+
+    /// Requests that were on their way when the client was told do not count, and neither do the first retries.
+    private static let inFlight = UInt64.seconds(1)
+    private static let deadUsesMax = 3
+
+    private let reporter: Reporter
+    private var leases: [Int64: Lease] = [:]
+
+    init(_ reporter: Reporter) { self.reporter = reporter }
+
+    /// The lease that was granted or renewed last.
+    var newest: Int64? {
+        leases.values.filter { $0.told == nil }.max { $0.renewed < $1.renewed }?.id
+    }
+
+    var expectation: String? {
+        for lease in leases.values {
+            if lease.needsReplacement { return "replace \(lease.name)" }
+            guard lease.told == nil else { continue }
+            if lease.interruption != nil { return "renew \(lease.name)" }
+            if lease.revokedByTestbed != nil, lease.isRenewing, !lease.isPastTTL {
+                return "notice the end of \(lease.name)"
+            }
+        }
+        return nil
+    }
+
+    /// Expects another renewal of each lease that is being renewed.
+    func interrupt(wasAvailable: Bool) {
+        for lease in leases.values where lease.isRenewing && !lease.isPastTTL {
+            lease.interruption = (.now, wasAvailable)
+        }
+    }
+
+    func willRevoke(_ id: Int64) { leases[id]?.revokedByTestbed = .now }
+
+    func forget() { leases = [:] }
+
+    // MARK: observing
+
+    func observe(_ observation: Observation) {
+        let call = observation.call
+        switch observation {
+        case .request(_, let message) where call.method == .leaseRevoke:
+            // After the client was told, revoking is only a clean-up before the replacement.
+            if let id = LeaseRevokeRequest(valid: message)?.id, leases[id]?.told == nil {
+                leases[id] = nil
+            }
+        case .request: for id in call.leases { use(id) }
+        case .response(_, let message) where [.leaseGrant, .leaseKeepAlive].contains(call.method):
+            if let response = DecodedLease(valid: message) { take(response, of: call.method) }
+        case .ended(_, .status(let status)) where status == EtcdError.leaseNotFound.status:
+            if call.leases.count == 1 { tell(call.leases[0]) }
+        case .ended(_, .canceled) where call.method == .leaseKeepAlive && call.waitingSince == nil:
+            // Closing an idle stream is how a client stops renewing. Some also close it after each renewal.
+            for id in call.leases where leases[id]?.told == nil && leases[id]?.interruption == nil {
+                if let lease = leases[id], lease.renewed.age > Self.inFlight / 4 {
+                    lease.isRenewing = false
+                }
+            }
+        default: break
+        }
+    }
+
+    private func take(_ response: DecodedLease, of method: Method) {
+        guard response.ttl > 0 else { return tell(response.id) }
+        let lease = (method == .leaseGrant ? nil : leases[response.id]) ?? Lease(response.id)
+        leases[lease.id] = lease
+        (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
+        (lease.isRenewing, lease.interruption) = (method == .leaseKeepAlive, nil)
+        // A client may give up a lease whose state it does not know.
+        if method == .leaseGrant { for old in leases.values { old.interruption = nil } }
+    }
+
+    func observe(_ execution: Execution, of call: Call) {
+        for case (.put(let put), _) in execution.steps where put.lease != 0 {
+            if call.lock == nil { leases[put.lease]?.key = put.key }
+            for lease in leases.values where lease.told != nil || lease.key == put.key {
+                if lease.id != put.lease { lease.isReplaced = true }
+            }
+        }
+    }
+
+    private func tell(_ id: Int64) {
+        guard let lease = leases[id], lease.told == nil else { return }
+        lease.told = .now
+        guard let fault = lease.interruption, fault.wasAvailable, lease.revokedByTestbed == nil
+        else { return }
+        let late = "At \(Moment.now.text) it used the lease again, which had expired."
+        reporter.report(.renewalStopped, Self.history(lease, fault.time) + [late])
+    }
+
+    private func use(_ id: Int64) {
+        guard let lease = leases[id], let told = lease.told, told.age > Self.inFlight else {
+            return
+        }
+        lease.usesAfterEnd += 1
+        guard lease.usesAfterEnd == Self.deadUsesMax else { return }
+        reporter.report(
+            .deadLeaseUsed,
+            [
+                "At \(told.text) it was told that \(lease.name) no longer exists.",
+                "By \(Moment.now.text) it had used that lease in \(Self.deadUsesMax) more requests.",
+            ])
+        leases[id] = nil
+    }
+
+    // MARK: judging
+
+    private static func history(_ lease: Lease, _ fault: Moment) -> [String] {
+        [
+            "At \(lease.renewed.text) it renewed \(lease.name) for \(durationText(lease.ttl)).",
+            "At \(fault.text) its connection or its member failed.",
+        ]
+    }
+
+    func evaluate() {
+        let (journal, grace) = (reporter.journal, durationText(reporter.journal.grace))
+        for lease in leases.values {
+            if let told = lease.told {
+                guard lease.needsReplacement, journal.isOverdue(since: told) else { continue }
+                reporter.report(
+                    .leaseNotReplaced,
+                    [
+                        "At \(told.text) it was told that \(lease.name) no longer exists.",
+                        "It had attached \(lease.key?.text ?? "a key") to that lease.",
+                        "It attached no key to another lease within \(grace).",
+                    ])
+                lease.isReplaced = true
+            } else if let fault = lease.interruption {
+                guard lease.isPastTTL, journal.isOverdue(since: fault.time) else { continue }
+                let end =
+                    "After \(grace) with a healthy cluster, it had neither renewed nor replaced it."
+                reporter.report(.renewalStopped, Self.history(lease, fault.time) + [end])
+                leases[lease.id] = nil
+            } else if lease.key == nil, !lease.isRenewing, lease.isPastTTL {
+                leases[lease.id] = nil
+            }
+        }
+    }
+}

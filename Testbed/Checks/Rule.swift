@@ -1,0 +1,62 @@
+// Rule.swift: the mistakes that the testbed finds, with the consequence and the usual fix of each.
+// Belongs here: names and texts. Never here: detection (the checkers of this folder).
+
+enum Rule: String, CaseIterable {
+    case watchNotResumed = "watch-not-resumed"
+    case watchGap = "watch-gap"
+    case noListAfterCompaction = "no-list-after-compaction"
+    case futureRevision = "future-revision"
+    case staleWatch = "stale-watch"
+    case deadConnection = "dead-connection"
+    case renewalStopped = "renewal-stopped"
+    case deadLeaseUsed = "dead-lease-used"
+    case leaseNotReplaced = "lease-not-replaced"
+    case writeWithoutLock = "write-without-lock"
+    case writeRepeated = "write-repeated"
+    case noNewLogin = "no-new-login"
+
+    var consequence: String {
+        switch self {
+        case .watchNotResumed: "The client keeps running on old data and sees no further change."
+        case .watchGap, .noListAfterCompaction:
+            "The client's view of the keys stays wrong until they change again."
+        case .futureRevision:
+            "The client sees no change until the cluster reaches its old revision."
+        case .staleWatch: "The client uses old data for as long as the partition lasts."
+        case .deadConnection:
+            "The client hangs for as long as a member or proxy is frozen, and after a host failure until TCP gives up."
+        case .renewalStopped: "The lease expires and its keys disappear, although the client runs."
+        case .deadLeaseUsed: "Every request with the lease fails, and its keys never return."
+        case .leaseNotReplaced: "The client runs, but its registration is gone until it restarts."
+        case .writeWithoutLock: "Two clients can act as the holder and overwrite each other."
+        case .writeRepeated:
+            "The write takes effect twice, or the client believes that a successful write failed."
+        case .noNewLogin: "Every request fails until the client restarts."
+        }
+    }
+
+    var fix: String {
+        switch self {
+        case .watchNotResumed:
+            "Whenever a watch ends, watch again from the revision after the last one received."
+        case .watchGap:
+            "Resume from the revision after the last one received, or list again and watch from the list's revision."
+        case .noListAfterCompaction:
+            "After a compaction error, list the keys again and watch from the list's revision plus one."
+        case .futureRevision:
+            "If a response's revision is below the last one received, list again and start a new watch."
+        case .staleWatch:
+            "Send the metadata `hasleader: true` (in Go, clientv3.WithRequireLeader), and try another member on error."
+        case .deadConnection:
+            "Enable gRPC keepalive pings (in Go, DialKeepAliveTime and DialKeepAliveTimeout), or set read timeouts."
+        case .renewalStopped: "Retry a failed renewal at once on a new stream."
+        case .deadLeaseUsed, .leaseNotReplaced:
+            "When a renewal returns a TTL of 0, grant a new lease and write the keys again."
+        case .writeWithoutLock:
+            "Write in a transaction that compares the lock key's create revision (in Go, Mutex.IsOwner)."
+        case .writeRepeated:
+            "After an error with an unknown outcome, read the key before deciding to retry."
+        case .noNewLogin: "On Unauthenticated, log in again and repeat the request."
+        }
+    }
+}

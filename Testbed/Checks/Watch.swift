@@ -1,0 +1,54 @@
+// Watch.swift: one watch of a client, from its creation to its end.
+// Belongs here: what it has delivered. Never here: what follows from that (WatchChecker.swift).
+
+import Etcd
+import SimulationShared
+
+final class Watch {
+    enum End: Equatable {
+        case byClient
+        case compacted
+        /// The stream or the connection failed, for this reason.
+        case failed(String)
+    }
+
+    let call: Call
+    let id: Int64
+    let bounds: KeyBounds
+    let ignoresPuts: Bool
+    let created = Moment.now
+    /// The first revision that it delivers.
+    let start: Int64
+    /// The member's revision when it was created.
+    let headerRevision: Int64
+    /// It has delivered all events up to this revision.
+    var delivered: Int64
+    private(set) var end: (cause: End, time: Moment)?
+
+    init(_ request: WatchCreateRequest, id: Int64, revision: Int64, call: Call) {
+        (self.call, self.id, headerRevision) = (call, id, revision)
+        bounds = KeyBounds(key: request.key.isEmpty ? [0] : request.key, rangeEnd: request.rangeEnd)
+        ignoresPuts = request.filters.contains(WatchCreateRequest.filterNoPut)
+        start = request.startRevision > 0 ? request.startRevision : revision + 1
+        delivered = start - 1
+    }
+
+    /// Whether it ended although the client did not ask for that.
+    var isBroken: Bool { end.map { $0.cause != .byClient } ?? false }
+    var startsInFuture: Bool { start > headerRevision + 1 }
+
+    /// Only the first cause counts.
+    func finish(_ cause: End) { end = end ?? (cause, .now) }
+
+    /// Its life as a sentence.
+    var text: String {
+        let begin = "At \(created.text) it watched \(bounds.text) from revision \(start)"
+        let place = "\(begin) on \(call.connection.member.name)"
+        guard let end else { return "\(place)." }
+        switch end.cause {
+        case .byClient: return "\(place), and canceled that at \(end.time.text)."
+        case .compacted: return "\(place), and was told that this revision is compacted."
+        case .failed(let reason): return "\(place); at \(end.time.text) \(reason)."
+        }
+    }
+}

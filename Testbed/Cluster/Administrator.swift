@@ -1,0 +1,189 @@
+// Administrator.swift: the testbed's own requests, which go to the members without passing the proxy.
+// Belongs here: etcd's public API, retries and the login. Never here: when they are sent (Injector.swift).
+
+import Calls
+import Etcd
+import EtcdResponses
+import SimulationShared
+import Transport
+
+final class Administrator {
+    /// The account that the program gets if the scenario enables authentication.
+    static let user = "testbed"
+    static let password = "testbed"
+
+    private let members: [Member]
+    private var hasAuthentication = false
+    private var token = ""
+
+    init(_ members: [Member]) { self.members = members }
+
+    // MARK: members
+
+    func serves(_ member: Member) async -> Bool {
+        let request = RangeRequest.with { $0.key = "health" }
+        guard case .success = await send(.range, request, to: member) else { return false }
+        return true
+    }
+
+    /// Whether a member responds, and says that it has no leader.
+    func isLeaderless(_ member: Member) async -> Bool {
+        guard case .success(let bytes) = await send(.status, StatusOfMember(), to: member)
+        else { return false }
+        return StatusOfMember(valid: bytes)?.leader == 0
+    }
+
+    // MARK: keys and leases
+
+    /// Changes a key in a range, and returns the key and the revision.
+    ///
+    /// An existing key is written again with its own value and lease, so that the program's data stays valid. If the
+    /// range is empty, a key is created.
+    func touch(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
+        while true {
+            let list = RangeRequest.with {
+                ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
+                ($0.limit, $0.keysOnly) = (1, true)
+            }
+            let found: DecodedRange = try await call(.range, list)
+            let exists = !found.kvs.isEmpty
+            let named = Bytes(bounds.start.array + "testbed".utf8)
+            let key = found.kvs.first?.key ?? (bounds.contains(named) ? named : bounds.start)
+            let put = PutRequest.with {
+                ($0.key, $0.value) = (key, exists ? "" : "testbed")
+                ($0.ignoreValue, $0.ignoreLease) = (exists, exists)
+            }
+            let unchanged = Compare.with {
+                ($0.key, $0.target, $0.operand) = (key, .create, .createRevision(0))
+                $0.result = exists ? .greater : .equal
+            }
+            let txn = TxnRequest.with { ($0.compare, $0.success) = ([unchanged], [.put(put)]) }
+            let response: DecodedTxn = try await call(.txn, txn)
+            if response.succeeded { return (key, response.revision) }
+        }
+    }
+
+    func put(_ key: Bytes) async throws {
+        try await call(.put, PutRequest.with { ($0.key, $0.value) = (key, "testbed") })
+    }
+
+    /// Returns the revision.
+    @discardableResult
+    func delete(_ key: Bytes) async throws -> Int64 {
+        let request = DeleteRangeRequest.with { $0.key = key }
+        return try await (call(.deleteRange, request) as DecodedPlain).revision
+    }
+
+    func compact(to revision: Int64) async throws {
+        let request = CompactionRequest.with { ($0.revision, $0.physical) = (revision, true) }
+        try await call(.compact, request, tolerating: .outOfRange)
+        // A member that lags would still serve the old revisions.
+        for member in members where member.isAvailable { _ = await serves(member) }
+    }
+
+    /// Returns the revision at which the lease's keys are gone; nil if there is no such lease.
+    func revoke(_ lease: Int64) async throws -> Int64? {
+        let request = LeaseRevokeRequest.with { $0.id = lease }
+        return try await call(.leaseRevoke, request, tolerating: .notFound)
+    }
+
+    // MARK: authentication
+
+    func enableAuthentication() async throws {
+        let role = AuthNameRequest.with { $0.name = "root" }
+        try await call(.roleAdd, role, tolerating: .failedPrecondition)
+        for name in ["root", Self.user] {
+            let user = AuthUserAddRequest.with { ($0.name, $0.password) = (name, Self.password) }
+            try await call(.userAdd, user, tolerating: .failedPrecondition)
+            try await call(
+                .userGrantRole, AuthUserRoleRequest.with { ($0.user, $0.role) = (name, "root") })
+        }
+        hasAuthentication = true
+        try await call(.authEnable, AuthEnableRequest.empty)
+    }
+
+    /// Invalidates the program's tokens, by setting its password to the same text.
+    func invalidateTokens() async throws {
+        let request = AuthUserChangePasswordRequest.with {
+            ($0.name, $0.password) = (Self.user, Self.password)
+        }
+        try await call(.userChangePassword, request)
+    }
+
+    // MARK: sending
+
+    /// Returns the response's revision; nil if the request failed with the tolerated code.
+    @discardableResult
+    private func call(_ method: Method, _ request: some WireMessage, tolerating: GRPCCode? = nil)
+        async throws -> Int64?
+    {
+        do {
+            let response: DecodedPlain = try await call(method, request)
+            return response.revision
+        } catch ClientError.refused(let status) where status.code == tolerating {
+            return nil
+        }
+    }
+
+    /// Tries the available members in turn, until one gives a response that is final.
+    private func call<Response: DecodedResponse>(_ method: Method, _ request: some WireMessage)
+        async throws -> Response
+    {
+        let transient: [GRPCCode] = [.unavailable, .deadlineExceeded, .unknown, .cancelled]
+        let began = Moment.now
+        while true {
+            for member in members where member.isAvailable {
+                switch await send(method, request, to: member) {
+                case .success(let bytes): return try Response(decoding: bytes)
+                case .failure(.refused(let status)) where !transient.contains(status.code):
+                    throw ClientError.refused(status)
+                case .failure(let error) where began.age > .seconds(60):
+                    throw TestbedError("the cluster does not execute \(method.path): \(error)")
+                case .failure: continue
+                }
+            }
+            try await sleep(microseconds: .milliseconds(20))
+        }
+    }
+
+    /// Sends a request, and once more after a login if the member asks for one.
+    private func send(_ method: Method, _ request: some WireMessage, to member: Member) async
+        -> Result<[UInt8], ClientError>
+    {
+        let port = member.innerClientPort.number
+        let result = await Self.exchange(method, request.encoded(), port: port, token: token)
+        guard hasAuthentication, case .failure(.refused(let status)) = result,
+            [.unauthenticated, .invalidArgument].contains(status.code)
+        else { return result }
+        let login = AuthenticateRequest.with { ($0.name, $0.password) = ("root", Self.password) }
+        let response = await Self.exchange(.authenticate, login.encoded(), port: port, token: "")
+        guard case .success(let bytes) = response else { return response }
+        token = DecodedLogin(valid: bytes)?.token ?? ""
+        return await Self.exchange(method, request.encoded(), port: port, token: token)
+    }
+
+    private static func exchange(_ method: Method, _ message: [UInt8], port: Int, token: String)
+        async -> Result<[UInt8], ClientError>
+    {
+        await onThread {
+            do throws(ClientError) {
+                let client = try GRPCClient(to: ClientTarget(host: "127.0.0.1", port: port))
+                try client.begin(method.path, message, token: token, timeoutMilliseconds: 1000)
+                return .success(try client.next() ?? [])
+            } catch {
+                return .failure(error)
+            }
+        }
+    }
+}
+
+/// Of a StatusResponse, the leader's ID.
+private nonisolated struct StatusOfMember: FieldMessage {
+    var leader: UInt64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(4, &leader)
+    }
+}

@@ -1,0 +1,96 @@
+// ControlAPI.swift: the HTTP API through which a test asks for faults and reads the findings.
+// Belongs here: its routes. Never here: the syntax of a fault (Scenario.swift).
+//
+//   POST /faults     the body is a fault, such as `kill last 2s`
+//   GET /faults/ID   responds when that fault is over and the clients are judged
+//   GET /report      the report so far
+//   POST /forget     a test has ended, so its watches, leases and locks are no longer checked
+
+import Etcd
+import SimulationShared
+
+final class ControlAPI {
+    private typealias Response = (status: String, json: String)
+
+    private static let bodyBytesMax = 4096
+
+    private let port: Port
+    private let injector: Injector
+    private let hasAuthentication: Bool
+    private let report: () -> Report
+
+    var url: String { port.url }
+
+    init(_ injector: Injector, hasAuthentication: Bool, report: @escaping () -> Report) async throws
+    {
+        (self.injector, self.hasAuthentication, self.report) = (injector, hasAuthentication, report)
+        port = try Port()
+        try await port.listen { await self.serve($0) }
+    }
+
+    /// Serves one request.
+    private func serve(_ socket: Socket) async {
+        defer { socket.close() }
+        var (reader, words, body) = (HTTP1Reader(), [String](), [UInt8]())
+        while !reader.isUnreadable, let bytes = await socket.read() {
+            for part in reader.read(bytes) {
+                switch part {
+                case .head(let first, _): words = first
+                case .body(let bytes): if body.count <= Self.bodyBytesMax { body += bytes }
+                case .end:
+                    let (status, json) = await respond(to: words[0], words[1], body)
+                    let head = [
+                        "HTTP/1.1 \(status)", "Content-Type: application/json", "Connection: close",
+                        "Content-Length: \(json.utf8.count + 1)", "", json + "\n",
+                    ]
+                    return await socket.write(Array(head.joined(separator: "\r\n").utf8))
+                }
+            }
+        }
+    }
+
+    private func respond(to method: String, _ path: String, _ body: [UInt8]) async -> Response {
+        let parts = path.split(separator: "/")
+        do {
+            switch (method, parts.first, parts.count) {
+            case ("POST", "faults", 1): return ("200 OK", try await add(body))
+            case ("GET", "faults", 2):
+                guard let id = Int(parts[1]), id > 0, id <= injector.faults.count else { break }
+                let fault = injector.faults[id - 1]
+                try await wait { fault.state == .finished }
+                return ("200 OK", report().json(of: fault))
+            case ("GET", "report", 1): return ("200 OK", report().json)
+            case ("POST", "forget", 1):
+                for client in injector.proxy.clients { client.giveUpChecks() }
+                return ("200 OK", "{}")
+            default: break
+            }
+        } catch {
+            return ("400 Bad Request", "{\"error\":\(JSONText.quoted("\(error)"))}")
+        }
+        let routes = "use POST /faults, GET /faults/ID, GET /report or POST /forget"
+        return ("404 Not Found", "{\"error\":\"\(routes)\"}")
+    }
+
+    private func add(_ body: [UInt8]) async throws -> String {
+        let text = String(decoding: body, as: UTF8.self)
+        let lines = ScenarioLine.all(of: text, file: "body").filter { !$0.words.isEmpty }
+        guard lines.count == 1, body.count <= Self.bodyBytesMax else {
+            throw TestbedError("the body must be one fault, such as `kill last 2s`")
+        }
+        let words = lines[0].words.drop { $0 == "fault" }
+        let rule = try FaultRule(words, in: lines[0])
+        guard rule.kind != .token || hasAuthentication else {
+            throw TestbedError("the fault `token` needs a scenario with the line `auth on`")
+        }
+        let fault = injector.add(rule)
+        // The test's next step should meet the fault, unless the fault waits for that step.
+        if fault.count == 0, fault.wait == 0 {
+            try await wait {
+                fault.state == .finished || fault.proof != nil
+                    || fault.state == .active && (injector.interception != nil || fault.isInEffect)
+            }
+        }
+        return report().json(of: fault)
+    }
+}

@@ -1,0 +1,150 @@
+// Run.swift: one run, from starting the cluster to removing its last file.
+// Belongs here: the order of the steps, and the program. Never here: faults (Injector.swift).
+
+import CTestbed
+import Glibc
+import Lab
+import Machine
+import SimulationShared
+import Synchronization
+
+/// The signal that asked the testbed to stop; 0 if none did.
+private nonisolated let receivedSignal = Atomic<Int32>(0)
+
+private nonisolated func noteSignal(_ number: Int32) {
+    receivedSignal.store(number, ordering: .relaxed)
+}
+
+final class Run {
+    /// How long the program has to exit after SIGTERM.
+    private static let exitTime = UInt64.seconds(5)
+
+    private let options: Options
+    private let scenario: Scenario
+    private let journal: Journal
+    private let proxy: Proxy
+
+    init(_ options: Options) throws {
+        (self.options, scenario) = (options, try options.loadScenario())
+        journal = Journal(grace: scenario.grace)
+        proxy = Proxy(journal)
+    }
+
+    /// Returns the exit status.
+    func execute() async throws -> Int32 {
+        _ = Moment.now
+        signal(SIGPIPE, SIG_IGN)
+        for number in [SIGINT, SIGTERM, SIGHUP] { signal(number, noteSignal) }
+        testbed_adopt_orphans()
+        try prepareOutput()
+        let workspace = try await Workspace()
+        let result = await Task { try await test(in: workspace) }.result
+        try await killDescendants(except: [workspace.cleaner.pid], with: SIGKILL)
+        if let directory = options.outputDirectory {
+            for name in ["n1.log", "n2.log", "n3.log"] {
+                guard let log = System.contents("\(workspace.path)/\(name)") else { continue }
+                try System.write(log, toFile: "\(directory)/\(name)")
+            }
+        }
+        try await workspace.remove()
+        let report = try result.get()
+        System.complain(report.summary)
+        if let directory = options.outputDirectory { try report.write(to: directory) }
+        let signal = receivedSignal.load(ordering: .relaxed)
+        return signal == 0 ? report.verdict.rawValue : 128 + signal
+    }
+
+    /// Fails before the run if the reports could not be written after it.
+    private func prepareOutput() throws {
+        guard let directory = options.outputDirectory else { return }
+        for end in directory.indices where directory[end] == "/" {
+            mkdir(String(directory[..<end]), 0o777)
+        }
+        guard mkdir(directory, 0o777) == 0 || errno == EEXIST, access("\(directory)/.", W_OK) == 0
+        else { throw TestbedError("cannot write to \(directory)", code: errno) }
+    }
+
+    private func test(in workspace: Workspace) async throws -> Report {
+        guard mkdir("\(workspace.path)/data", 0o700) == 0 else {
+            throw TestbedError("cannot write to \(workspace.path)", code: errno)
+        }
+        let cluster = try Cluster(
+            server: options.server, firstPort: options.firstPort, in: workspace)
+        try await cluster.bootstrap()
+        if scenario.hasAuthentication { try await cluster.admin.enableAuthentication() }
+        let injector = Injector(scenario, seed: options.seed, cluster, proxy, journal)
+        for member in cluster.members { try await proxy.listen(for: member) }
+        let api = try await ControlAPI(injector, hasAuthentication: scenario.hasAuthentication) {
+            self.report(injector, programStatus: nil)
+        }
+        var variables = environment(cluster, api)
+        variables[Workspace.marker] = workspace.path
+        injector.isWarmingUp = options.warmup > 0
+        let began = Moment.now
+        let program = try await ChildProcess(options.program, environment: variables)
+        journal.note("the program starts")
+        try await wait {
+            try cluster.check()
+            if let failure = injector.failure { throw failure }
+            if injector.isWarmingUp, began.age > options.warmup { injector.isWarmingUp = false }
+            proxy.evaluate()
+            return program.status != nil || receivedSignal.load(ordering: .relaxed) != 0
+                || options.stopsProgram && isDone(injector)
+        }
+        await injector.stop()
+        for client in proxy.clients { client.giveUpChecks() }
+        journal.close()
+        let report = report(injector, programStatus: program.status)
+        // The program may need the cluster to shut down.
+        try await cluster.heal()
+        let own = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
+        try await killDescendants(except: own, with: SIGTERM)
+        return report
+    }
+
+    private func report(_ injector: Injector, programStatus: Int32?) -> Report {
+        Report(
+            options: options, journal: journal, faults: injector.faults,
+            programStatus: programStatus)
+    }
+
+    /// Whether all faults are over.
+    ///
+    /// Those that still wait for their triggers get the grace period, and at least 10 s.
+    private func isDone(_ injector: Injector) -> Bool {
+        guard injector.active == nil, !injector.isWarmingUp else { return false }
+        let areFinished = injector.faults.allSatisfy { $0.state == .finished }
+        return areFinished && !injector.faults.isEmpty
+            || injector.idleSince.age > max(journal.grace, .seconds(10))
+    }
+
+    private func environment(_ cluster: Cluster, _ api: ControlAPI) -> [String: String] {
+        // Endpoints and credentials of another cluster must not reach the program.
+        var variables = ProcessArguments.environment.filter {
+            !$0.key.hasPrefix("ETCDCTL_") && !["ETCD_USERNAME", "ETCD_PASSWORD"].contains($0.key)
+        }
+        let endpoints = cluster.members.map { $0.clientPort.url }.joined(separator: ",")
+        variables["ETCD_ENDPOINTS"] = endpoints
+        variables["ETCD_HOST"] = "127.0.0.1"
+        variables["ETCD_PORT"] = "\(cluster.members[0].clientPort.number)"
+        variables["ETCDCTL_ENDPOINTS"] = endpoints
+        variables["ETCDCTL_API"] = "3"
+        variables["MARTLET_TESTBED_URL"] = api.url
+        if scenario.hasAuthentication {
+            variables["ETCD_USERNAME"] = Administrator.user
+            variables["ETCD_PASSWORD"] = Administrator.password
+            variables["ETCDCTL_USER"] = "\(Administrator.user):\(Administrator.password)"
+        }
+        return variables
+    }
+
+    /// Signals the processes below this one, including daemons, and waits until they have exited.
+    private func killDescendants(except spared: [pid_t], with signal: Int32) async throws {
+        var signaled = Set(spared)
+        try await wait(atMost: Self.exitTime) {
+            let running = ProcessTable.descendants.filter { !spared.contains($0) }
+            for pid in running where signaled.insert(pid).inserted { kill(pid, signal) }
+            return running.isEmpty
+        }
+    }
+}

@@ -1,0 +1,53 @@
+// Event.swift: the things that clients do, which trigger faults.
+// Belongs here: recognizing them. Never here: counting them (Injector.swift).
+
+import Etcd
+import EtcdResponses
+
+enum Event: String, CaseIterable {
+    /// Any request is sent.
+    case request
+    /// A put, a delete or a transaction with one of them is sent.
+    case write
+    /// A watch is created.
+    case watch
+    /// A watch delivers events.
+    case event
+    /// A lease is granted.
+    case lease
+    /// A lease is renewed.
+    case keepalive
+    /// A lock or an election is asked for.
+    case campaign
+    /// Its key is created, or the lock service grants it.
+    case lock
+    /// A login succeeds.
+    case login
+
+    static func all(in observation: Observation) -> [Event] {
+        switch observation {
+        case .ended: []
+        case .request(let call, _):
+            [.request] + (call.txn?.writes == true ? [.write] : [])
+                + (call.lock == nil ? [] : [.campaign])
+        case .response(let call, let message): of(response: message, to: call).map { [$0] } ?? []
+        }
+    }
+
+    private static func of(response: [UInt8], to call: Call) -> Event? {
+        switch call.method {
+        case .watch:
+            guard let response = DecodedWatch(valid: response), !response.canceled else {
+                return nil
+            }
+            return response.created ? .watch : response.events.isEmpty ? nil : .event
+        case .leaseGrant: return .lease
+        case .leaseKeepAlive: return DecodedLease(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
+        case .lock, .campaign: return .lock
+        case .txn:
+            return call.lock != nil && DecodedTxn(valid: response)?.succeeded == true ? .lock : nil
+        case .authenticate: return .login
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,89 @@
+// Fault.swift: one fault of a run, with the numbers that the seed chose and the proof that it hit.
+// Belongs here: kinds and state. Never here: what they do (Injector+Network.swift and its siblings).
+
+import Raft
+import SimulationShared
+
+enum FaultKind: String, CaseIterable {
+    case reset, blackhole, stall, drop
+    case kill, freeze, partition, quorum
+    case compact, restore, expire, rival, token
+
+    /// The event that triggers it, unless a rule names another.
+    var usualEvent: Event {
+        switch self {
+        case .reset, .blackhole, .kill, .freeze, .quorum: .request
+        case .stall, .partition, .compact, .restore: .watch
+        case .drop: .write
+        case .expire: .lease
+        case .rival: .campaign
+        case .token: .login
+        }
+    }
+
+    var takesTime: Bool {
+        [.blackhole, .stall, .kill, .freeze, .partition, .quorum, .rival].contains(self)
+    }
+}
+
+final class Fault {
+    enum State { case waiting, triggered, active, finished }
+
+    let kind: FaultKind
+    let event: Event
+    /// Which occurrence of the event triggers it; 0 if it needs none.
+    let count: UInt64
+    let wait: UInt64
+    /// Nil leaves the duration to the kind.
+    let last: UInt64?
+    /// Whether the run fails if it does not hit.
+    let isRequired: Bool
+    var state = State.waiting
+    var eventsSeen: UInt64 = 0
+    /// The call that triggered it.
+    var call: Call?
+    var began = Moment.never
+    /// Whether it is in place, although no client has met it yet.
+    var isInEffect = false
+    /// What shows that it affected a client; nil if nothing does.
+    var proof: String?
+    /// Why it did not hit, if it ran to its end.
+    var failure: String?
+
+    /// - Parameter isImmediate: whether a rule without `after` needs no event.
+    init(
+        _ rule: FaultRule, using random: inout SeededGenerator, isRequired: Bool,
+        isImmediate: Bool = false
+    ) {
+        func draw(_ range: ClosedRange<UInt64>, step: UInt64) -> UInt64 {
+            let steps = (range.upperBound - range.lowerBound) / step + 1
+            return range.lowerBound + random.next(below: steps) * step
+        }
+        (kind, self.isRequired) = (rule.kind, isRequired)
+        event = rule.trigger?.event ?? rule.kind.usualEvent
+        count = rule.trigger.map { draw($0.count, step: 1) } ?? (isImmediate ? 0 : 1)
+        wait = draw(rule.wait, step: 1000)
+        last = rule.last.map { draw($0, step: 1000) }
+        if count == 0 { state = .triggered }
+    }
+
+    /// The fault as a rule without ranges.
+    var text: String {
+        kind.rawValue + (count == 0 ? "" : " after \(event.rawValue) \(count)")
+            + (wait == 0 ? "" : " wait \(wait / 1000)ms")
+            + (last.map { " last \($0 / 1000)ms" } ?? "")
+    }
+
+    /// The proof, or the reason why there is none.
+    var outcome: String {
+        if let text = proof ?? failure { return text }
+        return state == .waiting
+            ? "the event `\(event.rawValue)` occurred \(eventsSeen) of \(count) times"
+            : "the run ended before it could affect a client"
+    }
+}
+
+/// Ends a fault that has nothing to act on.
+struct Miss: Error {
+    let reason: String
+}

@@ -1,0 +1,128 @@
+// Injector+Network.swift: the faults of connections: reset, blackhole, stall and drop.
+// Belongs here: their steps and proofs. Never here: holding bytes (Connection.swift).
+
+import Etcd
+import SimulationShared
+
+extension Injector {
+    func reset(_ fault: Fault) async throws {
+        let connection = try await connection(for: fault)
+        begin(fault, lanes: [connection.client.lane])
+        fault.proof =
+            "reset \(connection.name) with \(counted(connection.calls.count, "open call"))"
+        try await disconnect(connection)
+    }
+
+    /// Resets a connection, and changes its watched keys before the client can reconnect.
+    func disconnect(_ connection: Connection) async throws {
+        let watches = liveWatches.filter { $0.call.connection === connection }
+        try await proxy.pausing {
+            connection.reset()
+            interruptLeases(on: [connection], wasAvailable: true)
+            try await changeKeys(of: watches)
+        }
+    }
+
+    func blackhole(_ fault: Fault) async throws {
+        let connection = try await connection(for: fault)
+        begin(fault, lanes: [connection.client.lane])
+        (connection.hold, fault.isInEffect) = (.everything, true)
+        // Its bytes are lost, so it cannot continue.
+        defer { connection.reset() }
+        interruptLeases(on: [connection])
+        try await changeKeys(of: liveWatches.filter { $0.call.connection === connection })
+        try await awaitDetection(of: fault, on: [connection]) {
+            let bytes = connection.withheld.reduce(connection.discardedBytes) {
+                $0 + $1.bytes.count
+            }
+            if bytes > 0 {
+                fault.proof = "discarded \(counted(bytes, "byte")) of \(connection.name)"
+            }
+        }
+        guard fault.proof != nil else { throw Miss(reason: "\(connection.name) was idle") }
+    }
+
+    /// Waits for the fault's duration.
+    ///
+    /// Without one, it waits until the clients leave the connections, and reports
+    /// those that do not.
+    func awaitDetection(of fault: Fault, on connections: [Connection], proving: () -> Void)
+        async throws
+    {
+        // Go's gRPC pings every 10 s at most, and by default waits 20 s for the response.
+        let limit = fault.last ?? 3 * journal.grace
+        try await wait(atMost: limit) {
+            proving()
+            return fault.last == nil && connections.allSatisfy { !$0.isOpen }
+        }
+        for connection in connections where connection.isOpen && fault.last == nil {
+            let client = connection.client
+            var evidence = ["From \(fault.began.text), nothing arrived on \(connection.name)."]
+            let unanswered = connection.calls.values.first {
+                $0.method != .watch && $0.waitingSince?.age ?? 0 > limit / 2
+            }
+            if let stuck = client.watches.stuckWatch(on: connection) {
+                evidence += stuck.evidence
+            } else if let unanswered, let since = unanswered.waitingSince {
+                evidence.append("Its \(unanswered.name) of \(since.text) had no response.")
+            } else if connection.lastRequest.age < limit / 3 {
+                evidence.append("At \(connection.lastRequest.text) it still sent requests there.")
+            } else {
+                continue
+            }
+            evidence.append("It had not closed the connection after \(durationText(limit)).")
+            client.reporter.report(.deadConnection, evidence)
+        }
+    }
+
+    func stall(_ fault: Fault) async throws {
+        let call = try await watch(for: fault).call
+        let connection = call.connection
+        begin(fault, lanes: [connection.client.lane])
+        connection.hold = .stream(call)
+        try await changeKeys(of: liveWatches.filter { $0.call === call })
+        try await wait(atMost: fault.last ?? .seconds(3)) {
+            let count = connection.withheld.reduce(0) { $0 + $1.observations.count }
+            if count > 0 {
+                fault.proof = "delayed \(counted(count, "watch response")) on \(connection.name)"
+            }
+            return false
+        }
+        await connection.release()
+        guard fault.proof != nil else { throw Miss(reason: "the watch ended before an event came") }
+    }
+
+    /// Withholds the response to the next write.
+    func armDrop(_ fault: Fault) {
+        fault.call = nil
+        interception = { call in
+            guard call.txn?.writes == true else { return false }
+            (fault.call, call.connection.hold) = (call, .fromResponse(call))
+            return true
+        }
+    }
+
+    func drop(_ fault: Fault) async throws {
+        while true {
+            let call = try await find("write that succeeded") { fault.call }
+            let connection = call.connection
+            var result: Observation?
+            try await wait {
+                result = connection.withheld.flatMap { $0.observations }.first { $0.call === call }
+                return result != nil || connection.calls[ObjectIdentifier(call)] == nil
+            }
+            guard case .response(_, let message) = result,
+                let execution = Execution(call, response: message), execution.wrote
+            else {
+                armDrop(fault)
+                await connection.release()
+                continue
+            }
+            begin(fault, lanes: [connection.client.lane])
+            fault.proof =
+                "dropped the response to a \(call.name) that was committed at revision \(execution.revision)"
+            connection.client.retries.dropped(execution, of: call)
+            return connection.reset()
+        }
+    }
+}

@@ -1,0 +1,81 @@
+// Scenario.swift: which faults a run injects, and when.
+// Belongs here: the keywords of scenario files. Never here: their syntax (ScenarioLine.swift).
+//
+//   fault KIND [after EVENT [COUNT]] [wait TIME] [last TIME]     numbers can be ranges, as in 2..4 or 100ms..2s
+//   faults any                                                   one fault that hits is enough
+//   grace 15s
+//   auth on
+
+import SimulationShared
+
+struct Scenario {
+    var rules: [FaultRule] = []
+    /// How long a client may take to recover once the cluster is healthy.
+    var grace = UInt64.seconds(15)
+    var hasAuthentication = false
+    /// Whether the seed orders the faults, and the run passes although some of them do not hit.
+    var acceptsAnyFault = false
+
+    init(_ text: String, file: String) throws(ScenarioError) {
+        for line in ScenarioLine.all(of: text, file: file) {
+            let rest = line.words.dropFirst()
+            func expect(_ word: String) throws(ScenarioError) -> Bool {
+                guard try line.only(rest) == word else {
+                    throw line.error("`\(line.words[0])` takes the word `\(word)`")
+                }
+                return true
+            }
+            switch line.words.first {
+            case nil: break
+            case "fault": rules.append(try FaultRule(rest, in: line))
+            case "faults": acceptsAnyFault = try expect("any")
+            case "auth": hasAuthentication = try expect("on")
+            case "grace": grace = try line.number(try line.only(rest), .time)
+            case let word?:
+                throw line.error("unknown keyword `\(word)`: use fault, faults, grace or auth")
+            }
+            if rules.last?.kind == .token { hasAuthentication = true }
+        }
+    }
+}
+
+/// One `fault` line.
+struct FaultRule {
+    let kind: FaultKind
+    /// The event that triggers it, and which occurrence; nil for the kind's usual event.
+    var trigger: (event: Event, count: ClosedRange<UInt64>)?
+    var wait: ClosedRange<UInt64> = 0...0
+    var last: ClosedRange<UInt64>?
+
+    /// Reads the words after `fault`.
+    init(_ words: ArraySlice<Substring>, in line: ScenarioLine) throws(ScenarioError) {
+        var rest = words
+        kind = try Self.choice(rest.popFirst(), "fault", line)
+        while let key = rest.popFirst() {
+            guard let value = rest.popFirst() else { throw line.error("`\(key)` needs a value") }
+            switch key {
+            case "after":
+                let event: Event = try Self.choice(value, "event", line)
+                let count = rest.first?.first?.isNumber == true ? rest.removeFirst() : "1"
+                trigger = (event, try line.range(count, .count))
+                guard trigger?.count.lowerBound != 0 else {
+                    throw line.error("events are counted from 1")
+                }
+            case "wait": wait = try line.range(value, .time)
+            case "last" where kind.takesTime: last = try line.range(value, .time)
+            case "last": throw line.error("fault \(kind.rawValue) is instantaneous: remove `last`")
+            default: throw line.error("unknown keyword `\(key)`: use after, wait or last")
+            }
+        }
+    }
+
+    private static func choice<Choice: CaseIterable & RawRepresentable<String>>(
+        _ word: Substring?, _ what: String, _ line: ScenarioLine
+    ) throws(ScenarioError) -> Choice {
+        guard let choice = Choice(rawValue: String(word ?? "")) else {
+            let names = Choice.allCases.map { $0.rawValue }.joined(separator: ", ")
+            throw line.error("unknown \(what) `\(word ?? "")`: use \(names)")
+        }
+        return choice
+    }
+}

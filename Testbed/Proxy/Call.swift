@@ -1,0 +1,71 @@
+// Call.swift: a client's call as the proxy sees it, the same for gRPC and for the JSON gateway.
+// Belongs here: the record and its steps. Never here: framing (GRPCObserver.swift, GatewayObserver.swift).
+
+import Calls
+import Etcd
+import SimulationShared
+
+final class Call {
+    /// How a call ended.
+    enum Ending: Equatable {
+        /// The server finished it.
+        case status(RPCStatus)
+        /// The client canceled it, or closed the connection.
+        case canceled
+        /// The connection or the stream broke.
+        case broken
+    }
+
+    let method: Method
+    let connection: Connection
+    /// Whether the call must fail if its member has no leader.
+    let requiresLeader: Bool
+    let began = Moment.now
+    /// The latest request message.
+    var request: [UInt8] = [] {
+        didSet { txn = TxnRequest(method, request) }
+    }
+    /// The request as a transaction, if it reads or writes keys.
+    private(set) var txn: TxnRequest?
+    /// When the oldest request without a response was sent.
+    var waitingSince: Moment?
+
+    init(_ method: Method, on connection: Connection, requiresLeader: Bool) {
+        (self.method, self.connection, self.requiresLeader) = (method, connection, requiresLeader)
+    }
+}
+
+/// One step of a call.
+///
+/// Messages are in protobuf.
+enum Observation {
+    case request(Call, [UInt8])
+    case response(Call, [UInt8])
+    case ended(Call, Call.Ending)
+
+    var call: Call {
+        switch self {
+        case .request(let call, _), .response(let call, _), .ended(let call, _): call
+        }
+    }
+}
+
+/// Bytes from a member, with what the client learns from them.
+struct Segment {
+    let bytes: [UInt8]
+    var call: Call?
+    var observations: [Observation] = []
+    /// Whether later segments of other calls may be delivered first.
+    var canBeOvertaken = false
+}
+
+/// Follows the calls in a connection's bytes.
+///
+/// What it cannot read, it passes on unobserved.
+protocol Observer: AnyObject {
+    func readFromClient(_ bytes: [UInt8], on connection: Connection) -> [Observation]
+    func readFromMember(_ bytes: [UInt8]) -> [Segment]
+}
+
+/// Larger messages are not observed.
+let observedBytesMax = 256 << 20

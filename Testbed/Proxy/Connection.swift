@@ -1,0 +1,143 @@
+// Connection.swift: one client connection on its way through the proxy.
+// Belongs here: forwarding, withholding and resetting. Never here: when that happens (Injector.swift).
+// Invariant: no byte is changed or made up, so a client sees only what a server and a network can do.
+
+import SimulationShared
+
+final class Connection {
+    /// What is kept from the client.
+    enum Hold {
+        case nothing
+        /// The messages of one call.
+        case stream(Call)
+        /// Everything from the first byte of a call's response.
+        case fromResponse(Call)
+        /// Everything, in both directions.
+        case everything
+    }
+
+    let number: Int
+    let client: Client
+    let member: Member
+    private(set) var isOpen = true
+    /// The calls that have not ended.
+    private(set) var calls: [ObjectIdentifier: Call] = [:]
+    private(set) var lastRequest = Moment.beginning
+    private(set) var withheld: [Segment] = []
+    /// Bytes of the client that a black hole has discarded.
+    private(set) var discardedBytes = 0
+    var hold = Hold.nothing
+
+    private let outer: Socket
+    private let inner: Socket
+    private unowned let proxy: Proxy
+    private var observer: (any Observer)?
+    private var memberHasClosed = false
+
+    var name: String { "connection \(number) to \(member.name)" }
+
+    init(_ number: Int, of client: Client, to member: Member, _ ends: (Socket, Socket), in: Proxy) {
+        (self.number, self.client, self.member, proxy) = (number, client, member, `in`)
+        (outer, inner) = ends
+    }
+
+    /// Forwards until either side closes.
+    ///
+    /// The client's first bytes have been read already.
+    func run(_ observer: any Observer, first: [UInt8]) async {
+        self.observer = observer
+        Task { await forwardResponses() }
+        var next: [UInt8]? = first
+        while let bytes = next {
+            await proxy.waitWhilePaused()
+            for observation in self.observer?.readFromClient(bytes, on: self) ?? [] where isOpen {
+                report(observation)
+                if case .request(let call, _) = observation { await proxy.intercept(call) }
+            }
+            if case .everything = hold {
+                discardedBytes += bytes.count
+            } else {
+                await inner.write(bytes)
+            }
+            next = await outer.read()
+        }
+        close(.canceled)
+    }
+
+    private func forwardResponses() async {
+        while let bytes = await inner.read(), let observer {
+            var output: [UInt8] = []
+            for segment in observer.readFromMember(bytes) { route(segment, to: &output) }
+            await outer.write(output)
+        }
+        memberHasClosed = true
+        if case .everything = hold { return }
+        if withheld.isEmpty { close(.broken) }
+    }
+
+    private func route(_ segment: Segment, to output: inout [UInt8]) {
+        switch hold {
+        case .everything: return withheld.append(segment)
+        case .fromResponse(let call) where segment.call === call || !withheld.isEmpty:
+            return withheld.append(segment)
+        case .stream(let call) where segment.call === call:
+            if segment.canBeOvertaken { return withheld.append(segment) }
+            // The stream ends, and its end cannot wait.
+            deliverWithheld(to: &output)
+        default: break
+        }
+        deliver(segment, to: &output)
+    }
+
+    private func deliver(_ segment: Segment, to output: inout [UInt8]) {
+        output += segment.bytes
+        for observation in segment.observations { report(observation) }
+    }
+
+    private func deliverWithheld(to output: inout [UInt8]) {
+        for segment in withheld { deliver(segment, to: &output) }
+        withheld = []
+    }
+
+    private func report(_ observation: Observation) {
+        let (call, key) = (observation.call, ObjectIdentifier(observation.call))
+        switch observation {
+        case .request(_, let message):
+            (call.request, calls[key], lastRequest) = (message, call, .now)
+            call.waitingSince = call.waitingSince ?? .now
+        case .response:
+            guard calls[key] != nil else { return }
+            call.waitingSince = nil
+        case .ended: guard calls.removeValue(forKey: key) != nil else { return }
+        }
+        proxy.report(observation)
+    }
+
+    /// Delivers what was withheld, and withholds nothing more.
+    func release() async {
+        var output: [UInt8] = []
+        hold = .nothing
+        deliverWithheld(to: &output)
+        await outer.write(output)
+        if memberHasClosed { close(.broken) }
+    }
+
+    /// Breaks the connection, as a failed host or a firewall would.
+    ///
+    /// What was withheld is lost.
+    func reset() {
+        outer.reset()
+        close(.broken)
+    }
+
+    private func close(_ ending: Call.Ending) {
+        guard isOpen else { return }
+        for call in calls.values.sorted(by: { $0.began < $1.began }) {
+            report(.ended(call, ending))
+        }
+        (isOpen, observer, withheld, hold) = (false, nil, [], .nothing)
+        outer.close()
+        inner.close()
+        proxy.closed(self, byClient: ending == .canceled)
+    }
+}

@@ -1,0 +1,103 @@
+// Proxy.swift: stands between the program and the members, and tells the checks what passes.
+// Belongs here: accepting connections, and finding their clients. Never here: forwarding (Connection.swift).
+
+import Glibc
+import SimulationShared
+
+final class Proxy {
+    /// The open connections, the oldest first.
+    private(set) var connections: [Connection] = []
+    /// The processes that have connected and still run.
+    private(set) var clients: [Client] = []
+    /// Told of each observation after the checks.
+    var onObservation: (Observation) -> Void = { _ in }
+    /// Awaited before a request is forwarded.
+    var intercept: (Call) async -> Void = { _ in }
+
+    private let journal: Journal
+    private var connectionCount = 0
+    private var isPaused = false
+    private var waiting: [CheckedContinuation<Void, Never>] = []
+
+    init(_ journal: Journal) { self.journal = journal }
+
+    func listen(for member: Member) async throws {
+        try await member.clientPort.listen { await self.serve($0, for: member) }
+    }
+
+    /// Resets a member's connections and refuses new ones, as its port does when it is killed.
+    func refuse(for member: Member) {
+        member.clientPort.refuse()
+        for connection in connections where connection.member === member { connection.reset() }
+    }
+
+    /// Delays all requests and new connections while `body` runs.
+    func pausing(_ body: () async throws -> Void) async rethrows {
+        isPaused = true
+        defer {
+            isPaused = false
+            for continuation in waiting { continuation.resume() }
+            waiting = []
+        }
+        try await body()
+    }
+
+    func waitWhilePaused() async {
+        if isPaused { await withCheckedContinuation { waiting.append($0) } }
+    }
+
+    private func serve(_ socket: Socket, for member: Member) async {
+        let client = client(of: socket)
+        var first: [UInt8] = []
+        while first.count < 2 {
+            guard let bytes = await socket.read() else { return }
+            first += bytes
+        }
+        let handshakeRecord: UInt8 = 0x16
+        if first[0] == handshakeRecord {
+            journal.remark("\(client.name) tried TLS, but the testbed serves only http://.")
+        }
+        await waitWhilePaused()
+        guard let inner = await Socket.connect(to: member.innerClientPort.number) else {
+            return socket.reset()
+        }
+        connectionCount += 1
+        let connection = Connection(
+            connectionCount, of: client, to: member, (socket, inner), in: self)
+        connections.append(connection)
+        journal.note("opens \(connection.name)", on: client.lane)
+        let observer: any Observer =
+            first.starts(with: "PR".utf8) ? GRPCObserver() : GatewayObserver()
+        await connection.run(observer, first: first)
+    }
+
+    /// All connections whose process cannot be found count as one client, with the ID 0.
+    private func client(of socket: Socket) -> Client {
+        let pid =
+            ProcessTable.owner(of: socket, among: clients.map { $0.pid })
+            ?? ProcessTable.owner(of: socket, among: ProcessTable.all) ?? 0
+        if let known = clients.first(where: { $0.pid == pid }) { return known }
+        let client = Client(pid: pid, journal)
+        clients.append(client)
+        return client
+    }
+
+    func report(_ observation: Observation) {
+        journal.record(observation)
+        observation.call.connection.client.observe(observation)
+        onObservation(observation)
+    }
+
+    func closed(_ connection: Connection, byClient: Bool) {
+        connections.removeAll { $0 === connection }
+        journal.note(
+            "\(byClient ? "closes" : "loses") \(connection.name)", on: connection.client.lane)
+    }
+
+    /// Runs the checks that depend on time, and forgets clients that have exited.
+    func evaluate() {
+        for client in clients where !client.isAlive { client.giveUpChecks() }
+        clients.removeAll { !$0.isAlive }
+        for client in clients { client.evaluate() }
+    }
+}

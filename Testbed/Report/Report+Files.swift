@@ -1,0 +1,106 @@
+// Report+Files.swift: a report as JSON, as JUnit XML and as a timeline.
+// Belongs here: these formats. Never here: the verdict (Report.swift).
+
+import Etcd
+import Lab
+import SimulationShared
+
+extension Report {
+    func write(to directory: String) throws {
+        try System.write(json + "\n", toFile: "\(directory)/report.json")
+        try System.write(junit, toFile: "\(directory)/junit.xml")
+        try System.write(timeline.html, toFile: "\(directory)/timeline.html")
+    }
+
+    // MARK: JSON
+
+    private static func object(_ members: KeyValuePairs<String, String>) -> String {
+        "{\(members.map { "\"\($0)\":\($1)" }.joined(separator: ","))}"
+    }
+
+    private static func list(_ elements: [String]) -> String {
+        "[\(elements.joined(separator: ","))]"
+    }
+
+    func json(of fault: Fault) -> String {
+        Self.object([
+            "id": "\((faults.firstIndex { $0 === fault } ?? 0) + 1)",
+            "fault": JSONText.quoted(fault.text), "hit": "\(fault.proof != nil)",
+            "outcome": JSONText.quoted(fault.outcome),
+        ])
+    }
+
+    var json: String {
+        let quoted = JSONText.quoted
+        let findings = journal.findings.map {
+            Self.object([
+                "rule": quoted($0.rule.rawValue), "suspicion": "\($0.isSuspicion)",
+                "client": quoted($0.client), "fault": quoted($0.fault),
+                "evidence": Self.list($0.evidence.map(quoted)),
+                "consequence": quoted($0.rule.consequence), "fix": quoted($0.rule.fix),
+            ])
+        }
+        return Self.object([
+            "verdict": quoted(verdict.name), "scenario": quoted(options.scenarioName),
+            // As text, because many parsers round large numbers.
+            "seed": quoted("\(options.seed)"), "command": quoted(options.command),
+            "program_status": programStatus.map { "\($0)" } ?? "null",
+            "faults": Self.list(faults.map { json(of: $0) }), "findings": Self.list(findings),
+            "remarks": Self.list(journal.remarks.map(quoted)),
+        ])
+    }
+
+    // MARK: JUnit
+
+    private static func attribute(_ text: String) -> String {
+        "\"\(TimelinePage.escaped(printable(text)).replacing("\"", with: "&quot;"))\""
+    }
+
+    /// One test case for the program, for each fault and for each finding.
+    private var junit: String {
+        typealias Case = (name: String, result: String?, message: String, details: String)
+        let failed = programStatus ?? 0 != 0
+        var cases: [Case] = [("program", failed ? "failure" : nil, conclusion, "")]
+        cases += faults.map {
+            let result = isMissed($0) ? "failure" : $0.proof == nil ? "skipped" : nil
+            return ("fault \($0.text)", result, "did not hit: \($0.outcome)", "")
+        }
+        cases += journal.findings.map {
+            (
+                "\($0.rule.rawValue) in \($0.client)", fails($0) ? "failure" : "skipped",
+                ($0.isSuspicion ? "suspicion: " : "") + $0.rule.consequence,
+                "\(text(of: $0))\nRepeat: \(printable(options.command))"
+            )
+        }
+        let suite = Self.attribute("martlet-testbed.\(options.scenarioName)")
+        let elements = cases.map { test in
+            let content = test.result.map {
+                "<\($0) message=\(Self.attribute(test.message))>\(TimelinePage.escaped(test.details))</\($0)>"
+            }
+            return
+                "<testcase classname=\(suite) name=\(Self.attribute(test.name))>\(content ?? "")</testcase>"
+        }
+        return """
+            <?xml version="1.0" encoding="UTF-8"?>
+            <testsuites><testsuite name=\(suite) tests="\(cases.count)" errors="0" \
+            failures="\(cases.count { $0.result == "failure" })" skipped="\(cases.count { $0.result == "skipped" })">
+            \(elements.joined(separator: "\n"))
+            </testsuite></testsuites>
+
+            """
+    }
+
+    // MARK: timeline
+
+    private var timeline: TimelinePage {
+        var lines = journal.lines
+        // The timeline inserts the first violation itself, and ends soon after it.
+        let first = lines.firstIndex { $0.kind == .broken }.map { lines.remove(at: $0) }
+        var timeline = TimelinePage(
+            title: "\(options.scenarioName), seed \(options.seed)", verdict: conclusion,
+            lanes: journal.lanes, lines: lines, bands: journal.bands)
+        timeline.broken = first
+        timeline.explanation = "The first three lanes are the members, and the others are clients."
+        return timeline
+    }
+}

@@ -1,0 +1,81 @@
+// Report.swift: the result of a run, its exit status and its summary.
+// Belongs here: the verdict, and the text for people. Never here: files (Report+Files.swift).
+
+struct Report {
+    /// The cases are in the order of their precedence, and their values are the exit statuses.
+    enum Verdict: Int32 {
+        case findings = 1
+        case programFailed = 4
+        case faultMissed = 3
+        case passed = 0
+
+        var name: String {
+            switch self {
+            case .findings: "findings"
+            case .programFailed: "program-failed"
+            case .faultMissed: "fault-missed"
+            case .passed: "passed"
+            }
+        }
+    }
+
+    let options: Options
+    let journal: Journal
+    let faults: [Fault]
+    /// Nil while the program runs, and if the testbed stopped it.
+    let programStatus: Int32?
+
+    func fails(_ finding: Finding) -> Bool { options.isStrict || !finding.isSuspicion }
+
+    /// Whether a fault's miss fails the run: it is required, or no other one hit.
+    func isMissed(_ fault: Fault) -> Bool {
+        fault.proof == nil && (fault.isRequired || faults.allSatisfy { $0.proof == nil })
+    }
+
+    var verdict: Verdict {
+        if journal.findings.contains(where: fails) { return .findings }
+        if programStatus ?? 0 != 0 { return .programFailed }
+        return faults.contains(where: isMissed) ? .faultMissed : .passed
+    }
+
+    var conclusion: String {
+        let suspicions = journal.findings.count { $0.isSuspicion }
+        let counts = [
+            "\(faults.count { $0.proof != nil }) of \(counted(faults.count, "fault")) hit",
+            counted(journal.findings.count - suspicions, "finding"),
+            counted(suspicions, "suspicion"),
+        ].joined(separator: ", ")
+        switch verdict {
+        case .findings: return "FAILED: \(counts)"
+        case .programFailed:
+            return "FAILED: the program exited with status \(programStatus ?? 0); \(counts)"
+        case .faultMissed: return "NOT TESTED: \(counts)"
+        case .passed: return "PASSED: \(counts)"
+        }
+    }
+
+    func text(of finding: Finding) -> String {
+        let title = "\(finding.isSuspicion ? "SUSPICION" : "FINDING") \(finding.rule.rawValue)"
+        let lines =
+            finding.evidence + [
+                "Consequence: \(finding.rule.consequence)", "Fix: \(finding.rule.fix)",
+            ]
+        return (["\(title) in \(finding.client), fault: \(finding.fault)"] + lines)
+            .joined(separator: "\n  ")
+    }
+
+    var summary: String {
+        var lines = ["", "martlet-testbed: scenario \(options.scenarioName), seed \(options.seed)"]
+        lines += faults.map {
+            "  \($0.proof == nil ? "missed" : "hit   ") \($0.text): \($0.outcome)"
+        }
+        lines += journal.findings.map { "\n" + text(of: $0) } + [""] + journal.remarks
+        if journal.requestCount == 0 {
+            lines.append("The program sent no v3 request. It finds the cluster in ETCD_ENDPOINTS.")
+        }
+        if verdict != .passed || !journal.findings.isEmpty {
+            lines.append("Repeat: \(options.command)")
+        }
+        return (lines + [conclusion]).joined(separator: "\n")
+    }
+}

@@ -1,0 +1,69 @@
+// ChildProcess.swift: a process that the testbed starts, and that dies with the testbed.
+// Belongs here: starting, signals, the exit status. Never here: other processes (ProcessTable.swift).
+
+import CTestbed
+import Glibc
+import Machine
+
+final class ChildProcess {
+    private(set) var pid: pid_t = 0
+    /// Its exit status as shells report it; nil while it runs.
+    private(set) var status: Int32?
+
+    /// Starts a program from PATH.
+    ///
+    /// - Parameters:
+    ///   - output: a file to which its output is appended. It then has no terminal; with nil it shares the testbed's.
+    ///   - input: a descriptor for its standard input. Such a process outlives the testbed, and sees the end of it.
+    init(
+        _ arguments: [String], environment: [String: String], output: String? = nil,
+        input: Int32? = nil
+    ) async throws {
+        let flags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC
+        let file = output.map { open($0, flags, 0o644) } ?? -1
+        if let output, file < 0 { throw TestbedError("cannot open \(output)", code: errno) }
+        defer { if file >= 0 { close(file) } }
+        let variables = environment.map { "\($0)=\($1)" }
+        let result: pid_t = await withCheckedContinuation { continuation in
+            // The kernel kills the child when this thread ends, so the thread waits for it.
+            _ = SystemThread {
+                let pid = Self.start(arguments, variables, input: input ?? -1, output: file)
+                continuation.resume(returning: pid)
+                guard pid > 0 else { return }
+                var info = siginfo_t()
+                while waitid(P_PID, id_t(pid), &info, WEXITED | WNOWAIT) != 0, errno == EINTR {}
+                Task { @MainActor in self.reap(pid) }
+            }
+        }
+        guard result > 0 else { throw TestbedError("cannot run \(arguments[0])", code: -result) }
+        pid = result
+    }
+
+    /// Returns the process ID, or the negative error code.
+    private nonisolated static func start(
+        _ arguments: [String], _ variables: [String], input: Int32, output: Int32
+    ) -> pid_t {
+        let words = arguments.map { strdup($0) } + [nil]
+        let environment = variables.map { strdup($0) } + [nil]
+        defer { for text in words + environment { free(text) } }
+        let pid = testbed_start(words, environment, input, output, output >= 0, input < 0)
+        return pid > 0 ? pid : -errno
+    }
+
+    /// Until this runs, no other process can get the ID, so signals cannot go astray.
+    private func reap(_ pid: pid_t) {
+        var raw: Int32 = 0
+        waitpid(pid, &raw, 0)
+        status = raw & 0x7F == 0 ? raw >> 8 & 0xFF : 128 + (raw & 0x7F)
+    }
+
+    func send(_ signal: Int32) {
+        if status == nil { kill(pid, signal) }
+    }
+
+    @discardableResult
+    func waitForExit() async throws -> Int32 {
+        try await wait { status != nil }
+        return status ?? 0
+    }
+}

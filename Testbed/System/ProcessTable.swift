@@ -1,0 +1,71 @@
+// ProcessTable.swift: what the kernel tells about processes and their sockets.
+// Belongs here: reading /proc. Never here: starting processes (ChildProcess.swift).
+
+import CTestbed
+import Glibc
+import Lab
+
+/// A process as /proc shows it.
+struct ProcessEntry {
+    let pid: pid_t
+    let name: String
+    let isStopped: Bool
+    fileprivate let parent: pid_t
+
+    /// Nil if the process has exited.
+    init?(_ pid: pid_t) {
+        guard let text = System.contents("/proc/\(pid)/stat"), let open = text.firstIndex(of: "("),
+            let close = text.lastIndex(of: ")")
+        else { return nil }
+        let fields = text[close...].split(separator: " ")
+        guard fields.count > 2, fields[1] != "Z" else { return nil }
+        self.pid = pid
+        name = String(text[open..<close].dropFirst())
+        isStopped = fields[1] == "T"
+        parent = pid_t(fields[2]) ?? 0
+    }
+}
+
+enum ProcessTable {
+    /// All running processes below this one.
+    static var descendants: [pid_t] {
+        let children = Dictionary(grouping: all.compactMap { ProcessEntry($0) }) { $0.parent }
+        var found = [getpid()]
+        var next = 0
+        while next < found.count {
+            found += children[found[next], default: []].map { $0.pid }
+            next += 1
+        }
+        return Array(found.dropFirst())
+    }
+
+    /// The IDs of all processes, the newest first.
+    static var all: [pid_t] { names(in: "/proc").compactMap { pid_t($0) }.sorted(by: >) }
+
+    /// The first of the candidates that holds the other end of an accepted connection.
+    static func owner(of socket: Socket, among candidates: [pid_t]) -> pid_t? {
+        let inode = testbed_socket_inode(UInt16(socket.remotePort), UInt16(socket.localPort))
+        guard inode != 0 else { return nil }
+        let wanted = "socket:[\(inode)]".utf8.map { CChar($0) }
+        var link = [CChar](repeating: 0, count: 64)
+        return candidates.first { pid in
+            names(in: "/proc/\(pid)/fd").contains { name in
+                let count = readlink("/proc/\(pid)/fd/\(name)", &link, 64)
+                return count > 0 && link[..<count].elementsEqual(wanted)
+            }
+        }
+    }
+
+    private static func names(in path: String) -> [String] {
+        guard let directory = opendir(path) else { return [] }
+        defer { closedir(directory) }
+        var names: [String] = []
+        while let entry = readdir(directory) {
+            // The entry is shorter than its type, so the name must not be copied as a whole.
+            let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
+            let name = (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self)
+            names.append(String(cString: name))
+        }
+        return names
+    }
+}
