@@ -1,0 +1,154 @@
+"""sample_clients.py: small gRPC clients for martlet-testbed, each correct unless it is told to make a mistake.
+
+    sample_clients.py CLIENT [MISTAKE]      a mistake has the name of the rule that finds it
+
+Belongs here: the clients. Never here: which scenario finds which mistake (samples.py).
+"""
+
+import itertools
+import os
+import sys
+import threading
+import time
+
+import grpc
+
+from auth import Auth
+from client import CHANNEL_OPTIONS, Client, prefix_end
+from schema import pb
+
+PINGS = [("grpc.keepalive_time_ms", 6000), ("grpc.keepalive_timeout_ms", 2000), ("grpc.http2.ping_timeout_ms", 2000),
+         ("grpc.http2.max_pings_without_data", 0)]
+MISTAKE = sys.argv[2] if len(sys.argv) > 2 else ""
+
+
+def with_members(step):
+    """Calls `step` with a client of each member in turn, whenever it returns or fails."""
+    metadata = [] if MISTAKE == "stale-watch" else [("hasleader", "true")]
+    options = CHANNEL_OPTIONS + ([] if MISTAKE == "dead-connection" else PINGS)
+    for url in itertools.cycle(os.environ["ETCD_ENDPOINTS"].split(",")):
+        with Client(url.removeprefix("http://"), metadata=metadata, options=options, seconds=3) as client:
+            try:
+                step(client)
+            except grpc.RpcError:
+                if MISTAKE in ("watch-not-resumed", "renewal-stopped"):
+                    threading.Event().wait()
+        time.sleep(0.1)
+
+
+def watcher():
+    known = None
+
+    def step(client):
+        nonlocal known
+        if known is None:
+            known = client.prefix(b"/config/").header.revision
+        request = pb.WatchCreateRequest(key=b"/config/", range_end=prefix_end(b"/config/"),
+                                        start_revision=0 if MISTAKE == "watch-gap" else known + 1)
+        stream = client.watch()
+        stream.send(pb.WatchRequest(create_request=request))
+        for response in stream.call:
+            if response.compact_revision:
+                known = response.compact_revision - 1 if MISTAKE == "no-list-after-compaction" else None
+                return
+            if response.created and response.header.revision < known and MISTAKE != "future-revision":
+                known = None
+                return
+            for event in response.events:
+                known = event.kv.mod_revision
+
+    with_members(step)
+
+
+def renew(client, lease):
+    """The lease's new TTL, or 0."""
+    method = client.channel.stream_stream(
+        "/etcdserverpb.Lease/LeaseKeepAlive", request_serializer=pb.LeaseKeepAliveRequest.SerializeToString,
+        response_deserializer=pb.LeaseKeepAliveResponse.FromString)
+    return list(method(iter([pb.LeaseKeepAliveRequest(ID=lease)]), timeout=3))[0].TTL
+
+
+def registrant():
+    lease = None
+
+    def step(client):
+        nonlocal lease
+        while True:
+            if lease is None:
+                granted = client.grant(5 if MISTAKE == "renewal-stopped" else 30).ID
+                client.put(b"/services/me", b"address", lease=granted)
+                lease = granted
+            if renew(client, lease) == 0 and MISTAKE != "dead-lease-used":
+                if MISTAKE == "lease-not-replaced":
+                    threading.Event().wait()
+                lease = None
+            time.sleep(0.3)
+
+    with_members(step)
+
+
+def created_at(key, revision):
+    return pb.Compare(key=key, target=pb.Compare.CREATE, result=pb.Compare.EQUAL, create_revision=revision)
+
+
+def put(key, value=b"", **fields):
+    return pb.RequestOp(request_put=pb.PutRequest(key=key, value=value, **fields))
+
+
+def holder():
+    """Takes a lock as etcd's `concurrency` package does, and writes while it believes that it holds it."""
+    def step(client):
+        lease = client.grant(5).ID
+        key = b"/lock/%x" % lease
+        revision = client.txn([created_at(key, 0)], [put(key, lease=lease)]).header.revision
+        while client.prefix(b"/lock/", max_create_revision=revision - 1).kvs:
+            renew(client, lease)
+            time.sleep(0.1)
+        while True:
+            if MISTAKE == "write-without-lock":
+                client.put(b"/state", b"mine")
+            elif not client.txn([created_at(key, revision)], [put(b"/state", b"mine")]).succeeded:
+                return
+            renew(client, lease)
+            time.sleep(0.1)
+
+    with_members(step)
+
+
+def counter():
+    """Increments a counter by compare-and-swap."""
+    unknown = None
+
+    def step(client):
+        nonlocal unknown
+        if unknown and MISTAKE == "write-repeated":
+            client.txn(*unknown)
+        while True:
+            found = client.get(b"/count")
+            value, revision = (int(found.value), found.mod_revision) if found else (0, 0)
+            unchanged = pb.Compare(key=b"/count", target=pb.Compare.MOD, result=pb.Compare.EQUAL, mod_revision=revision)
+            unknown = ([unchanged], [put(b"/count", b"%d" % (value + 1))])
+            client.txn(*unknown)
+            unknown = None
+            time.sleep(0.2)
+
+    with_members(step)
+
+
+def reader():
+    token = None
+
+    def step(client):
+        nonlocal token
+        if token is None or MISTAKE != "no-new-login":
+            token = Auth(client).authenticate(os.environ["ETCD_USERNAME"], os.environ["ETCD_PASSWORD"])
+        client.metadata = [("token", token)]
+        while True:
+            client.get(b"/config/a")
+            time.sleep(0.2)
+
+    with_members(step)
+
+
+if __name__ == "__main__":
+    {client.__name__: client for client in (watcher, registrant, holder, counter, reader)}[sys.argv[1]]()

@@ -1,0 +1,171 @@
+"""test_testbed.py: martlet-testbed finds each mistake, accuses no correct client, and cleans up after itself.
+
+Belongs here: the rules, the reports, the HTTP API and the command line. Never here: many seeds (samples.py).
+"""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from cluster import wait_until
+from etcdctl import TOOLS
+from samples import CORRECT, SAMPLES, TESTBED, rules, run, run_sample
+from server import REPOSITORY, binary
+
+pytestmark = pytest.mark.cluster
+EXAMPLE = REPOSITORY / "Testbed/Examples/watcher.py"
+ETCDCTL = TOOLS / "bin/etcdctl-3.5"
+
+
+def scenario(folder, text, encoding="utf-8"):
+    (folder / "scenario.txt").write_text(text, encoding=encoding)
+    return f"--scenario={folder}/scenario.txt"
+
+
+@pytest.mark.parametrize("mistake, client, name", SAMPLES)
+def test_a_wrong_client_is_caught(mistake, client, name):
+    done = run_sample(client, name, 1, mistake)
+    assert (done.returncode, rules(done)) == (1, [mistake]), done.stderr
+    is_suspicion = name in ("campaign", "lost-response")
+    assert {finding["suspicion"] for finding in done.report["findings"]} == {is_suspicion}
+
+
+@pytest.mark.parametrize("client, name", CORRECT)
+def test_a_correct_client_passes(client, name):
+    done = run_sample(client, name, 1)
+    assert (done.returncode, done.report["findings"], done.report["remarks"]) == (0, [], []), done.stderr
+    assert {fault["hit"] for fault in done.report["faults"]} == {True}
+
+
+@pytest.mark.parametrize("arguments, expected", [(["--grace=5s", EXAMPLE], ["no-list-after-compaction"]),
+                                                 ([EXAMPLE, "--fixed"], [])])
+def test_the_example_over_the_json_gateway(arguments, expected):
+    done = run("--scenario=compaction", "--stop", *arguments)
+    assert (done.returncode, rules(done)) == (len(expected), expected), done.stderr
+
+
+def test_every_rule_has_a_sample_and_is_on_the_page():
+    source = (REPOSITORY / "Testbed/Checks/Rule.swift").read_text()
+    named = {line.split('"')[1] for line in source.splitlines() if line.startswith("    case ")}
+    assert named == {mistake for mistake, _, _ in SAMPLES}
+    page = (REPOSITORY / "Documentation/Testbed.md").read_text()
+    listed = subprocess.check_output([TESTBED, "scenarios"], text=True).splitlines()
+    assert [name for name in named | {line.split()[0] for line in listed} if f"`{name}`" not in page] == []
+
+
+def test_a_fault_that_never_hit_does_not_pass():
+    done = run("--scenario=lease", "--", ETCDCTL, "put", "a", "b")
+    assert (done.returncode, done.stdout, done.report["verdict"]) == (3, "OK\n", "fault-missed")
+    assert "the event `keepalive` occurred 0 of" in done.report["faults"][0]["outcome"]
+    assert len(ElementTree.fromstring(done.files["junit.xml"]).findall(".//failure")) == 1
+
+
+def test_no_fault_starts_during_the_warmup():
+    done = run("--scenario=lost-response", "--seed=1", "--warmup=5m", "--", "sh", "-c",
+               f"for key in a b c; do {ETCDCTL} put $key 1; done")
+    assert (done.returncode, done.stdout) == (3, "OK\n" * 3)
+
+
+def test_the_seed_fixes_the_faults():
+    first, again, other = (run("--seed", seed, "--", "true").report["faults"] for seed in "778")
+    assert first == again != other
+
+
+def test_a_program_that_fails_fails_the_run():
+    done = run("--scenario=none", "--", "sh", "-c", "exit 9")
+    assert (done.returncode, done.report["program_status"]) == (4, 9)
+
+
+def test_keys_stay_text_and_secrets_stay_out_of_reports(tmp_path):
+    key = "</text><script>]]>&\"'\x1b[2J\ufffe"
+    watch = f'{ETCDCTL} put "$KEY" "$VALUE" && exec {ETCDCTL} watch "$KEY" >/dev/null'
+    done = run(scenario(tmp_path, "\ufeffauth on\r\ngrace 5s\r\nfault restore\r\n"), "--stop", "--", "sh", "-c", watch,
+               env=os.environ | {"KEY": key, "VALUE": "secret-value"})
+    assert done.returncode == 1, done.stderr
+    shown = "</text><script>]]>&\"'\\u{1b}[2J\\u{fffe}"
+    assert shown in done.stderr and shown in done.report["findings"][0]["evidence"][0]
+    assert shown in ElementTree.fromstring(done.files["junit.xml"]).find(".//failure").text
+    assert "<script>" not in done.files["timeline.html"] and "&lt;script&gt;" in done.files["timeline.html"]
+    assert not any("secret-value" in done.files[name] for name in ("report.json", "junit.xml", "timeline.html"))
+
+
+def test_a_test_steers_faults_through_the_api():
+    script = f"""
+        api() {{ curl -s --noproxy '*' "$MARTLET_TESTBED_URL$@"; }}
+        api /faults -d 'explode'
+        api /faults -d 'drop'
+        {ETCDCTL} put a 1 2>/dev/null || echo '"failed"'
+        api /faults/1
+        {ETCDCTL} get a --print-value-only
+        api /faults/2
+        api /forget -X POST
+        api /report
+    """
+    done = run("--scenario=none", "--", "sh", "-c", script)
+    refused, armed, put, hit, value, unknown, _, report = map(json.loads, done.stdout.splitlines())
+    assert "unknown fault `explode`" in refused["error"] and "error" in unknown
+    assert (armed["hit"], put, hit["hit"], value) == (False, "failed", True, 1)
+    assert (done.returncode, report["verdict"]) == (0, "passed")
+
+
+def processes_in(folder):
+    """Those whose command lines name the folder."""
+    found = []
+    for file in Path("/proc").glob("[0-9]*/cmdline"):
+        try:
+            found += [file.parent.name] if str(folder).encode() in file.read_bytes() else []
+        except OSError:
+            continue
+    return found
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
+def test_nothing_is_left_after_a_signal(tmp_path, number):
+    """The program has started a daemon, and a member is frozen."""
+    script = """
+        setsid sh -c 'while sleep 1; do :; done' "$TMPDIR" >/dev/null 2>&1 &
+        "$0" --endpoints="$ETCD_HOST:$ETCD_PORT" get a
+        curl -s --noproxy '*' "$MARTLET_TESTBED_URL/faults" -d 'freeze last 5m'
+        sleep 300
+    """
+    command = [TESTBED, "run", "--server", binary(), "--scenario=none", "--",
+               "sh", "-c", "unset ETCDCTL_ENDPOINTS;" + script, ETCDCTL]
+    with subprocess.Popen(command, env=os.environ | {"TMPDIR": str(tmp_path)}, stdout=subprocess.PIPE) as testbed:
+        assert json.loads(testbed.stdout.readline())["hit"]
+        assert len(processes_in(tmp_path)) >= 5
+        testbed.send_signal(number)
+        assert testbed.wait(60) == (-number if number == signal.SIGKILL else 128 + number)
+    wait_until(lambda: not processes_in(tmp_path) and not list(tmp_path.iterdir()), "nothing is left")
+
+
+@pytest.mark.parametrize("arguments, message", [
+    (["--scenario=lokc", "true"], "cannot read the scenario lokc: No such file"),
+    (["--seed=x", "true"], '--seed needs a number, not "x"'),
+    (["--grace", "5", "true"], "--grace needs a time such as 15s"),
+    (["--stpo", "true"], "unknown flag --stpo"),
+    (["--stop"], "no program to run"),
+    (["no-such-program"], "cannot run no-such-program: No such file"),
+    (["--server=false", "true"], "exited with status 1"),
+    (["--out=/dev/null", "true"], "cannot write to /dev/null"),
+])
+def test_a_run_that_cannot_start_says_why(tmp_path, arguments, message):
+    done = run(*arguments, env=os.environ | {"TMPDIR": str(tmp_path)})
+    assert (done.returncode, list(tmp_path.iterdir())) == (2, []) and message in done.stderr, done.stderr
+
+
+def test_an_error_in_a_scenario_names_its_line(tmp_path):
+    done = run(scenario(tmp_path, "# mine\nfault reset last 2s\n", "utf-16"), sys.executable)
+    assert done.returncode == 2 and "scenario.txt:2: fault reset is instantaneous" in done.stderr
+
+
+def test_a_port_in_use_is_refused():
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        done = run(f"--port={taken.getsockname()[1]}", "true")
+    assert done.returncode == 2 and "Address already in use" in done.stderr
