@@ -2,6 +2,8 @@
 # Belongs here: the program, its release and libraries, missing tools. Never here: any one package.
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 MARTLET=$(realpath "${1:-$ROOT/.build/release/martlet}")
+TESTBED=${MARTLET%/*}/martlet-testbed
+[ -x "$TESTBED" ] || { echo "$TESTBED is missing: run make testbed" >&2; exit 1; }
 PACKAGES=$(realpath -m "${2:-$ROOT/.build/packages}")
 VERSION=$("$MARTLET" --version | sed -n 's/^martlet Version: //p')
 WORK=$(mktemp -d)

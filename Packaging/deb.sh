@@ -9,6 +9,7 @@ needs dh debhelper
 mkdir "$WORK/martlet"
 cp -r "$ROOT/Packaging/debian" "$ROOT"/{Documentation,Deploy} "$WORK/martlet"
 cp "$MARTLET" "$WORK/martlet/martlet"
+cp "$TESTBED" "$ROOT/Testbed/Examples/watcher.py" "$WORK/martlet"
 "$ROOT/Packaging/manual.py" "$MARTLET" "$WORK/martlet"
 cd "$WORK/martlet"
 copyright >debian/copyright

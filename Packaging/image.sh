@@ -43,9 +43,10 @@ curl=/usr/bin/curl
 install "$curl" "$root/bin/curl"
 
 strip -o "$root/bin/martlet" "$MARTLET"
+strip -o "$root/bin/martlet-testbed" "$TESTBED"
 # The name by which kubeadm's manifests call it.
 ln -s martlet "$root/bin/etcd"
-mapfile -t files < <(libraries "$MARTLET" "$curl")
+mapfile -t files < <(libraries "$MARTLET" "$TESTBED" "$curl")
 for file in "${files[@]}"; do install -D "$file" "$root$file"; done
 for package in curl $(owners "${files[@]}"); do dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
 

@@ -2,7 +2,7 @@
 """manual.py: the man page and the completion for bash, zsh and fish, made from what `martlet --help` says.
 
     manual.py MARTLET FOLDER      writes martlet.1, bash/martlet, zsh/_martlet and fish/martlet.fish there, and the man
-                                  page of `kubectl martlet`
+                                  pages of `kubectl martlet` and of the `martlet-testbed` beside MARTLET
 
 Belongs here: reading help texts, and the forms of the four files. Never here: what a flag or a command does; that
 is said in the flag table of Sources/Settings and beside each command. Standard library only.
@@ -152,9 +152,14 @@ def plugin_page(program: Program) -> str:
     """Of `kubectl martlet`, whose help is the head of its source."""
     text = (Path(__file__).parents[1] / "Deploy/kubectl-martlet").read_text().split('"""')[1]
     summary, _, rest = text.partition("\n\n")
+    return short_page(program, "kubectl-martlet", summary, rest)
+
+
+def short_page(program: Program, name: str, summary: str, rest: str) -> str:
+    """A man page that consists of a help text."""
     return "".join([
-        f'.TH KUBECTL\\-MARTLET 1 "" "Martlet {program.version}" "User Commands"\n',
-        f".SH NAME\nkubectl\\-martlet \\- {plain(summary[0].lower() + summary[1:].rstrip('.'))}\n",
+        f'.TH {plain(name.upper())} 1 "" "Martlet {program.version}" "User Commands"\n',
+        f".SH NAME\n{plain(name)} \\- {plain(summary[0].lower() + summary[1:].rstrip('.'))}\n",
         f".SH DESCRIPTION\n.nf\n{plain(rest.rstrip())}\n.fi\n",
         ".SH SEE ALSO\n.BR martlet (1)\n"])
 
@@ -273,7 +278,10 @@ def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     program, folder = read(sys.argv[1]), Path(sys.argv[2])
+    testbed = short_page(program, "martlet-testbed", "Test etcd clients under faults.",
+                         said(str(Path(sys.argv[1]).with_name("martlet-testbed")), "--help"))
     for name, text in {"martlet.1": man_page(program), "kubectl-martlet.1": plugin_page(program),
+                       "martlet-testbed.1": testbed,
                        "bash/martlet": bash_completion(program), "zsh/_martlet": zsh_completion(program),
                        "fish/martlet.fish": fish_completion(program)}.items():
         (folder / name).parent.mkdir(exist_ok=True)

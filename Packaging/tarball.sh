@@ -8,7 +8,7 @@ set -euo pipefail
 name=martlet-$VERSION-linux-$(architecture "$MARTLET")
 place=$WORK/$name
 mkdir -p "$place/lib"
-mapfile -t files < <(libraries "$MARTLET")
+mapfile -t files < <(libraries "$MARTLET" "$TESTBED")
 for file in "${files[@]}"; do
   case $file in
     # The process has the name of the file that it is started from.
@@ -23,7 +23,10 @@ cat >"$place/martlet" <<'END'
 lib=$(dirname "$(readlink -f "$0")")/lib
 exec "$lib/martlet" --argv0 "$0" --library-path "$lib" "$lib/program" "$@"
 END
-chmod 755 "$place/martlet"
+strip -o "$place/lib/testbed" "$TESTBED"
+sed 's|$lib/program|$lib/testbed|' "$place/martlet" >"$place/martlet-testbed"
+chmod 755 "$place"/martlet{,-testbed}
+cp "$ROOT/Testbed/Examples/watcher.py" "$place"
 cp "$ROOT/Deploy/kubectl-martlet" "$place"
 "$ROOT/Packaging/manual.py" "$MARTLET" "$place"
 copyright >"$place/copyright"

@@ -171,6 +171,11 @@ def test_openssl_finds_the_public_cas(image: Image):
     assert Path(f"{image.root}{directory.stdout.split(chr(34))[1]}/cert.pem").samefile(bundle)
 
 
+def test_the_testbed_runs_in_the_image(machine: Machine):
+    done = machine.execute("martlet-testbed", "run", "--scenario=none", "--", "etcdctl", "put", "k", "v")
+    assert (done.returncode, done.stdout) == (0, "OK\n"), done.stderr
+
+
 def test_the_image_has_the_programs_of_the_bootstrap_job(machine: Machine):
     done = machine.execute("sh", "-euc", "seq 0 1 | sed s/1/2/ | grep 2 | cat; sleep 0; curl --version")
     assert done.stdout.startswith("2\ncurl ") and " https " in done.stdout, done.stderr

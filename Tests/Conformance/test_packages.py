@@ -44,6 +44,9 @@ def test_the_package_has_a_server_that_serves(tmp_path: Path):
     with Server(executable=tmp_path / "root/usr/bin/etcd") as server, Client(server.endpoint) as client:
         client.put(b"k", b"v")
         assert client.get(b"k").value == b"v"
+    example = tmp_path / "root/usr/share/doc/martlet/examples/watcher.py"
+    assert "passed" in run(tmp_path / "root/usr/bin/martlet-testbed", "run", "--scenario=compaction", "--stop", "--",
+                           "python3", example, "--fixed").lower()
 
 
 def test_the_settings_of_the_units_are_settings_of_the_server():
