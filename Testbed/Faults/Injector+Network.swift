@@ -5,8 +5,25 @@ import Etcd
 import SimulationShared
 
 extension Injector {
+    /// A call that has been open this long is a stream, or waits for something.
+    private static let streamAge = UInt64.milliseconds(250)
+
     func reset(_ fault: Fault) async throws {
-        let connection = try await connection(for: fault)
+        // Resetting an idle connection causes no error, so without a stream it waits for the next request.
+        var held: Connection?
+        interception = { call in
+            guard fault.event != .keepalive || call.method == .leaseKeepAlive else { return false }
+            (held, call.connection.hold) = (call.connection, .everything)
+            return true
+        }
+        let connection = try await find("open call") {
+            let closest = closestConnection(to: fault)
+            let hasStream = closest?.calls.values.contains {
+                $0.method == .watch || $0.began.age > Self.streamAge
+            }
+            return held ?? (hasStream == true ? closest : nil)
+        }
+        interception = nil
         begin(fault, lanes: [connection.client.lane])
         fault.proof =
             "reset \(connection.name) with \(counted(connection.calls.count, "open call"))"

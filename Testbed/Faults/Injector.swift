@@ -165,22 +165,26 @@ final class Injector {
     /// The open connection that is closest to the trigger.
     ///
     /// For any request, one that is in use is preferred.
-    func connection(for fault: Fault) async throws -> Connection {
-        try await find("open connection") {
-            var calls = calls(of: fault)
-            if fault.event == .request {
-                let streams = proxy.connections.flatMap { $0.calls.values }.filter {
-                    $0.method == .leaseKeepAlive
-                }
-                calls = liveWatches.map { $0.call } + streams + calls.reversed()
+    func closestConnection(to fault: Fault) -> Connection? {
+        var calls = calls(of: fault)
+        if fault.event == .request {
+            let streams = proxy.connections.flatMap { $0.calls.values }.filter {
+                $0.method == .leaseKeepAlive
             }
-            return calls.map { $0.connection }.first { $0.isOpen } ?? proxy.connections.last
+            calls = liveWatches.map { $0.call } + streams + calls.reversed()
         }
+        return calls.map { $0.connection }.first { $0.isOpen } ?? proxy.connections.last
+    }
+
+    func connection(for fault: Fault) async throws -> Connection {
+        try await find("open connection") { closestConnection(to: fault) }
     }
 
     /// The member that the program uses, even if it closes its connections after each request.
     func member(for fault: Fault) async throws -> Member {
-        guard proxy.connections.isEmpty, let call = calls(of: fault).last else {
+        guard proxy.connections.isEmpty, let call = calls(of: fault).last,
+            call.connection.client.isAlive || call.began.age < journal.grace
+        else {
             return try await connection(for: fault).member
         }
         return call.connection.member

@@ -28,7 +28,7 @@ SAMPLES = [
     ("stale-watch", "watcher", "partition"),
     ("dead-connection", "watcher", "blackhole"),
     ("dead-connection", "watcher", "freeze"),
-    ("renewal-stopped", "registrant", "quorum"),
+    ("renewal-stopped", "registrant", "keepalive"),
     ("dead-lease-used", "registrant", "lease"),
     ("lease-not-replaced", "registrant", "lease"),
     ("write-without-lock", "holder", "lock"),
@@ -37,7 +37,7 @@ SAMPLES = [
     ("no-new-login", "reader", "token"),
 ]
 CORRECT = sorted({(client, scenario) for _, client, scenario in SAMPLES}
-                 | {("watcher", "stall"), ("registrant", "keepalive")})
+                 | {("watcher", "stall"), ("registrant", "quorum")})
 
 
 def run(*arguments, **options):
