@@ -11,10 +11,14 @@ final class Administrator {
     /// The account that the program gets if the scenario enables authentication.
     static let user = "testbed"
     static let password = "testbed"
+    /// The value of the keys that the testbed creates.
+    private static let value: Bytes = "testbed"
 
     private let members: [Member]
     private var hasAuthentication = false
     private var token = ""
+    /// The keys that `touch` has created.
+    private var created: Set<Bytes> = []
 
     init(_ members: [Member]) { self.members = members }
 
@@ -37,20 +41,20 @@ final class Administrator {
 
     /// Changes a key in a range, and returns the key and the revision.
     ///
-    /// An existing key is written again with its own value and lease, so that the program's data stays valid. If the
-    /// range is empty, a key is created.
+    /// The last key, which a list with a limit misses, is written again with its own value and lease, so that the
+    /// program's data stays valid. If the range is empty, a key is created.
     func touch(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
         while true {
             let list = RangeRequest.with {
                 ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
-                ($0.limit, $0.keysOnly) = (1, true)
+                ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
             }
             let found: DecodedRange = try await call(.range, list)
             let exists = !found.kvs.isEmpty
             let named = Bytes(bounds.start.array + "testbed".utf8)
             let key = found.kvs.first?.key ?? (bounds.contains(named) ? named : bounds.start)
             let put = PutRequest.with {
-                ($0.key, $0.value) = (key, exists ? "" : "testbed")
+                ($0.key, $0.value) = (key, exists ? "" : Self.value)
                 ($0.ignoreValue, $0.ignoreLease) = (exists, exists)
             }
             let unchanged = Compare.with {
@@ -59,12 +63,26 @@ final class Administrator {
             }
             let txn = TxnRequest.with { ($0.compare, $0.success) = ([unchanged], [.put(put)]) }
             let response: DecodedTxn = try await call(.txn, txn)
+            if !exists { created.insert(key) }
             if response.succeeded { return (key, response.revision) }
         }
     }
 
+    /// Deletes the keys that `touch` has created, unless the program has written them since.
+    func deleteCreatedKeys() async throws {
+        while let key = created.popFirst() {
+            let isOwn = Compare.with {
+                ($0.key, $0.target, $0.operand) = (key, .value, .value(Self.value))
+            }
+            let delete = DeleteRangeRequest.with { $0.key = key }
+            try await call(
+                .txn,
+                TxnRequest.with { ($0.compare, $0.success) = ([isOwn], [.deleteRange(delete)]) })
+        }
+    }
+
     func put(_ key: Bytes) async throws {
-        try await call(.put, PutRequest.with { ($0.key, $0.value) = (key, "testbed") })
+        try await call(.put, PutRequest.with { ($0.key, $0.value) = (key, Self.value) })
     }
 
     /// Returns the revision.

@@ -124,6 +124,8 @@ final class Injector {
         try await cluster.heal()
         journal.endFault()
         try await wait { proxy.clients.allSatisfy { $0.isSettled } }
+        // Under the prefix of a lock, such a key would block all candidates.
+        try await cluster.admin.deleteCreatedKeys()
     }
 
     private func inject(_ fault: Fault) async throws {

@@ -115,6 +115,22 @@ def test_a_test_steers_faults_through_the_api():
     assert (done.returncode, report["verdict"]) == (0, "passed")
 
 
+@pytest.mark.parametrize("prefix, event", [("/full/", "PUT /full/b 2"), ("/empty/", "PUT /empty/testbed testbed")])
+def test_the_last_key_is_changed_and_a_created_key_is_deleted(tmp_path, prefix, event):
+    script = f"""
+        {ETCDCTL} put /full/a 1; {ETCDCTL} put /full/b 2
+        touch "$0"
+        {ETCDCTL} watch --prefix {prefix} >>"$0" &
+        curl -s "$MARTLET_TESTBED_URL/faults" -d 'stall last 1s' >&2
+        curl -s "$MARTLET_TESTBED_URL/faults/1" >&2
+        until [ $(wc -l <"$0") -ge 3 ]; do sleep 0.1; done
+        {ETCDCTL} get --prefix /
+    """
+    done = run("--scenario=none", "--", "sh", "-c", script, tmp_path / "events")
+    assert done.stdout.split() == ["OK", "OK", "/full/a", "1", "/full/b", "2"], done.stderr
+    assert (tmp_path / "events").read_text().split()[:3] == event.split()
+
+
 def processes_in(folder):
     """Those whose command lines name the folder."""
     found = []
