@@ -83,7 +83,7 @@ package enum System {
         let bytes = Array(text.utf8)
         let written = bytes.withUnsafeBytes { fwrite($0.baseAddress, 1, $0.count, file) }
         guard fclose(file) == 0, written == bytes.count else {
-            throw LabError("cannot write \(path)")
+            throw LabError("cannot write \(path): \(String(cString: strerror(errno)))")
         }
     }
 

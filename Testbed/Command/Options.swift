@@ -116,6 +116,11 @@ struct Options {
                 "cannot read the scenario \(scenarioName): \(reason). The built-in scenarios are \(names)"
             )
         }
+        let isEmpty = ScenarioLine.all(of: text, file: scenarioName).allSatisfy { $0.words.isEmpty }
+        if isEmpty, builtIn == nil {
+            throw TestbedError(
+                "\(scenarioName) is empty. For a run without faults, use --scenario none")
+        }
         var scenario = try Scenario(text, file: scenarioName)
         scenario.grace = grace ?? scenario.grace
         guard scenario.grace >= .seconds(1) else {

@@ -18,6 +18,7 @@ private nonisolated func noteSignal(_ number: Int32) {
 final class Run {
     /// How long the program has to exit after SIGTERM.
     private static let exitTime = UInt64.seconds(5)
+    private static let logNames = ["n1.log", "n2.log", "n3.log"]
 
     private let options: Options
     private let scenario: Scenario
@@ -25,6 +26,7 @@ final class Run {
     private let proxy: Proxy
 
     init(_ options: Options) throws {
+        try Self.prepareOutput(options)
         (self.options, scenario) = (options, try options.loadScenario())
         journal = Journal(grace: scenario.grace)
         proxy = Proxy(journal)
@@ -36,32 +38,34 @@ final class Run {
         signal(SIGPIPE, SIG_IGN)
         for number in [SIGINT, SIGTERM, SIGHUP] { signal(number, noteSignal) }
         testbed_adopt_orphans()
-        try prepareOutput()
         let workspace = try await Workspace()
         let result = await Task { try await test(in: workspace) }.result
         try await killDescendants(except: [workspace.cleaner.pid], with: SIGKILL)
+        let logs = Self.logNames.map { System.contents("\(workspace.path)/\($0)") ?? "" }
+        try await workspace.remove()
+        if case .success(let report) = result { System.complain(report.summary) }
         if let directory = options.outputDirectory {
-            for name in ["n1.log", "n2.log", "n3.log"] {
-                guard let log = System.contents("\(workspace.path)/\(name)") else { continue }
+            if case .success(let report) = result { try report.write(to: directory) }
+            for (name, log) in zip(Self.logNames, logs) {
                 try System.write(log, toFile: "\(directory)/\(name)")
             }
         }
-        try await workspace.remove()
-        let report = try result.get()
-        System.complain(report.summary)
-        if let directory = options.outputDirectory { try report.write(to: directory) }
-        let signal = receivedSignal.load(ordering: .relaxed)
-        return signal == 0 ? report.verdict.rawValue : 128 + signal
+        let (verdict, signal) = (try result.get().verdict, receivedSignal.load(ordering: .relaxed))
+        return signal == 0 ? verdict.rawValue : 128 + signal
     }
 
-    /// Fails before the run if the reports could not be written after it.
-    private func prepareOutput() throws {
+    /// Replaces the files of an earlier run, which would otherwise pass for the result of a run that fails.
+    private static func prepareOutput(_ options: Options) throws {
         guard let directory = options.outputDirectory else { return }
         for end in directory.indices where directory[end] == "/" {
             mkdir(String(directory[..<end]), 0o777)
         }
         guard mkdir(directory, 0o777) == 0 || errno == EEXIST, access("\(directory)/.", W_OK) == 0
         else { throw TestbedError("cannot write to \(directory)", code: errno) }
+        var report = Report(options: options, journal: Journal(grace: 0), faults: [])
+        report.interruption = "the testbed did not finish"
+        try report.write(to: directory)
+        for name in logNames { try System.write("", toFile: "\(directory)/\(name)") }
     }
 
     private func test(in workspace: Workspace) async throws -> Report {
@@ -75,7 +79,7 @@ final class Run {
         let injector = Injector(scenario, seed: options.seed, cluster, proxy, journal)
         for member in cluster.members { try await proxy.listen(for: member) }
         let api = try await ControlAPI(injector, hasAuthentication: scenario.hasAuthentication) {
-            self.report(injector, programStatus: nil)
+            Report(options: self.options, journal: self.journal, faults: injector.faults)
         }
         var variables = environment(cluster, api)
         variables[Workspace.marker] = workspace.path
@@ -94,18 +98,16 @@ final class Run {
         await injector.stop()
         for client in proxy.clients { client.giveUpChecks() }
         journal.close()
-        let report = report(injector, programStatus: program.status)
+        let signal = receivedSignal.load(ordering: .relaxed)
+        let report = Report(
+            options: options, journal: journal, faults: injector.faults,
+            programStatus: program.status,
+            interruption: signal == 0 ? nil : "interrupted by signal \(signal)")
         // The program may need the cluster to shut down.
         try await cluster.heal()
         let own = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
         try await killDescendants(except: own, with: SIGTERM)
         return report
-    }
-
-    private func report(_ injector: Injector, programStatus: Int32?) -> Report {
-        Report(
-            options: options, journal: journal, faults: injector.faults,
-            programStatus: programStatus)
     }
 
     /// Whether all faults are over.

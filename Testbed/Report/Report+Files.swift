@@ -56,10 +56,10 @@ extension Report {
         "\"\(TimelinePage.escaped(printable(text)).replacing("\"", with: "&quot;"))\""
     }
 
-    /// One test case for the program, for each fault and for each finding.
+    /// One test case for the program, and one for each fault, finding and remark.
     private var junit: String {
         typealias Case = (name: String, result: String?, message: String, details: String)
-        let failed = programStatus ?? 0 != 0
+        let failed = hasProgramFailed || interruption != nil
         var cases: [Case] = [("program", failed ? "failure" : nil, conclusion, "")]
         cases += faults.map {
             let result = isMissed($0) ? "failure" : $0.proof == nil ? "skipped" : nil
@@ -72,6 +72,7 @@ extension Report {
                 "\(text(of: $0))\nRepeat: \(printable(options.command))"
             )
         }
+        cases += journal.remarks.map { ($0, "skipped", $0, "") }
         let suite = Self.attribute("martlet-testbed.\(options.scenarioName)")
         let elements = cases.map { test in
             let content = test.result.map {

@@ -4,6 +4,7 @@
 struct Report {
     /// The cases are in the order of their precedence, and their values are the exit statuses.
     enum Verdict: Int32 {
+        case incomplete = 2
         case findings = 1
         case programFailed = 4
         case faultMissed = 3
@@ -11,6 +12,7 @@ struct Report {
 
         var name: String {
             switch self {
+            case .incomplete: "incomplete"
             case .findings: "findings"
             case .programFailed: "program-failed"
             case .faultMissed: "fault-missed"
@@ -23,7 +25,12 @@ struct Report {
     let journal: Journal
     let faults: [Fault]
     /// Nil while the program runs, and if the testbed stopped it.
-    let programStatus: Int32?
+    var programStatus: Int32?
+    /// Why the run did not reach its end.
+    var interruption: String?
+
+    /// With `--stop`, the program must run until it is stopped.
+    var hasProgramFailed: Bool { programStatus.map { $0 != 0 || options.stopsProgram } ?? false }
 
     func fails(_ finding: Finding) -> Bool { options.isStrict || !finding.isSuspicion }
 
@@ -33,8 +40,9 @@ struct Report {
     }
 
     var verdict: Verdict {
+        if interruption != nil { return .incomplete }
         if journal.findings.contains(where: fails) { return .findings }
-        if programStatus ?? 0 != 0 { return .programFailed }
+        if hasProgramFailed { return .programFailed }
         return faults.contains(where: isMissed) ? .faultMissed : .passed
     }
 
@@ -46,9 +54,11 @@ struct Report {
             counted(suspicions, "suspicion"),
         ].joined(separator: ", ")
         switch verdict {
+        case .incomplete: return "INCOMPLETE: \(interruption ?? ""); \(counts)"
         case .findings: return "FAILED: \(counts)"
         case .programFailed:
-            return "FAILED: the program exited with status \(programStatus ?? 0); \(counts)"
+            let early = options.stopsProgram ? " before it was stopped" : ""
+            return "FAILED: the program exited with status \(programStatus ?? 0)\(early); \(counts)"
         case .faultMissed: return "NOT TESTED: \(counts)"
         case .passed: return "PASSED: \(counts)"
         }

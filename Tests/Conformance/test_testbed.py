@@ -78,9 +78,20 @@ def test_the_seed_fixes_the_faults():
     assert first == again != other
 
 
-def test_a_program_that_fails_fails_the_run():
-    done = run("--scenario=none", "--", "sh", "-c", "exit 9")
-    assert (done.returncode, done.report["program_status"]) == (4, 9)
+@pytest.mark.parametrize("flags, status", [([], 9), (["--stop"], 0)])
+def test_a_program_that_fails_or_should_not_exit_fails_the_run(flags, status):
+    done = run("--scenario=none", *flags, "--", "sh", "-c", f"exit {status}")
+    assert (done.returncode, done.report["program_status"]) == (4, status)
+
+
+@pytest.mark.parametrize("arguments", [["no-such-program"], ["--scenario=lokc", "true"],
+                                       ["sh", "-c", "kill $PPID; sleep 60"], ["sh", "-c", "kill -9 $PPID"]])
+def test_a_run_that_does_not_finish_leaves_no_passing_report(tmp_path, arguments):
+    assert run("--scenario=none", f"--out={tmp_path}", "true").returncode == 0
+    done = run("--scenario=none", f"--out={tmp_path}", *arguments)
+    assert done.returncode != 0 and "PASSED" not in done.stderr + (tmp_path / "timeline.html").read_text()
+    assert json.loads((tmp_path / "report.json").read_text())["verdict"] == "incomplete"
+    assert len(ElementTree.parse(tmp_path / "junit.xml").findall(".//failure")) == 1
 
 
 def test_keys_stay_text_and_secrets_stay_out_of_reports(tmp_path):
@@ -163,6 +174,7 @@ def test_nothing_is_left_after_a_signal(tmp_path, number):
 
 @pytest.mark.parametrize("arguments, message", [
     (["--scenario=lokc", "true"], "cannot read the scenario lokc: No such file"),
+    (["--scenario=/dev/null", "true"], "/dev/null is empty"),
     (["--seed=x", "true"], '--seed needs a number, not "x"'),
     (["--grace", "5", "true"], "--grace needs a time such as 15s"),
     (["--stpo", "true"], "unknown flag --stpo"),
