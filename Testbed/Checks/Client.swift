@@ -41,7 +41,8 @@ final class Client {
     }
 
     var isAlive: Bool { pid == 0 || ProcessEntry(pid) != nil }
-    var isSettled: Bool { checkers.allSatisfy { $0.expectation == nil } }
+    /// What it still has to do; nil if nothing.
+    var expectation: String? { checkers.lazy.compactMap { $0.expectation }.first }
 
     func observe(_ observation: Observation) {
         for checker in checkers { checker.observe(observation) }

@@ -14,6 +14,7 @@ enum Rule: String, CaseIterable {
     case writeWithoutLock = "write-without-lock"
     case writeRepeated = "write-repeated"
     case noNewLogin = "no-new-login"
+    case clientExited = "client-exited"
 
     var consequence: String {
         switch self {
@@ -32,6 +33,7 @@ enum Rule: String, CaseIterable {
         case .writeRepeated:
             "The write takes effect twice, or the client believes that a successful write failed."
         case .noNewLogin: "Every request fails until the client restarts."
+        case .clientExited: "The program runs, but the work of that process has stopped."
         }
     }
 
@@ -57,6 +59,7 @@ enum Rule: String, CaseIterable {
         case .writeRepeated:
             "After an error with an unknown outcome, read the key before deciding to retry."
         case .noNewLogin: "On Unauthenticated, log in again and repeat the request."
+        case .clientExited: "Handle the error in that process, or restart the process."
         }
     }
 }

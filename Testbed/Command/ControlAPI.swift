@@ -61,7 +61,7 @@ final class ControlAPI {
                 return ("200 OK", report().json(of: fault))
             case ("GET", "report", 1): return ("200 OK", report().json)
             case ("POST", "forget", 1):
-                for client in injector.proxy.clients { client.giveUpChecks() }
+                injector.proxy.giveUpChecks()
                 return ("200 OK", "{}")
             default: break
             }

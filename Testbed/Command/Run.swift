@@ -96,7 +96,7 @@ final class Run {
                 || options.stopsProgram && isDone(injector)
         }
         await injector.stop()
-        for client in proxy.clients { client.giveUpChecks() }
+        proxy.giveUpChecks()
         journal.close()
         let signal = receivedSignal.load(ordering: .relaxed)
         let report = Report(

@@ -123,7 +123,7 @@ final class Injector {
         interception = nil
         try await cluster.heal()
         journal.endFault()
-        try await wait { proxy.clients.allSatisfy { $0.isSettled } }
+        try await wait { proxy.isSettled }
         // Under the prefix of a lock, such a key would block all candidates.
         try await cluster.admin.deleteCreatedKeys()
     }

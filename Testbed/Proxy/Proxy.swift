@@ -18,8 +18,13 @@ final class Proxy {
     private var connectionCount = 0
     private var isPaused = false
     private var waiting: [CheckedContinuation<Void, Never>] = []
+    /// A client that exited before it had recovered, unless a new one has connected since.
+    private var exited: (client: Client, expectation: String, time: Moment)?
 
     init(_ journal: Journal) { self.journal = journal }
+
+    /// Whether all clients are judged.
+    var isSettled: Bool { exited == nil && clients.allSatisfy { $0.expectation == nil } }
 
     func listen(for member: Member) async throws {
         try await member.clientPort.listen { await self.serve($0, for: member) }
@@ -79,6 +84,7 @@ final class Proxy {
         if let known = clients.first(where: { $0.pid == pid }) { return known }
         let client = Client(pid: pid, journal)
         clients.append(client)
+        exited = nil
         return client
     }
 
@@ -96,8 +102,27 @@ final class Proxy {
 
     /// Runs the checks that depend on time, and forgets clients that have exited.
     func evaluate() {
-        for client in clients where !client.isAlive { client.giveUpChecks() }
-        clients.removeAll { !$0.isAlive }
-        for client in clients { client.evaluate() }
+        for client in clients {
+            client.evaluate()
+            guard !client.isAlive else { continue }
+            if let expectation = client.expectation { exited = (client, expectation, .now) }
+            client.giveUpChecks()
+            clients.removeAll { $0 === client }
+        }
+        guard let (client, expectation, time) = exited, journal.isOverdue(since: time) else {
+            return
+        }
+        let evidence = [
+            "At \(time.text) it exited, although it had yet to \(expectation).",
+            "No new process connected within \(durationText(journal.grace)).",
+        ]
+        client.reporter.report(.clientExited, evidence, isSuspicion: true)
+        exited = nil
+    }
+
+    /// Ends the checks of all clients.
+    func giveUpChecks() {
+        for client in clients { client.giveUpChecks() }
+        exited = nil
     }
 }

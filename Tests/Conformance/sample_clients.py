@@ -31,6 +31,8 @@ def with_members(step):
             try:
                 step(client)
             except grpc.RpcError:
+                if MISTAKE == "client-exited":
+                    return
                 if MISTAKE in ("watch-not-resumed", "renewal-stopped"):
                     threading.Event().wait()
         time.sleep(0.1)
@@ -151,4 +153,6 @@ def reader():
 
 
 if __name__ == "__main__":
+    if MISTAKE == "client-exited" and os.fork():
+        threading.Event().wait()
     {client.__name__: client for client in (watcher, registrant, holder, counter, reader)}[sys.argv[1]]()

@@ -35,6 +35,7 @@ SAMPLES = [
     ("write-without-lock", "holder", "campaign"),
     ("write-repeated", "counter", "lost-response"),
     ("no-new-login", "reader", "token"),
+    ("client-exited", "watcher", "compaction"),
 ]
 CORRECT = sorted({(client, scenario) for _, client, scenario in SAMPLES}
                  | {("watcher", "stall"), ("registrant", "quorum")})

@@ -33,7 +33,7 @@ def scenario(folder, text, encoding="utf-8"):
 def test_a_wrong_client_is_caught(mistake, client, name):
     done = run_sample(client, name, 1, mistake)
     assert (done.returncode, rules(done)) == (1, [mistake]), done.stderr
-    is_suspicion = name in ("campaign", "lost-response")
+    is_suspicion = name == "campaign" or mistake in ("write-repeated", "client-exited")
     assert {finding["suspicion"] for finding in done.report["findings"]} == {is_suspicion}
 
 
