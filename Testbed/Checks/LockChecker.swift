@@ -99,12 +99,12 @@ final class LockChecker: Checker {
                 "At \(lost.time.text) its lease ended, which deleted \(lost.key.text) at revision \(lost.revision).",
                 "At \(Moment.now.text) it wrote \(key.text) without a condition, at revision \(revision).",
             ]
-            let isKnown = protected.contains(key)
             evidence.append(
-                isKnown
+                protected.contains(key)
                     ? "Before that, it had written this key only while it had the lock."
                     : "The testbed cannot tell whether the lock is meant to protect this key.")
-            reporter.report(.writeWithoutLock, evidence, isSuspicion: !isKnown)
+            // A program may also write keys that the lock does not protect, such as its own status.
+            reporter.report(.writeWithoutLock, evidence, isSuspicion: true)
             locks = [:]
         } else {
             protected.insert(key)

@@ -175,8 +175,16 @@ final class WatchChecker: Checker {
                 reporter.report(.watchGap, begin + [next.text, unread])
             }
         } else if let last = all.last, last.isBroken {
-            let end = "After \(grace) with a healthy cluster, it had no watch of the key."
-            reporter.report(.watchNotResumed, begin + (last === first ? [] : [last.text]) + [end])
+            var end = ["After \(grace) with a healthy cluster, it had no watch of the key."]
+            // A client that is disconnected cannot tell the cluster that it has stopped waiting.
+            let known = Set(watches.filter { $0.created <= change.time }.map { $0.bounds })
+            let other = watches.first { !known.contains($0.bounds) }
+            if let other {
+                end.append("It may have finished with it, and moved on to \(other.bounds.text).")
+            }
+            reporter.report(
+                .watchNotResumed, begin + (last === first ? [] : [last.text]) + end,
+                isSuspicion: other != nil)
         }
     }
 

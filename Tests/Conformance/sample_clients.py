@@ -62,6 +62,18 @@ def watcher():
     with_members(step)
 
 
+def waiter():
+    """Waits a second for each job's result, and then for the next job's."""
+    jobs = itertools.count()
+
+    def step(client):
+        stream = client.watch()
+        stream.send(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"/job/%d" % next(jobs))))
+        time.sleep(1)
+
+    with_members(step)
+
+
 def renew(client, lease):
     """The lease's new TTL, or 0."""
     method = client.channel.stream_stream(
@@ -155,4 +167,4 @@ def reader():
 if __name__ == "__main__":
     if MISTAKE == "client-exited" and os.fork():
         threading.Event().wait()
-    {client.__name__: client for client in (watcher, registrant, holder, counter, reader)}[sys.argv[1]]()
+    {client.__name__: client for client in (watcher, waiter, registrant, holder, counter, reader)}[sys.argv[1]]()

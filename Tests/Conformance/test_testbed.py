@@ -16,7 +16,7 @@ import pytest
 
 from cluster import wait_until
 from etcdctl import TOOLS
-from samples import CORRECT, SAMPLES, TESTBED, rules, run, run_sample
+from samples import CLIENTS, CORRECT, SAMPLES, TESTBED, rules, run, run_sample
 from server import REPOSITORY, binary
 
 pytestmark = pytest.mark.cluster
@@ -33,7 +33,7 @@ def scenario(folder, text, encoding="utf-8"):
 def test_a_wrong_client_is_caught(mistake, client, name):
     done = run_sample(client, name, 1, mistake)
     assert (done.returncode, rules(done)) == (1, [mistake]), done.stderr
-    is_suspicion = name == "campaign" or mistake in ("write-repeated", "client-exited")
+    is_suspicion = mistake in ("write-without-lock", "write-repeated", "client-exited")
     assert {finding["suspicion"] for finding in done.report["findings"]} == {is_suspicion}
 
 
@@ -49,6 +49,11 @@ def test_a_correct_client_passes(client, name):
 def test_the_example_over_the_json_gateway(arguments, expected):
     done = run("--scenario=compaction", "--stop", *arguments)
     assert (done.returncode, rules(done)) == (len(expected), expected), done.stderr
+
+
+def test_a_client_that_moves_on_to_other_keys_is_only_suspected():
+    done = run("--scenario=compaction", "--stop", "--grace=5s", sys.executable, CLIENTS, "waiter")
+    assert (done.returncode, rules(done)) == (0, ["watch-not-resumed"]), done.stderr
 
 
 def test_every_rule_has_a_sample_and_is_on_the_page():
