@@ -20,6 +20,7 @@ struct Options {
           --warmup TIME         Start no fault before the program has run this long (default: 0s).
           --grace TIME          How long a client may take to recover (default: the scenario's, usually 15s).
           --strict              Fail on suspicions too.
+          --ignore RULE,...     Do not report these rules.
           --out DIRECTORY       Write report.json, junit.xml, timeline.html and the members' logs there.
           --port PORT           Serve clients on PORT and the next two ports (default: free ports).
           --server PROGRAM      The server to run, such as etcd, to confirm a finding (default: martlet).
@@ -33,6 +34,7 @@ struct Options {
     var warmup: UInt64 = 0
     var grace: UInt64?
     var isStrict = false
+    var ignoredRules: Set<Rule> = []
     var outputDirectory: String?
     var firstPort = 0
     var server = Self.defaultServer
@@ -75,6 +77,11 @@ struct Options {
             grace = try valid(ScenarioUnit.time.value(of: value[...]), "a time such as 15s")
         case "--warmup":
             warmup = try valid(ScenarioUnit.time.value(of: value[...]), "a time such as 15s")
+        case "--ignore":
+            let names = Rule.allCases.map { $0.rawValue }.joined(separator: ", ")
+            for name in value.split(separator: ",", omittingEmptySubsequences: false) {
+                ignoredRules.insert(try valid(Rule(rawValue: String(name)), "rules from \(names)"))
+            }
         case "--out": outputDirectory = try valid(value, "a directory")
         case "--server": server = try valid(value, "a program")
         case "--port":

@@ -28,7 +28,7 @@ final class Run {
     init(_ options: Options) throws {
         try Self.prepareOutput(options)
         (self.options, scenario) = (options, try options.loadScenario())
-        journal = Journal(grace: scenario.grace)
+        journal = Journal(grace: scenario.grace, ignoring: options.ignoredRules)
         proxy = Proxy(journal)
     }
 

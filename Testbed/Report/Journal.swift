@@ -20,8 +20,11 @@ final class Journal {
     private(set) var requestCount = 0
     private var messageCount: UInt32 = 0
     private var isClosed = false
+    private let ignoredRules: Set<Rule>
 
-    init(grace: UInt64) { self.grace = grace }
+    init(grace: UInt64, ignoring rules: Set<Rule> = []) {
+        (self.grace, ignoredRules) = (grace, rules)
+    }
 
     var isFaultActive: Bool { bands.last?.to == .never }
     var latestFault: String { bands.last?.word ?? "none" }
@@ -57,8 +60,12 @@ final class Journal {
             ($0.rule, $0.client, $0.fault) == (finding.rule, finding.client, finding.fault)
         }
         guard !isKnown, !isClosed else { return }
+        let name = finding.rule.rawValue
+        if ignoredRules.contains(finding.rule) {
+            return remark("Ignored: \(name) in \(finding.client).")
+        }
         findings.append(finding)
-        add(.broken, "\(finding.rule.rawValue): \(finding.evidence.last ?? "")", on: finding.lane)
+        add(.broken, "\(name): \(finding.rule.consequence)", on: finding.lane)
     }
 
     /// Accepts no more findings: what a program does while it is stopped is not judged.

@@ -83,6 +83,10 @@ struct Report {
         if journal.requestCount == 0 {
             lines.append("The program sent no v3 request. It finds the cluster in ETCD_ENDPOINTS.")
         }
+        if verdict == .findings, !options.stopsProgram {
+            lines.append(
+                "A test suite should call POST $MARTLET_TESTBED_URL/forget after each test.")
+        }
         if verdict != .passed || !journal.findings.isEmpty {
             lines.append("Repeat: \(options.command)")
         }

@@ -45,6 +45,7 @@ def test_a_correct_client_passes(client, name):
 
 
 @pytest.mark.parametrize("arguments, expected", [(["--grace=5s", EXAMPLE], ["no-list-after-compaction"]),
+                                                 (["--grace=5s", "--ignore=no-list-after-compaction", EXAMPLE], []),
                                                  ([EXAMPLE, "--fixed"], [])])
 def test_the_example_over_the_json_gateway(arguments, expected):
     done = run("--scenario=compaction", "--stop", *arguments)
@@ -180,6 +181,7 @@ def test_nothing_is_left_after_a_signal(tmp_path, number):
 @pytest.mark.parametrize("arguments, message", [
     (["--scenario=lokc", "true"], "cannot read the scenario lokc: No such file"),
     (["--scenario=/dev/null", "true"], "/dev/null is empty"),
+    (["--ignore=watch-gap,gap", "true"], "--ignore needs rules from watch-not-resumed, "),
     (["--seed=x", "true"], '--seed needs a number, not "x"'),
     (["--grace", "5", "true"], "--grace needs a time such as 15s"),
     (["--stpo", "true"], "unknown flag --stpo"),
