@@ -15,8 +15,8 @@ final class LeaseChecker: Checker {
         var isRenewing = false
         /// A key that is attached to it and is not a lock.
         var key: Bytes?
-        /// The fault after which it has not been renewed, and whether the cluster stayed available during it.
-        var interruption: (time: Moment, wasAvailable: Bool)?
+        /// The event after which it has not been renewed, and whether the cluster stayed available during it.
+        var interruption: (time: Moment, what: String, wasAvailable: Bool)?
         var revokedByTestbed: Moment?
         /// When the client was told that it no longer exists.
         var told: Moment?
@@ -33,6 +33,8 @@ final class LeaseChecker: Checker {
     /// Requests that were on their way when the client was told do not count, and neither do the first retries.
     private static let inFlight = UInt64.seconds(1)
     private static let deadUsesMax = 3
+    /// A renewal is awaited until the lease expires, unless its TTL is longer than this many grace periods.
+    private static let gracePeriodsMax: UInt64 = 4
 
     private let reporter: Reporter
     private var leases: [Int64: Lease] = [:]
@@ -59,7 +61,7 @@ final class LeaseChecker: Checker {
     /// Expects another renewal of each lease that is being renewed.
     func interrupt(wasAvailable: Bool) {
         for lease in leases.values where lease.isRenewing && !lease.isPastTTL {
-            lease.interruption = (.now, wasAvailable)
+            lease.interruption = (.now, "its connection or its member failed", wasAvailable)
         }
     }
 
@@ -107,7 +109,11 @@ final class LeaseChecker: Checker {
         for case (.put(let put), _) in execution.steps where put.lease != 0 {
             if call.lock == nil { leases[put.lease]?.key = put.key }
             for lease in leases.values where lease.told != nil || lease.key == put.key {
-                if lease.id != put.lease { lease.isReplaced = true }
+                guard lease.id != put.lease else { continue }
+                if lease.needsReplacement, let new = leases[put.lease], !new.isRenewing {
+                    new.interruption = (.now, "it replaced \(lease.name) with that one", false)
+                }
+                lease.isReplaced = true
             }
         }
     }
@@ -118,7 +124,7 @@ final class LeaseChecker: Checker {
         guard let fault = lease.interruption, fault.wasAvailable, lease.revokedByTestbed == nil
         else { return }
         let late = "At \(Moment.now.text) it used the lease again, which had expired."
-        reporter.report(.renewalStopped, Self.history(lease, fault.time) + [late])
+        reporter.report(.renewalStopped, Self.history(lease) + [late])
     }
 
     private func use(_ id: Int64) {
@@ -138,11 +144,10 @@ final class LeaseChecker: Checker {
 
     // MARK: judging
 
-    private static func history(_ lease: Lease, _ fault: Moment) -> [String] {
-        [
-            "At \(lease.renewed.text) it renewed \(lease.name) for \(durationText(lease.ttl)).",
-            "At \(fault.text) its connection or its member failed.",
-        ]
+    private static func history(_ lease: Lease) -> [String] {
+        let verb = lease.isRenewing ? "renewed" : "was granted"
+        return ["At \(lease.renewed.text) it \(verb) \(lease.name) for \(durationText(lease.ttl))."]
+            + [lease.interruption].compactMap { $0.map { "At \($0.time.text) \($0.what)." } }
     }
 
     func evaluate() {
@@ -159,10 +164,18 @@ final class LeaseChecker: Checker {
                     ])
                 lease.isReplaced = true
             } else if let fault = lease.interruption {
-                guard lease.isPastTTL, journal.isOverdue(since: fault.time) else { continue }
+                guard journal.isOverdue(since: fault.time) else { continue }
+                if lease.ttl > Self.gracePeriodsMax * journal.grace {
+                    journal.remark(
+                        "Not judged: the TTL of \(lease.name) is too long to wait for a renewal. Raise --grace."
+                    )
+                    lease.interruption = nil
+                    continue
+                }
+                guard lease.isPastTTL else { continue }
                 let end =
                     "After \(grace) with a healthy cluster, it had neither renewed nor replaced it."
-                reporter.report(.renewalStopped, Self.history(lease, fault.time) + [end])
+                reporter.report(.renewalStopped, Self.history(lease) + [end])
                 leases[lease.id] = nil
             } else if lease.key == nil, !lease.isRenewing, lease.isPastTTL {
                 leases[lease.id] = nil

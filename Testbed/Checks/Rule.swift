@@ -51,7 +51,8 @@ enum Rule: String, CaseIterable {
             "Send the metadata `hasleader: true` (in Go, clientv3.WithRequireLeader), and try another member on error."
         case .deadConnection:
             "Enable gRPC keepalive pings (in Go, DialKeepAliveTime and DialKeepAliveTimeout), or set read timeouts."
-        case .renewalStopped: "Retry a failed renewal at once on a new stream."
+        case .renewalStopped:
+            "Renew each lease, and retry a failed renewal at once on a new stream."
         case .deadLeaseUsed, .leaseNotReplaced:
             "When a renewal returns a TTL of 0, grant a new lease and write the keys again."
         case .writeWithoutLock:

@@ -95,6 +95,9 @@ def registrant():
             if renew(client, lease) == 0 and MISTAKE != "dead-lease-used":
                 if MISTAKE == "lease-not-replaced":
                     threading.Event().wait()
+                if MISTAKE == "renewal-stopped":
+                    client.put(b"/services/me", b"address", lease=client.grant(5).ID)
+                    threading.Event().wait()
                 lease = None
             time.sleep(0.3)
 

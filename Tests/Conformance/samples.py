@@ -29,6 +29,7 @@ SAMPLES = [
     ("dead-connection", "watcher", "blackhole"),
     ("dead-connection", "watcher", "freeze"),
     ("renewal-stopped", "registrant", "keepalive"),
+    ("renewal-stopped", "registrant", "lease"),
     ("dead-lease-used", "registrant", "lease"),
     ("lease-not-replaced", "registrant", "lease"),
     ("write-without-lock", "holder", "lock"),
