@@ -132,6 +132,13 @@ final class Run {
         variables["ETCDCTL_ENDPOINTS"] = endpoints
         variables["ETCDCTL_API"] = "3"
         variables["MARTLET_TESTBED_URL"] = api.url
+        // Many clients send even loopback requests to a configured proxy.
+        let direct = variables["no_proxy"] ?? variables["NO_PROXY"] ?? ""
+        for name in ["no_proxy", "NO_PROXY", "no_grpc_proxy"] {
+            let hosts = variables[name] ?? direct
+            variables[name] =
+                hosts == "*" ? hosts : hosts.isEmpty ? "127.0.0.1" : hosts + ",127.0.0.1"
+        }
         if scenario.hasAuthentication {
             variables["ETCD_USERNAME"] = Administrator.user
             variables["ETCD_PASSWORD"] = Administrator.password

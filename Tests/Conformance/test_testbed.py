@@ -79,6 +79,14 @@ def test_no_fault_starts_during_the_warmup():
     assert (done.returncode, done.stdout) == (3, "OK\n" * 3)
 
 
+def test_the_program_bypasses_a_configured_proxy():
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        settings = {"http_proxy": f"http://127.0.0.1:{proxy.getsockname()[1]}", "NO_PROXY": "example.test"}
+        script = 'curl -sf -m 20 "$MARTLET_TESTBED_URL/report" && echo $no_proxy'
+        done = run("--scenario=none", "--", "sh", "-c", script, env={"PATH": os.environ["PATH"]} | settings)
+    assert (done.returncode, done.stdout.splitlines()[-1]) == (0, "example.test,127.0.0.1")
+
+
 def test_the_seed_fixes_the_faults():
     first, again, other = (run("--seed", seed, "--", "true").report["faults"] for seed in "778")
     assert first == again != other
@@ -115,7 +123,7 @@ def test_keys_stay_text_and_secrets_stay_out_of_reports(tmp_path):
 
 def test_a_test_steers_faults_through_the_api():
     script = f"""
-        api() {{ curl -s --noproxy '*' "$MARTLET_TESTBED_URL$@"; }}
+        api() {{ curl -s "$MARTLET_TESTBED_URL$@"; }}
         api /faults -d 'explode'
         api /faults -d 'drop'
         {ETCDCTL} put a 1 2>/dev/null || echo '"failed"'
@@ -165,7 +173,7 @@ def test_nothing_is_left_after_a_signal(tmp_path, number):
     script = """
         setsid sh -c 'while sleep 1; do :; done' "$TMPDIR" >/dev/null 2>&1 &
         "$0" --endpoints="$ETCD_HOST:$ETCD_PORT" get a
-        curl -s --noproxy '*' "$MARTLET_TESTBED_URL/faults" -d 'freeze last 5m'
+        curl -s "$MARTLET_TESTBED_URL/faults" -d 'freeze last 5m'
         sleep 300
     """
     command = [TESTBED, "run", "--server", binary(), "--scenario=none", "--",
