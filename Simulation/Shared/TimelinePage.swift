@@ -56,7 +56,7 @@ package struct TimelinePage {
             <meta name='color-scheme' content='light dark'><title>\(title)</title>
             <style>\(PictureStyle.sheet)</style>
             <header><h1>\(title): \(verdict)</h1>
-            \(Self.legend)
+            \(Self.legend(hasLeaders: showsTrace))
             <p>Time runs downward, in seconds. \(Self.escaped(explanation))</p></header>
             \(views)
             <svg width='0' height='0'>\(PictureStyle.definitions)</svg>
@@ -107,8 +107,8 @@ package struct TimelinePage {
 
     // MARK: the legend
 
-    private static var legend: String {
-        let samples: [(shape: String, text: String)] = [
+    private static func legend(hasLeaders: Bool) -> String {
+        var samples: [(shape: String, text: String)] = [
             (arrow(4, 3, 44, 13), "a message, from send to delivery"),
             (cross(4, 8, 1), "a message that was lost, filtered or held back by a partition"),
             (
@@ -116,8 +116,10 @@ package struct TimelinePage {
                 "a message whose other end is not shown, or that arrives after being held back"
             ),
             ("<rect class='band' x='4' width='40' height='16'/>", "an active fault"),
-            (line("reign", 24, 0, 24, 16), "the member considers itself the leader"),
         ]
+        if hasLeaders {
+            samples.append((line("reign", 24, 0, 24, 16), "the member considers itself the leader"))
+        }
         let items = samples.map { sample in
             "<li><svg width='48' height='16'>\(sample.shape)</svg> \(sample.text)</li>"
         }
