@@ -101,8 +101,11 @@ final class LeaseChecker: Checker {
         leases[lease.id] = lease
         (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
         (lease.isRenewing, lease.interruption) = (method == .leaseKeepAlive, nil)
-        // A client may give up a lease whose state it does not know.
-        if method == .leaseGrant { for old in leases.values { old.interruption = nil } }
+        guard method == .leaseGrant else { return }
+        // A client may give up a lease whose state it does not know. Its next renewal shows that it has not.
+        for old in leases.values where old.told == nil {
+            (old.isRenewing, old.interruption) = (false, nil)
+        }
     }
 
     func observe(_ execution: Execution, of call: Call) {

@@ -119,7 +119,8 @@ def holder():
         key = b"/lock/%x" % lease
         revision = client.txn([created_at(key, 0)], [put(key, lease=lease)]).header.revision
         while client.prefix(b"/lock/", max_create_revision=revision - 1).kvs:
-            renew(client, lease)
+            if renew(client, lease) == 0 and not MISTAKE:
+                return
             time.sleep(0.1)
         while True:
             if MISTAKE == "write-without-lock":

@@ -40,6 +40,8 @@ SAMPLES = [
 ]
 CORRECT = sorted({(client, scenario) for _, client, scenario in SAMPLES}
                  | {("watcher", "stall"), ("registrant", "quorum")})
+# These take too long for the gate.
+MIXED = [(client, "mixed") for client in ("counter", "holder", "registrant", "watcher")]
 
 
 def run(*arguments, **options):
@@ -70,7 +72,7 @@ def main():
     parser.add_argument("--server", default=binary())
     parser.add_argument("--wrong", action="store_true", help="run the wrong clients instead")
     options = parser.parse_args()
-    cases = SAMPLES if options.wrong else [(None, *pair) for pair in CORRECT]
+    cases = SAMPLES if options.wrong else [(None, *pair) for pair in CORRECT + MIXED]
 
     def as_expected(mistake, client, scenario, seed):
         done = run_sample(client, scenario, seed, mistake, ["--server", options.server])

@@ -57,6 +57,12 @@ def test_a_client_that_moves_on_to_other_keys_is_only_suspected():
     assert (done.returncode, rules(done)) == (0, ["watch-not-resumed"]), done.stderr
 
 
+def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
+    faults = scenario(tmp_path, "fault reset after keepalive 3\nfault freeze after keepalive 6 last 300ms\n")
+    done = run(faults, "--stop", sys.executable, CLIENTS, "holder")
+    assert (done.returncode, rules(done)) == (0, []), done.stderr
+
+
 def test_every_rule_has_a_sample_and_is_on_the_page():
     source = (REPOSITORY / "Testbed/Checks/Rule.swift").read_text()
     named = {line.split('"')[1] for line in source.splitlines() if line.startswith("    case ")}
