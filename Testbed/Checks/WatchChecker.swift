@@ -31,6 +31,8 @@ final class WatchChecker: Checker {
     /// The keys that were read since the last fault began.
     private var reads: [KeyBounds: (revision: Int64, count: Int)] = [:]
     private var changes: [Change] = []
+    /// Whether the last fault was a restore.
+    private var isAfterRestore = false
 
     init(_ reporter: Reporter) { self.reporter = reporter }
 
@@ -45,7 +47,7 @@ final class WatchChecker: Checker {
 
     /// Forgets what the client has seen, because those revisions are now used again.
     func revisionsWentBack() {
-        (reads, changes) = ([:], [])
+        (reads, changes, isAfterRestore) = ([:], [], true)
         for watch in watches { watch.delivered = 0 }
     }
 
@@ -138,6 +140,15 @@ final class WatchChecker: Checker {
             }
     }
 
+    /// Whether a watch starts beyond all that the client has seen since a restore, so no member's lag explains it.
+    private func waitsForLostRevision(_ watch: Watch) -> Bool {
+        guard isAfterRestore, watch.end == nil, watch.startsInFuture else { return false }
+        let seen =
+            reads.values.map { $0.revision }
+            + watches.filter { !$0.startsInFuture }.map { $0.delivered }
+        return watch.delivered < watch.start && seen.allSatisfy { $0 < watch.start - 1 }
+    }
+
     /// Whether the client has learned of the change, and will also learn of the next one.
     private func hasRecovered(from change: Change) -> Bool {
         guard isLearned(change) else { return false }
@@ -145,7 +156,7 @@ final class WatchChecker: Checker {
         guard change.watch.bounds.end != .single, readCount(change) < Self.pollsMin else {
             return true
         }
-        return lineage(change).last.map { !$0.isBroken } ?? true
+        return lineage(change).last.map { !$0.isBroken && !waitsForLostRevision($0) } ?? true
     }
 
     func evaluate() {
@@ -157,7 +168,7 @@ final class WatchChecker: Checker {
         }
         guard changes.isEmpty, !reporter.journal.isFaultActive else { return }
         watches.removeAll { $0.end != nil }
-        reads = [:]
+        (reads, isAfterRestore) = ([:], false)
     }
 
     private func diagnose(_ change: Change) {
@@ -174,6 +185,10 @@ final class WatchChecker: Checker {
             } else {
                 reporter.report(.watchGap, begin + [next.text, unread])
             }
+        } else if let last = all.last, waitsForLostRevision(last) {
+            let end =
+                "It read the key, but kept that watch, although the cluster was at revision \(last.headerRevision)."
+            reporter.report(.futureRevision, begin + [last.text, end])
         } else if let last = all.last, last.isBroken {
             var end = ["After \(grace) with a healthy cluster, it had no watch of the key."]
             // A client that is disconnected cannot tell the cluster that it has stopped waiting.

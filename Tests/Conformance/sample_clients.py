@@ -53,7 +53,10 @@ def watcher():
             if response.compact_revision:
                 known = response.compact_revision - 1 if MISTAKE == "no-list-after-compaction" else None
                 return
-            if response.created and response.header.revision < known and MISTAKE != "future-revision":
+            if response.created and response.header.revision < known:
+                if MISTAKE == "future-revision":
+                    client.prefix(b"/config/")
+                    continue
                 known = None
                 return
             for event in response.events:
