@@ -52,9 +52,6 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
         return await chunks.next()
     }
 
-    /// Queues bytes without waiting.
-    func send(_ bytes: [UInt8]) { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }
-
     /// Sends bytes, and waits until they and all earlier ones are written, or the connection has failed.
     func write(_ bytes: [UInt8]) async {
         await withCheckedContinuation { continuation in
