@@ -75,6 +75,20 @@ package enum System {
         return String(decoding: units, as: UTF16.self)
     }
 
+    /// The names in a directory, in no order; none if it cannot be read.
+    package static func names(in path: String) -> [String] {
+        guard let directory = opendir(path) else { return [] }
+        defer { closedir(directory) }
+        var names: [String] = []
+        while let entry = readdir(directory) {
+            // The entry is shorter than its type, so the name must not be copied as a whole.
+            let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
+            let name = (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self)
+            names.append(String(cString: name))
+        }
+        return names
+    }
+
     /// Writes a file.
     package static func write(_ text: String, toFile path: String) throws(LabError) {
         guard let file = fopen(path, "w") else {

@@ -38,16 +38,7 @@ extension System {
 
     /// The names of a directory that end so, in order.
     static func list(_ directory: String, ending: String) -> [String] {
-        guard let stream = opendir(directory) else { return [] }
-        defer { closedir(stream) }
-        var names: [String] = []
-        while let entry = readdir(stream) {
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name.hasSuffix(ending) { names.append(name) }
-        }
-        return names.sorted()
+        names(in: directory).filter { $0.hasSuffix(ending) }.sorted()
     }
 
     /// Runs this program with other arguments, its output going to a file; true if it ends with status 0.

@@ -40,7 +40,7 @@ enum ProcessTable {
     }
 
     /// The IDs of all processes, the newest first.
-    static var all: [pid_t] { names(in: "/proc").compactMap { pid_t($0) }.sorted(by: >) }
+    static var all: [pid_t] { System.names(in: "/proc").compactMap { pid_t($0) }.sorted(by: >) }
 
     /// The first of the candidates that holds the other end of an accepted connection.
     static func owner(of socket: Socket, among candidates: [pid_t]) -> pid_t? {
@@ -49,23 +49,10 @@ enum ProcessTable {
         let wanted = "socket:[\(inode)]".utf8.map { CChar($0) }
         var link = [CChar](repeating: 0, count: 64)
         return candidates.first { pid in
-            names(in: "/proc/\(pid)/fd").contains { name in
+            System.names(in: "/proc/\(pid)/fd").contains { name in
                 let count = readlink("/proc/\(pid)/fd/\(name)", &link, 64)
                 return count > 0 && link[..<count].elementsEqual(wanted)
             }
         }
-    }
-
-    private static func names(in path: String) -> [String] {
-        guard let directory = opendir(path) else { return [] }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while let entry = readdir(directory) {
-            // The entry is shorter than its type, so the name must not be copied as a whole.
-            let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
-            let name = (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self)
-            names.append(String(cString: name))
-        }
-        return names
     }
 }
