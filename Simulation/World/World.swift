@@ -322,7 +322,8 @@ public final class World {
         case .disk(.failed): return faults.writeErrors + faults.syncErrors > 0
         // What can't be read counts as damaged.
         case .corrupt, .corruptPage: return isRuined || faults.readErrors > 0
-        case .disk, .busy, .incompatible, .unfinished, .occupied, .apart, .twoHistories, .sqlite:
+        case .disk, .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .incompatible,
+            .unfinished, .occupied, .apart, .twoHistories, .sqlite:
             return isRuined || faults.readErrors > 0 || !disk.damagedFiles.isEmpty
         }
     }
@@ -398,7 +399,8 @@ extension StorageError {
     fileprivate var isDamage: Bool {
         switch self {
         case .corrupt, .corruptPage: true
-        case .busy, .disk, .incompatible, .unfinished, .occupied, .apart, .sqlite, .twoHistories:
+        case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .disk, .incompatible,
+            .unfinished, .occupied, .apart, .sqlite, .twoHistories:
             false
         }
     }

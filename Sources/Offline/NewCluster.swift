@@ -96,7 +96,7 @@ struct RevisionBump: Equatable {
     func write(on connection: Connection) throws(StorageError) {
         guard amount > 0 || marksCompacted else { return }
         let revision = try KeyReader(connection: connection).currentRevision() + amount
-        guard revision < 1 << 42 else { throw .busy(what: "revision \(revision) is too large") }
+        guard revision < 1 << 42 else { throw .tooLarge(what: "revision \(revision)") }
         let meta = MetaTable(connection: connection)
         try meta.set(.revisionFloor, to: revision)
         guard marksCompacted, revision > (try meta.value(.compacted) ?? -1) else { return }

@@ -43,6 +43,10 @@ extension StorageError: CustomStringConvertible {
                 + "its contents away"
         case .apart(let reason): reason
         case .sqlite(let code, let message): "SQLite error \(code): \(message)"
+        case .tooLarge(let what): "too large: \(what)"
+        case .queueFull(let what): "full: \(what)"
+        case .recovering: "recovery is not complete"
+        case .changedInMemory(let page): "page \(page) had changed in memory"
         case .busy(let what): "busy: \(what)"
         }
     }

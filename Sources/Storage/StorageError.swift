@@ -25,13 +25,21 @@ public enum StorageError: Error, Equatable, Sendable {
     case twoHistories(index: UInt64, member: UInt64)
     /// SQLite returned an error that is not the caller's; the transaction was rolled back.
     case sqlite(code: Int32, message: String)
-    /// A bound was reached: the caller must wait or refuse.
+    /// The work exceeds a limit, and would do so again.
+    case tooLarge(what: String)
+    /// A bounded queue or table has no free slot now.
+    case queueFull(what: String)
+    /// The log has not been replayed far enough for readers.
+    case recovering
+    /// The cached copy of a page no longer matched its checksum and was dropped; the file's copy is read next time.
+    case changedInMemory(page: UInt32)
+    /// Other work on the store conflicts with this, or has superseded it.
     case busy(what: String)
 
     /// Whether the same may succeed later: nothing is broken, there was only no room.
     public var isPassing: Bool {
         switch self {
-        case .busy: true
+        case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy: true
         case .disk(let error): error.isPassing
         case .corrupt, .corruptPage, .incompatible, .unfinished, .occupied, .apart,
             .twoHistories, .sqlite:

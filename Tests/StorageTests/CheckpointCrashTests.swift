@@ -150,10 +150,10 @@ import TestSupport
         #expect(store.isRecovering)
         let first = store.checkpointState.index
         for index in (first + 1)...rig.lastIndex {
-            #expect(throws: StorageError.busy(what: "recovery is not complete")) {
+            #expect(throws: StorageError.recovering) {
                 try store.openReader()
             }
-            #expect(throws: StorageError.busy(what: "recovery is not complete")) {
+            #expect(throws: StorageError.recovering) {
                 try store.openSnapshot()
             }
             #expect(throws: StorageError.self) { try store.finishRecovery() }

@@ -230,7 +230,7 @@ import TestSupport
         let rig = try PageRig()
         try rig.commit("CREATE TABLE t(a)")
         var snapshots: [SnapshotReader] = []
-        #expect(throws: StorageError.busy(what: "too many readers")) {
+        #expect(throws: StorageError.queueFull(what: "the table of readers")) {
             while true { snapshots.append(try rig.store.openSnapshot()) }
         }
         #expect(snapshots.count > 500)

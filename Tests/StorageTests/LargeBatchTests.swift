@@ -88,7 +88,7 @@ import Testing
         let pair = try Pair()
         let before = pair.leader.store.tipState
         try pair.writer.execute("INSERT INTO t VALUES(1, randomblob(100000))")
-        #expect(throws: StorageError.busy(what: "a batch this large")) {
+        #expect(throws: StorageError.tooLarge(what: "a batch this large")) {
             try pair.leader.store.encode(
                 header: StateHeader(), split: .init(partBytes: 5000, bytesMax: 50_000))
         }

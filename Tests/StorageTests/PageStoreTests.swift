@@ -250,7 +250,7 @@ import TestSupport
         let damage = try spoil(rig.store)
 
         let refusal: StorageError =
-            isInFile ? .busy(what: "page 3 had changed in memory") : damage
+            isInFile ? .changedInMemory(page: 3) : damage
         #expect(throws: refusal) { try rig.commit("UPDATE t SET a = 'abd'") }
         #expect(rig.store.takeFailures() == (isInFile ? [] : [damage]))
         guard isInFile else { return }

@@ -302,7 +302,7 @@ import Testing
         #expect(result.postponedPages > 0)
         #expect(store.expected(of: 10) == nil)
         #expect(throws: StorageError.self) { try store.repair([copy]) }
-        #expect(throws: StorageError.busy(what: "recovery is not complete")) {
+        #expect(throws: StorageError.recovering) {
             try store.image(of: 10)
         }
     }

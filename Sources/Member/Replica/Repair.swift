@@ -22,7 +22,8 @@ package enum Corruption: Equatable, Sendable {
         switch error {
         case .corruptPage(let page, _): self = .pages([page])
         case .corrupt: self = .everything
-        case .busy, .disk, .incompatible, .sqlite, .unfinished, .occupied, .apart,
+        case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .disk, .incompatible,
+            .sqlite, .unfinished, .occupied, .apart,
             .twoHistories:
             return nil
         }

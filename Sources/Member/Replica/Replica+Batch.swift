@@ -163,7 +163,7 @@ extension Replica {
         let payloads = try pages.encode(header: header, split: maySplit ? split : nil)
         let byteCount = payloads.reduce(0) { $0 + $1.count }
         guard payloads.allSatisfy({ $0.count <= log.payloadBytesMax }) else {
-            throw .busy(what: "a batch of \(byteCount) bytes, too large for the log")
+            throw .tooLarge(what: "a batch of \(byteCount) bytes for the log")
         }
         // On a full disk the log would refuse it later, when it can't be taken back any more.
         guard log.space.takes(byteCount + ReplicaLimits.preparedBytesBehindBatch),
@@ -195,7 +195,7 @@ extension Replica {
             answers.append(ProposedBatch.Answer(to: request.origin, .failure(error.status)))
             // Whatever was written can't be taken back alone: then nothing of this batch counts.
             guard !executor.hasChangedKeys else {
-                throw .store(.busy(what: "a request was refused after it had begun to write"))
+                throw .store(.tooLarge(what: "a request that had begun to write"))
             }
         }
     }
@@ -281,9 +281,14 @@ extension Replica {
         guard case .store(let error) = failure else {
             preconditionFailure("a refused request got out of its batch: \(failure)")
         }
+        if case .changedInMemory = error {
+            // The requests are not at fault, and the page is read from the file this time.
+            output.report(.batchRepeated(error))
+            return try separate(requests, due)
+        }
         let mayFitAlone =
             switch error {
-            case .busy, .disk(.full): true
+            case .tooLarge, .disk(.full): true
             default: false
             }
         var requests = requests
@@ -307,9 +312,10 @@ extension Replica {
         let reason: RPCStatus =
             switch (error, answers.last?.content) {
             // It was alone, and refused after it had begun to write.
-            case (.busy, .outcome(.failure(let refusal))?): refusal
-            case (.busy, _):
+            case (.tooLarge, .outcome(.failure(let refusal))?): refusal
+            case (.tooLarge, _):
                 begun > 0 ? EtcdError.requestTooLarge.status : EtcdError.tooManyRequests.status
+            case (.queueFull, _), (.recovering, _), (.busy, _): EtcdError.tooManyRequests.status
             case (.disk(.full), _): EtcdError.noSpace.status
             default: EtcdError.corrupt.status
             }

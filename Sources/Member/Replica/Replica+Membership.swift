@@ -89,7 +89,7 @@ extension Replica {
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
         do throws(StorageError) {
             _ = try log.append([], hardState: state)
-        } catch .busy {
+        } catch .queueFull {
             // The queue is full of entries, and the next one carries the commit index.
         }
     }

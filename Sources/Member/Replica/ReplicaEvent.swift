@@ -29,6 +29,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case readable
     /// A request, or the leader's own work, met an error of the store: nothing of its batch counts.
     case requestFailed(StorageError)
+    /// A batch was discarded because of this transient error, and its requests are executed again.
+    case batchRepeated(StorageError)
     /// The store cannot go on; the process has to stop.
     case stopped(StorageError)
     /// A compaction has removed its last row.

@@ -20,7 +20,9 @@ struct SnapshotTrust {
         case .busy:
             failures += 1
             if failures == Self.failuresMax { isGone = true }
-        case .disk, .incompatible, .unfinished, .occupied, .apart, .sqlite, .twoHistories: break
+        case .tooLarge, .queueFull, .recovering, .changedInMemory, .disk, .incompatible,
+            .unfinished, .occupied, .apart, .sqlite, .twoHistories:
+            break
         }
     }
 

@@ -59,6 +59,10 @@ extension ServerNode {
         case .requestFailed(let error):
             logger.error(
                 "requests failed with a storage error", metadata: ["error": "\(error)"])
+        case .batchRepeated(let error):
+            logger.error(
+                "a cached page changed in memory and was read again; check this host's memory",
+                metadata: ["error": "\(error)"])
         case .logDamaged(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",

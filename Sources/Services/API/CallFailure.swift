@@ -21,7 +21,9 @@ package struct CallFailure: Error, Equatable {
     init(_ error: StorageError) {
         switch error {
         case .corrupt, .corruptPage: status = EtcdError.corrupt.status
-        case .busy: status = EtcdError.tooManyRequests.status
+        case .tooLarge: status = EtcdError.answerTooLarge.status
+        case .queueFull, .recovering, .changedInMemory, .busy:
+            status = EtcdError.tooManyRequests.status
         case .disk, .incompatible, .sqlite, .unfinished, .occupied, .apart, .twoHistories:
             status = RPCStatus(.unavailable, "etcdserver: the store cannot be read: \(error)")
         }

@@ -67,7 +67,7 @@ final class PlainDatabase {
             return
         }
         guard tree.slotCount + Int(storedCount) <= PageLimits.pagesMax else {
-            throw .busy(what: "the database with plain values would exceed 1 TiB")
+            throw .tooLarge(what: "the database with plain values would exceed 1 TiB")
         }
         pageCount = max(storedCount, tree.slotCount > 0 ? map.page(ofSlot: tree.slotCount - 1) : 0)
     }

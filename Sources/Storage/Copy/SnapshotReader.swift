@@ -118,7 +118,7 @@ extension PageStore {
     ///
     /// The cache is left alone, and buffers are held only during a call, so that a slow reader
     /// costs no memory but that of pages changed meanwhile.
-    /// - Throws: `busy` before recovery is complete, or if there are too many readers.
+    /// - Throws: `recovering` before recovery is complete, `queueFull` if there are too many readers.
     public func openSnapshot() throws(StorageError) -> SnapshotReader {
         let (slot, state) = try pinForCopy()
         return SnapshotReader(store: self, slot: slot, state: state)
@@ -155,11 +155,11 @@ extension PageStore {
     /// Takes a slot and pins the committed state in it, outside of any epoch.
     func pinForCopy() throws(StorageError) -> (UnsafeMutablePointer<ReaderSlot>, StoreState) {
         guard let slot = underGate({ _ in readers.take() }) else {
-            throw .busy(what: "too many readers")
+            throw .queueFull(what: "the table of readers")
         }
         guard let state = pinCommitted(slot) else {
             unpinCopy(slot)
-            throw .busy(what: "recovery is not complete")
+            throw .recovering
         }
         readers.leave(slot)
         return (slot, state)

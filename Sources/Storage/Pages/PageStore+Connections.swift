@@ -38,10 +38,10 @@ extension PageStore {
 
     /// Opens a connection that reads committed states, for one thread; any thread may open it.
     ///
-    /// - Throws: `busy` before recovery is complete; `corruptPage` if the first page is.
+    /// - Throws: `recovering` before recovery is complete; `corruptPage` if the first page is.
     public func openReader() throws(StorageError) -> StoreReader {
         guard published.isThere else {
-            throw .busy(what: "recovery is not complete")
+            throw .recovering
         }
         let connection = try connect(readOnly: true)
         let reader = StoreReader(connection: connection)

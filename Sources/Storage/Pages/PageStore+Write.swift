@@ -48,8 +48,8 @@ extension PageStore {
     ///
     /// Call after COMMIT, on the writer's thread. A batch without changes is an entry too: it
     /// carries the header.
-    /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read, `busy`
-    ///   if the batch is larger than an entry may be. The caller then discards what is pending:
+    /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read, `tooLarge` if the batch is larger than an entry may be, `changedInMemory` if it may succeed when it is
+    ///   executed again. The caller then discards what is pending:
     ///   `discard(after: tipState.index)`.
     public func encode(header: StateHeader) throws(StorageError) -> [UInt8] {
         try encode(header: header, split: nil)[0]
@@ -78,7 +78,7 @@ extension PageStore {
         defer { readers.leave(readers.writer) }
         settlePending()
         guard split != nil || pending.pages.count <= PageLimits.entryPagesMax else {
-            throw .busy(what: "a batch of \(pending.pages.count) pages")
+            throw .tooLarge(what: "a batch of \(pending.pages.count) pages")
         }
         var state = batches.tip
         var rest = pending.pages[...]
@@ -100,7 +100,7 @@ extension PageStore {
             let payload = buffer.payload(entry, count: used)
             byteCount += payload.count
             guard byteCount <= split?.bytesMax ?? .max else {
-                throw .busy(what: "a batch this large")
+                throw .tooLarge(what: "a batch this large")
             }
             payloads.append(payload)
             guard entry.isContinued else {
@@ -126,7 +126,9 @@ extension PageStore {
             let output = VarInt.write(page - (pages.last ?? 0), to: start)
             guard let end = try encodePage(page, to: output, &databaseHash) else { continue }
             used += end - start
-            guard used <= PageLimits.entryBytesMax else { throw .busy(what: "a batch this large") }
+            guard used <= PageLimits.entryBytesMax else {
+                throw .tooLarge(what: "a batch this large")
+            }
             pages.append(page)
         }
         return (pages, used)
@@ -146,7 +148,7 @@ extension PageStore {
         if let old, PageHash.hash(page: page, old) != oldHash {
             let (damage, isInFile) = changedInMemory(page)
             // The next who needs it reads it anew: only what was built on it is lost.
-            guard !isInFile else { throw .busy(what: "page \(page) had changed in memory") }
+            guard !isInFile else { throw .changedInMemory(page: page) }
             note(damage)
             throw damage
         }

@@ -99,7 +99,7 @@ public struct PageCopies {
             return try store.image(of: item.page, notAfter: item.index)
         } catch {
             // Damage here is this member's own affair, and was noted by whoever met it.
-            if case .busy = error { throw error }
+            if error.isPassing { throw error }
             return nil
         }
     }

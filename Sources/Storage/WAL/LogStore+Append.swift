@@ -8,7 +8,7 @@ extension LogStore {
     /// Either all of it survives a crash or none, unless it is larger than half a segment. Entries
     /// must follow on the last one handed over, and the commit index may not be past them.
     ///
-    /// - Throws: `.busy` if too much waits already; `.disk(.full)` if there is no space for the
+    /// - Throws: `.queueFull` if too much waits already; `.disk(.full)` if there is no space for the
     ///   entries, with nothing changed, so the caller may try again later; the latched error after
     ///   a failure. A hard state alone is taken on a full disk too, and waits.
     public func append(
@@ -111,7 +111,7 @@ extension LogStore {
         if let failure { throw failure }
         let charge = Self.frameBytes(bytes)
         guard queuedBytes == 0 || queuedBytes + charge <= options.queueBytesMax else {
-            throw .busy(what: "log queue")
+            throw .queueFull(what: "the log queue")
         }
         guard let reserve, prepareFull || writeFull else { return charge }
         let need = queuedBytes + charge + reserve

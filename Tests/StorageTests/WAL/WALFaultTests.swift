@@ -377,7 +377,7 @@ struct WALFaultTests {
         #expect(found.lastIndex == 1)
     }
 
-    @Test("a queue at its bound refuses with busy, and takes work again once it is written")
+    @Test("a queue at its bound refuses work, and takes work again once it is written")
     func queueBound() throws {
         let disk = FaultyDisk()
         let options = LogOptions(salt: 1, segmentBytes: 64 << 10, queueBytesMax: 4096)
@@ -392,7 +392,7 @@ struct WALFaultTests {
                 refusal = error
             }
         }
-        #expect(refusal == .busy(what: "log queue"))
+        #expect(refusal == .queueFull(what: "the log queue"))
         #expect(count == 8)
         #expect(store.lastIndex == count)
         #expect(try store.flush() == LogTicket(count))
