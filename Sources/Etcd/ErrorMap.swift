@@ -24,6 +24,9 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case requestTooLarge = "etcdserver: request is too large"
     /// An answer past the bounds of `RangeLimits`: the code, and how the text begins, are those of Go's gRPC.
     case answerTooLarge = "grpc: trying to send message larger than max: ask for fewer keys"
+    /// There was no memory for the response to a write.
+    case responseDropped =
+        "etcdserver: the request was applied, but its response was dropped for lack of memory"
     case rangeStreamSortOrder = "RangeStream does not support custom sort orders"
     case rangeStreamFilter = "RangeStream does not support revision filters"
 
@@ -145,7 +148,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .notFound
         case .permissionDenied:
             .permissionDenied
-        case .noSpace, .answerTooLarge:
+        case .noSpace, .answerTooLarge, .responseDropped:
             .resourceExhausted
         case .leaseExists, .memberExists, .peerURLExists, .memberNotLearner, .learnerNotReady,
             .tooManyLearners, .badLeaderTransferee, .clusterVersionUnknown,

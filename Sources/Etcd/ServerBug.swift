@@ -177,6 +177,14 @@
         case retentionBreaksChain
         /// A restore applies the parts of a batch whose leader failed before the last one.
         case replayKeepsAbandonedParts
+        /// Watches are sent their events whether or not there is memory for them.
+        case eventsNotAdmitted
+        /// Writes go on however much memory page versions take.
+        case versionsUnbounded
+        /// A response without events is sent in the middle of a revision that is streamed.
+        case transferInterleaves
+        /// A revision that is streamed loses its second event.
+        case transferLosesEvent
 
         // Set before a world begins, and read by its one thread.
         package nonisolated(unsafe) static var planted: ServerBug?

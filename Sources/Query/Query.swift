@@ -16,6 +16,8 @@ package final class QuerySlots: Sendable {
     fileprivate let taken = Atomic<Int>(0)
     fileprivate let makeWorker: (@Sendable () -> any QueryWorker)?
     fileprivate let figures: @Sendable () -> MemberFigures
+    /// What SQLite may allocate for one query.
+    package let memoryBytesMax: Int
 
     /// - Parameters:
     ///   - makeWorker: returns a worker that is not started yet. Without it SQL runs unisolated on the calling thread,
@@ -23,10 +25,15 @@ package final class QuerySlots: Sendable {
     ///   - figures: called on the threads that read.
     package init(
         makeWorker: (@Sendable () -> any QueryWorker)? = nil,
+        memoryBytesMax: Int = Query.memoryBytesMax,
         figures: @escaping @Sendable () -> MemberFigures = { MemberFigures() }
     ) {
+        self.memoryBytesMax = memoryBytesMax
         (self.makeWorker, self.figures) = (makeWorker, figures)
     }
+
+    /// Whether no query is running.
+    package var isIdle: Bool { taken.load(ordering: .relaxed) == 0 }
 }
 
 /// A query in progress.
@@ -41,8 +48,6 @@ package final class Query: @unchecked Sendable {
     package static let memoryBytesMax = 64 << 20
     /// The maximum size of a response message, which holds whole rows.
     static let partBytesMax = 64 << 20
-    /// Page versions in memory above which a query that keeps them there is cancelled.
-    private static let overlayBytesMax = 256 << 20
 
     private let sql: String
     private let memoryBytesMax: Int
@@ -91,7 +96,7 @@ package final class Query: @unchecked Sendable {
 
     /// Whether its pinned state keeps too many page versions in memory; any thread.
     package func keepsTooMuch() -> Bool {
-        pages.isTooOld(overlayBytesMax: Self.overlayBytesMax)
+        pages.isTooOld
     }
 
     /// Waits for the next response message; nil after the last, or on failure.

@@ -12,7 +12,7 @@ internal import Storage
 /// A statement can crash SQLite or never return, so a server runs this only in a worker process.
 final class QueryEngine: QueryExecution {
     /// The part of the memory limit that caches pages: a scan needs few of them twice.
-    private static let cacheKiB = 8192
+    private var cacheKiB: Int { job.memoryBytesMax / 8 / 1024 }
     /// A response message is sent once it has this many bytes.
     private static let partBytes = 32 << 10
     /// SQLite calls the progress handler after this many steps: about 30 us.
@@ -61,7 +61,7 @@ final class QueryEngine: QueryExecution {
             if code == SQLITE_ROW {
                 for column in 0..<sqlite3_column_count(statement) {
                     write(column, &writer)
-                    guard writer.count <= Query.partBytesMax else {
+                    guard writer.count <= min(Query.partBytesMax, job.memoryBytesMax) else {
                         throw .tooDear("a result row is too long: select fewer columns")
                     }
                 }
@@ -111,7 +111,7 @@ extension QueryEngine {
             // virtual table when it is first named, which the authorizer would take for a change.
             try connection.execute(
                 """
-                PRAGMA temp_store = MEMORY; PRAGMA cache_size = -\(Self.cacheKiB); PRAGMA case_sensitive_like = ON; \
+                PRAGMA temp_store = MEMORY; PRAGMA cache_size = -\(cacheKiB); PRAGMA case_sensitive_like = ON; \
                 BEGIN; SELECT 1 FROM meta LIMIT 1; SELECT 1 FROM \(Self.virtualTables) LIMIT 0
                 """)
             try job.figures.add(to: connection, for: sql)

@@ -47,6 +47,9 @@ public struct ConnectionLimits: Sendable {
     /// Connections open at once per listener; `ConnectionAllowance` bounds those of several together.
     public var connectionsMax = 20_000
 
+    /// Whether read buffers, and unsent data in the kernel, are kept small; the kernel's memory counts for a cgroup too.
+    public var hasSmallBuffers = false
+
     /// Makes the default limits.
     public init() {}
 }
@@ -92,6 +95,17 @@ enum Limits {
     /// A client that takes less than this of its answers in a second hardly reads; half of the window that
     /// gRPC's clients begin with.
     static let readingPaceBytes = 32 << 10
+    /// What a connection is charged: its channel, a read buffer and an HTTP/2 session; TLS adds the second number.
+    static let connectionBytes = (plain: 32 << 10, tls: 16 << 10)
+    /// What a call is charged beside its messages and unusually long headers.
+    static let callBytes = 1536
+    /// Calls of a connection, and connections of an event loop, that are admitted however little memory is left.
+    static let includedCalls = 4
+    static let includedConnections = 16
+    /// The interval in which clients that hold memory are checked for progress while memory is short.
+    static let progressCheckNanoseconds: Int64 = 250_000_000
+    /// Bytes written to a channel after which it is asked how many of them the socket has taken.
+    static let uncheckedBytesMax = 8 << 10
     /// A connection with fewer calls than this keeps nobody out.
     static let fewCalls = 64
     /// Calls that were open for this long may be reset as often as their client likes: floods reset at once.
@@ -99,7 +113,7 @@ enum Limits {
     /// Frames waiting in a session above which no more are read from an unwritable connection.
     static let queuedFramesMax = 1_024
     /// Memory reserved at once for a message whose declared length has not arrived yet.
-    static let messageReserveBytesMax = 64 << 10
+    static let messageReserveBytesMax = 1 << 10
     /// Greater messages are sent as they are, also to clients that compress: this takes some 10 ms of an event loop.
     static let packedMessageBytesMax = 1 << 20
     /// A compressed message is unpacked in parts of this size.

@@ -67,12 +67,14 @@ struct BackgroundWork {
     /// Revisions that a step of compaction looks at: fewer once a step came to nothing, until all are done.
     private(set) var stepLimit: Int
     private let stepLimitMax: Int
+    /// The size of a new leader's next step, which doubles with each: its predecessor may have died of this work.
+    private var warmUpLimit = Int.max
     private let sleepMilliseconds: UInt64
     private let checkpointTTLMin: Int64
     private let checkpointMilliseconds: UInt64
     private var isLeading = false
-    /// An expiry was too large for the log or the disk: until none is left, each lease expires in several revisions.
-    private var expiresInSteps = false
+    /// An expiry was too large for the log, the disk or memory: until none is left, each revision has so many changes at most.
+    private var expiryStepMax: Int?
     private var diskAlarm: Bool?
     private var corruptAlarm = CorruptAlarm.none
     /// Nothing is due before this.
@@ -111,6 +113,7 @@ struct BackgroundWork {
         reclamation.nextStep = now
         guard !isLeading else { return }
         isLeading = true
+        warmUpLimit = ReplicaLimits.revisionsPerReducedStepMin
         nextLeaseCheckpoint = now.advanced(milliseconds: checkpointMilliseconds)
     }
 
@@ -279,7 +282,11 @@ struct BackgroundWork {
         if !due.late.isEmpty { lateWaiters = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         nextLeaseCheck = max(nextLeaseCheck, pausedUntil)
-        if !due.expired.isEmpty { expiresInSteps = true }
+        if !due.expired.isEmpty {
+            expiryStepMax =
+                expiryStepMax.map { max(ReplicaLimits.changesPerExpiryMax / 16, $0 / 4) }
+                ?? ReplicaLimits.changesPerExpiryMax
+        }
         if due.rewritesValues { rewriting.failed(now: now) }
         guard due.compacts else { return }
         let least = min(stepLimit, ReplicaLimits.revisionsPerReducedStepMin)
@@ -349,13 +356,15 @@ struct BackgroundWork {
         let limit = executor.workInBatch + ReplicaLimits.changesPerBatchMax
         var rest = expired[...]
         while let id = rest.first, executor.workInBatch < limit,
-            try executor.expire(id, fitsOneEntry: expiresInSteps)
+            rest.count == expired.count
+                || executor.writtenBytes() < executor.batch.budget.batchPageBytes / 4,
+            try executor.expire(id, stepMax: expiryStepMax)
         {
             rest = rest.dropFirst()
         }
         output.note(.expiredLeases(expired.count - rest.count))
         guard !rest.isEmpty else {
-            expiresInSteps = false
+            expiryStepMax = nil
             return
         }
         executor.leases.retry(Array(rest), at: executor.now)
@@ -388,8 +397,9 @@ struct BackgroundWork {
     private mutating func compact(
         on executor: Executor, output: any ReplicaOutput
     ) throws(RequestFailure) {
+        let limit = nextStepLimit(stepLimit, on: executor)
         let isMore = try storing { () throws(StorageError) in
-            try executor.compactor.step(limit: stepLimit, pageLoadsMax: pageLoadsPerStepMax)
+            try executor.compactor.step(limit: limit, pageLoadsMax: pageLoadsPerStepMax)
         }
         packing.removedCount += executor.compactor.removedCount
         if isMore {
@@ -408,13 +418,19 @@ struct BackgroundWork {
         output.report(.compacted(revision: executor.compacted))
     }
 
+    /// The size of the step that begins now.
+    private mutating func nextStepLimit(_ limit: Int, on executor: Executor) -> Int {
+        defer { warmUpLimit = warmUpLimit < stepLimitMax ? 2 * warmUpLimit : .max }
+        return min(limit, warmUpLimit, executor.batch.budget.compactionStepMax)
+    }
+
     /// Pages that a step may read from the database file.
     private var pageLoadsPerStepMax: Int {
         ReplicaLimits.changesPerBatchMax / stepLoadCost.changesPerLoad
     }
 
     private mutating func pack(on executor: Executor) throws(RequestFailure) {
-        let (limit, pageLoadsMax) = (stepLimitMax, pageLoadsPerStepMax)
+        let (limit, pageLoadsMax) = (nextStepLimit(stepLimitMax, on: executor), pageLoadsPerStepMax)
         let outcome = try storing { () throws(StorageError) in
             try packing.step(on: executor, limit: limit, pageLoadsMax: pageLoadsMax)
         }

@@ -25,6 +25,8 @@ package struct SpaceGuard {
     private let directory: String
     private var nextLook = Tick(milliseconds: 0)
     private(set) var isShort = false
+    /// What the last look found free beyond the growth of the next checkpoint; nil before the first.
+    private(set) var spareBytes: UInt64?
     /// Whether the disk is full or within `marginBytes` of it.
     private(set) var isNearlyFull = false
     /// The log waits for space: only `look` has it try again.
@@ -61,6 +63,7 @@ package struct SpaceGuard {
         let inFile = UInt64(pages.checkpointState.pageCount)
         let growth = tip > inFile ? (tip - inFile) * UInt64(PageLimits.pageBytes) : 0
         let needed = growth + Self.reserveBytes + (isShort ? Self.hysteresisBytes : 0)
+        spareBytes = free - min(free, growth)
         let room = log.space
         isShort = free < needed || Self.isScarce(room)
         isNearlyFull = isShort || free < needed + Self.marginBytes

@@ -6,7 +6,7 @@
 // Whoever asked travels as a user's name, which the asking member has made sure of; tokens and passwords do not.
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
-//                                   9 modest  10 for API v2  11 for the format  12 fence
+//                                   9 modest  10 for API v2  11 for the format  12 fence  13 retry
 //   answers:  1 answer*    answer:  1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
 // Term and round are of the sender when it sends: to a leader an acknowledgement, as the answer to a heartbeat.
@@ -92,6 +92,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     /// Whether it is a `FormatRequest`, which older releases refuse in the same way.
     var isFormat = false
     var isFence = false
+    var isRetry = false
 
     package static var empty: Self { Self() }
 
@@ -110,6 +111,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 10: isV2 = try reader.bool(field)
             case 11: isFormat = try reader.bool(field)
             case 12: isFence = try reader.bool(field)
+            case 13: isRetry = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -128,6 +130,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(10, isV2)
         writer.bool(11, isFormat)
         writer.bool(12, isFence)
+        writer.bool(13, isRetry)
     }
 }
 
@@ -139,6 +142,7 @@ extension ForwardedRequestFields {
         round = request.sent.round
         isModest = request.isModest
         isFence = request.isFence
+        isRetry = request.isRetry
         message = Bytes(request.encoded)
         if let caller = request.authority.caller {
             user = Bytes(caller.name)
@@ -211,6 +215,7 @@ extension ForwardedRequestFields {
         request.sent = SenderState(term: term, round: round)
         request.isModest = isModest
         request.isFence = isFence
+        request.isRetry = isRetry
         return request
     }
 

@@ -18,8 +18,6 @@ package enum ForwardFrames {
     ///
     /// As much may wait for a connection beyond its usual bound, so that one of them holds up no other.
     package static let answerBytesMax = 256 << 20
-    /// Bytes of an answer that may wait whatever waits already: there are some thousand at most.
-    static let smallAnswerBytesMax = 16 << 10
 
     /// The frames for requests, each with the sequences that it carries.
     ///
@@ -62,24 +60,26 @@ package enum ForwardFrames {
         return frames
     }
 
-    /// What is told in place of an answer that too many others are before; a small one stays as it is.
+    /// What is sent in place of a large response for which there is no memory; a small one stays as it is.
     package static func shortened(_ answer: ForwardedAnswer) -> ForwardedAnswer {
-        guard answer.byteCount > smallAnswerBytesMax else { return answer }
-        return unsent(
-            answer, "was dropped because too many responses are queued for the forwarding member")
+        guard answer.byteCount > ClientMemory.smallBytesMax else { return answer }
+        return replacing(answer, by: EtcdError.responseDropped.status)
     }
 
     private static func fitting(_ answer: ForwardedAnswer) -> ForwardedAnswer {
         guard answer.byteCount > answerBytesMax else { return answer }
-        return unsent(answer, "is larger than \(answerBytesMax) bytes")
+        let text =
+            "etcdserver: the request was applied, but its response is larger than \(answerBytesMax) bytes: "
+            + "request less data"
+        return replacing(answer, by: RPCStatus(.resourceExhausted, text))
     }
 
-    private static func unsent(_ answer: ForwardedAnswer, _ reason: String) -> ForwardedAnswer {
-        let text =
-            "etcdserver: the request was applied, but its response \(reason): request less data"
-        return ForwardedAnswer(
-            sequence: answer.sequence, index: answer.index,
-            content: .failure(RPCStatus(.resourceExhausted, text)), sent: answer.sent)
+    private static func replacing(_ answer: ForwardedAnswer, by status: RPCStatus)
+        -> ForwardedAnswer
+    {
+        ForwardedAnswer(
+            sequence: answer.sequence, index: answer.index, content: .failure(status),
+            sent: answer.sent)
     }
 
     /// Groups of neighbours, each with one element at least and about `frameBytesMax` bytes at most.

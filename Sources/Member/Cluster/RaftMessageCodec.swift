@@ -4,6 +4,7 @@
 // The format is that of Message+Bytes.swift, and behind it: 12 the cluster's incarnation  13 whether the disk is full
 // 14, 15 term and index of the last committed entry that the receiver acknowledged and then lost
 // 16 the newest format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
+//   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one
 
 internal import Etcd
 package import Raft
@@ -21,6 +22,8 @@ package struct SenderStamp: Hashable, Sendable {
     var acceptedFormat = StoreFormat.plain
     /// The receipts that it has of the entries in the message.
     var receipts: [EntryReceipts] = []
+    /// Only heartbeats, votes and their responses have it.
+    var capacity = MemberCapacity()
 }
 
 /// A message of the consensus core as it is sent: its fields, its entries, and the sender's stamp.
@@ -82,6 +85,8 @@ package struct RaftMessageFields: WireMessage, Hashable {
                 let version = UInt8(min(try reader.uint64(field), 254)) + 1
                 stamp.acceptedFormat = StoreFormat(version: version)
             case 17: try reader.messages(field, into: &stamp.receipts)
+            case 18: stamp.capacity.memoryMebibytes = UInt32(clamping: try reader.uint64(field))
+            case 19: stamp.capacity.diskMebibytes = UInt32(clamping: try reader.uint64(field))
             default: try reader.skip(field)
             }
         }
@@ -105,6 +110,8 @@ package struct RaftMessageFields: WireMessage, Hashable {
         writer.uint64(15, stamp.lostThrough.index.rawValue)
         writer.uint64(16, UInt64(stamp.acceptedFormat.version - 1))
         for receipts in stamp.receipts { writer.message(17, receipts) }
+        writer.uint64(18, UInt64(stamp.capacity.memoryMebibytes))
+        writer.uint64(19, UInt64(stamp.capacity.diskMebibytes))
     }
 }
 

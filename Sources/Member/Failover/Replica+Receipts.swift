@@ -59,7 +59,7 @@ extension Replica {
             }
         #endif
         guard let last = entries.last else { return }
-        forwards.takeUnexecuted(before: last.id.term.rawValue).forEach(again)
+        forwards.takeUnexecuted(before: last.id.term.rawValue).forEach(resend)
     }
 
     private func settleForwarded(by entry: EntryID) {

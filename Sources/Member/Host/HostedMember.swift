@@ -66,6 +66,7 @@ package final class HostedMember: @unchecked Sendable {
         replica.enqueue(requests, now: now)
         replica.turn(now: now)
         host.send(after: requests)
+        if replica.takeCheckpointWish(), checkpoints.isAwaited { host.resumeCheckpoints() }
         requests.removeAll(keepingCapacity: true)
         news.removeAll(keepingCapacity: true)
         if replica.end(now: host.now) { return host.wake(.afterReading) }

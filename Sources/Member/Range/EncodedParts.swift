@@ -24,7 +24,7 @@ final class EncodedParts {
     /// Nil where the rest of each answer is read twice.
     private let room: PartsBudget?
     private var parts = Deque<[UInt8]>()
-    private var heldBytes = 0
+    private(set) var heldBytes = 0
     /// The bytes of all parts that ever were here.
     private(set) var byteCount = 0
 

@@ -21,7 +21,8 @@ extension RangeOperation {
             try RangeOperation(
                 request: request, reader: view.reader, revision: isNewest ? nil : request.revision,
                 header: .inTxn(revision: shown), splits: false,
-                wholeBytesMax: RangeLimits.wholeAnswerBytesMax - answered, knownCount: nil)
+                wholeBytesMax: view.responseBytesMax - answered,
+                heldBytesMax: 2 * view.responseBytesMax, knownCount: nil)
         }
         return try operation.run(in: view)
     }

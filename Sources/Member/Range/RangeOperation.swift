@@ -43,13 +43,6 @@ package final class RangeOperation {
         case gathered
     }
 
-    private struct Item {
-        let place: PackedRevision
-        let sortKey: Int64
-        let size: Int32
-        let ordinal: Int32
-    }
-
     package let request: RangeRequest
     /// Nil once all rows are gathered: an answer in parts is read by any reader, and must not keep this one open.
     private var reader: KeyReader?
@@ -63,16 +56,15 @@ package final class RangeOperation {
     private var writer: ProtoWriter
     private var emitted: Int64 = 0
     private var seen: Int64 = 0
-    private var items: [Item] = []
-    private var sortValues: [[UInt8]] = []
-    private var sortValueBytes = 0
+    private let heldBytesMax: Int
+    /// Whether the caller has memory for a large response now; otherwise rows are only measured.
+    package var hasMemory = true
     /// The first parts of an answer that is sent in parts.
     private let encoded: EncodedParts
     /// The rows that follow them, in the answer's order.
-    private var places: [PackedRevision] = []
-    private var more = false
+    private var rows: ListedRows
     private var count: Int64 = 0
-    private var nextItem = 0
+
     private var partsHeaderSent = false
     /// Where the next page would begin, once known.
     package private(set) var continuation: RangeContinuation?
@@ -88,12 +80,14 @@ package final class RangeOperation {
     ///   - splits: Whether a large answer may be sent in parts.
     ///   - streams: Whether the answer is a stream of messages, which `nextChunk` gives.
     ///   - wholeBytesMax: The greatest answer, if it can't be sent in parts.
+    ///   - heldBytesMax: What may be held to order the rows.
     ///   - room: For what is held of an answer in parts until it is sent; the rest is read twice.
     ///   - knownCount: What the caller knows of the number of keys in the range.
     package init(
         request: RangeRequest, reader: KeyReader, revision: Int64?, header: ResponseHeader,
         splits: Bool, streams: Bool = false,
-        wholeBytesMax: Int = RangeLimits.wholeAnswerBytesMax, room: PartsBudget? = nil,
+        wholeBytesMax: Int = RangeLimits.wholeAnswerBytesMax, heldBytesMax: Int = .max,
+        room: PartsBudget? = nil,
         knownCount: KnownCount?,
         writer: ProtoWriter = ProtoWriter()
     ) throws(StorageError) {
@@ -105,6 +99,9 @@ package final class RangeOperation {
         self.streams = streams
         self.wholeBytesMax = wholeBytesMax
         encoded = EncodedParts(in: room)
+        self.heldBytesMax = heldBytesMax
+        // An array grows by doubling, and several lists share the memory.
+        rows = ListedRows(request, placesMax: splits ? max(1, heldBytesMax / 64) : .max)
         self.knownCount = knownCount
         self.writer = writer
         phase = .gathered
@@ -247,7 +244,7 @@ package final class RangeOperation {
             case .end: return finishDirect(more: false, count: emitted)
             }
             if request.limit > 0, emitted == request.limit { return try stopAtLimit(cursor) }
-            if !encoded.isEmpty, encoded.isFull {
+            if !hasMemory || !encoded.isEmpty && encoded.isFull {
                 return try measureRest(cursor)
             }
             try cursor.withValue { value in
@@ -278,6 +275,8 @@ package final class RangeOperation {
     private func measureRest(_ cursor: RangeCursor) throws(StorageError) -> Progress {
         if writer.count > 0 { encoded.append(writer.take()) }
         seen = emitted
+        partsHeaderSent = true
+        rows.rowsMax -= Int(emitted)
         let rest = KeyBounds(start: Bytes(Array(cursor.key)), end: request.bounds.end)
         cursor.close()
         phase = .gathering(try startCursor(rest, gatheredValues))
@@ -317,49 +316,26 @@ package final class RangeOperation {
             seen += 1
             if seen == request.limit { lastKey = Array(cursor.key) }
             if seen == request.limit &+ 1 { nextKey = Array(cursor.key) }
-            if request.keeps(cursor.record) { try gather(cursor) }
-            guard sortValueBytes <= RangeLimits.heldBytesMax else { return giveUp() }
+            if request.keeps(cursor.record) { try rows.add(cursor) }
+            guard rows.valueBytes <= RangeLimits.heldBytesMax, rows.heldBytes <= heldBytesMax else {
+                return giveUp()
+            }
         }
         return .more
     }
 
-    private func gather(_ cursor: RangeCursor) throws(StorageError) {
-        let record = cursor.record
-        let valueCount = request.keysOnly ? 0 : cursor.valueCount
-        if request.sortTarget == .value {
-            let value = try cursor.withValue { Array($0) }
-            sortValueBytes += value.count
-            sortValues.append(value)
-        }
-        let empty = UnsafeRawBufferPointer(start: nil, count: 0)
-        let body =
-            KeyValueView(cursor.key, record, empty).bodySize + WireSize.bytes(5, valueCount)
-        items.append(
-            Item(
-                place: record.revision, sortKey: request.sortKey(of: record),
-                size: Int32(WireSize.lengthDelimited(2, body)), ordinal: Int32(items.count)))
-    }
-
     private func finishGathering() throws(StorageError) -> Progress {
-        sort()
-        sortValues = []
-        if request.limit > 0, emitted + Int64(items.count) > request.limit {
-            items.removeSubrange(Int(request.limit - emitted)...)
-            more = true
-            if request.isPlain {
-                continuation = RangeContinuation(
-                    lastKey: lastKey, nextKey: nextKey, count: count - request.limit)
-            }
+        rows.finish()
+        if rows.isCut, request.isPlain {
+            continuation = RangeContinuation(
+                lastKey: lastKey, nextKey: nextKey, count: count - request.limit)
         }
         var size = encoded.isEmpty ? RangeResponseSize(header) : RangeResponseSize()
-        size.end(more: more, count: count)
-        let total = items.reduce(size.bytes + encoded.byteCount) { $0 + Int($1.size) }
+        size.end(more: rows.isCut, count: count)
+        let total = size.bytes + encoded.byteCount + rows.byteCount
         phase = .gathered
-        places = items.map(\.place)
-        items = []
-        if streams || splits && total > RangeLimits.singleMessageBytesMax {
-            return parts(totalBytes: total)
-        }
+        let isWhole = hasMemory && encoded.isEmpty && total <= RangeLimits.singleMessageBytesMax
+        if streams || splits && !isWhole { return parts(totalBytes: total) }
         guard total <= wholeBytesMax else { return .tooLarge }
         writer = ProtoWriter(capacity: total)
         phase = .writing
@@ -371,25 +347,6 @@ package final class RangeOperation {
         guard !hasParts else { return .more }
         phase = .gathered
         return .message(writer.take())
-    }
-
-    private func sort() {
-        guard !request.isInKeyOrder else { return }
-        let descending = request.sortOrder == .descend
-        switch request.sortTarget {
-        case .key: items.reverse()
-        case .value:
-            items.sort { left, right in
-                let (a, b) = (sortValues[Int(left.ordinal)], sortValues[Int(right.ordinal)])
-                if a == b { return left.ordinal < right.ordinal }
-                return Bytes(a) < Bytes(b) ? !descending : descending
-            }
-        default:
-            items.sort { left, right in
-                if left.sortKey == right.sortKey { return left.ordinal < right.ordinal }
-                return (left.sortKey < right.sortKey) != descending
-            }
-        }
     }
 
     /// The next part of an answer that is sent in parts; empty after the last.
@@ -411,28 +368,32 @@ package final class RangeOperation {
         var chunk = ProtoWriter()
         let open = chunk.openMessage(1, expectedBytes: RangeLimits.partBytes)
         let start = chunk.count
-        let itemsMax = nextItem == 0 ? RangeLimits.firstChunkItems : Int.max
+        let itemsMax = emitted == 0 ? RangeLimits.firstChunkItems : Int.max
         let bound = reader.stepBound
         var taken = 0
-        while nextItem < places.count, taken < itemsMax, !reader.isPast(bound),
+        while rows.hasMore, taken < itemsMax, !reader.isPast(bound),
             chunk.count - start < RangeLimits.partBytes
         {
-            guard try append(places[nextItem], from: reader, to: &chunk) else { return nil }
-            nextItem += 1
+            guard try appendNext(from: reader, to: &chunk) else { return nil }
+            emitted += 1
             taken += 1
         }
-        if nextItem == places.count {
+        if !rows.hasMore {
             partsHeaderSent = true
             chunk.insert(at: start) { $0.header(header) }
-            chunk.endRangeResponse(more: more, count: count)
+            chunk.endRangeResponse(more: rows.isCut, count: count)
         }
         chunk.close(open)
         return chunk.take()
     }
 
-    private func append(
-        _ place: PackedRevision, from source: KeyReader, to writer: inout ProtoWriter
-    ) throws(StorageError) -> Bool {
+    /// Encodes the next row; false if it is compacted.
+    private func appendNext(from source: KeyReader, to writer: inout ProtoWriter)
+        throws(StorageError) -> Bool
+    {
+        guard let place = try rows.next(on: source, at: revision ?? header.revision) else {
+            return false
+        }
         let found: Void?
         if request.keysOnly {
             found = try source.withRecord(at: place) { key, record, _ in
@@ -448,12 +409,13 @@ package final class RangeOperation {
     }
 
     /// Whether parts are left.
-    package var hasParts: Bool { !encoded.isEmpty || nextItem < places.count || !partsHeaderSent }
+    package var hasParts: Bool { !encoded.isEmpty || rows.hasMore || !partsHeaderSent }
 
-    /// What an answer that is sent in parts takes in memory until then.
-    ///
-    /// Beside its encoded parts, which have a room of their own.
-    package var heldBytes: Int { places.count * MemoryLayout<PackedRevision>.stride }
+    /// What it takes in memory beside its encoded parts, which have a budget of their own.
+    package var heldBytes: Int { rows.heldBytes }
+
+    /// All that it takes in memory.
+    package var chargedBytes: Int { heldBytes + encoded.heldBytes + writer.bytes.capacity }
 
     static let vanished = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row of the key index has no change")
@@ -467,14 +429,15 @@ package final class RangeOperation {
         }
         let source = other ?? gathering
         let bound = source.stepBound
-        while nextItem < places.count, writer.count < bytesMax, !source.isPast(bound) {
-            guard try append(places[nextItem], from: source, to: &writer) else { return false }
-            nextItem += 1
+        while rows.hasMore, writer.count < bytesMax, !source.isPast(bound) {
+            guard try appendNext(from: source, to: &writer) else { return false }
         }
         #if SIMULATION
-            if ServerBug.partLosesRow.isPlanted, other != nil, hasParts { nextItem += 1 }
+            if ServerBug.partLosesRow.isPlanted, other != nil, rows.hasMore {
+                _ = try rows.next(on: source, at: revision ?? header.revision)
+            }
         #endif
-        if nextItem == places.count { writer.endRangeResponse(more: more, count: count) }
+        if !rows.hasMore { writer.endRangeResponse(more: rows.isCut, count: count) }
         return true
     }
 }

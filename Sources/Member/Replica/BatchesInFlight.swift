@@ -40,7 +40,7 @@ struct ProposedBatch {
     /// The entry's size.
     let byteCount: Int
     fileprivate(set) var answers: [Answer]
-    /// Nil if no loop wanted them when the batch was carried out.
+    /// Nil if no loop wanted them when the batch was executed, or if they were too many.
     let events: [ChangeEvent]?
     let header: StateHeader
     let changesMembers: Bool
@@ -52,6 +52,8 @@ struct ProposedBatch {
     var grants: [Int64] = []
     /// Requests in it of this member's own clients.
     var callCount = 0
+    /// Bytes of the pages that it changes.
+    var pageBytes = 0
 }
 
 /// The batches whose fate is open.
@@ -72,6 +74,9 @@ struct BatchesInFlight {
     }
     /// Bytes of the entries.
     var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
+    /// Bytes of the pages that they change, which a follower needs when it applies them.
+    var pageBytes: Int { batches.reduce(0) { $0 + $1.pageBytes } }
+
     /// Requests in them of this member's own clients.
     var callCount: Int { batches.reduce(0) { $0 + $1.callCount } }
     /// How many answers wait for each.

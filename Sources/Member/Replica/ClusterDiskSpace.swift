@@ -31,15 +31,22 @@ struct ClusterDiskSpace {
         try space.look(now: now, pages: pages, log: log)
     }
 
+    /// This disk's free space, as other members are told.
+    var spareBytes: UInt64? { space.spareBytes }
+
     /// Whether there is space for a batch; one that fits into an entry may use the log's reserve.
     ///
     /// A larger one that stopped halfway for lack of space would block the smaller deletions that could free some.
-    func takesBatch(of byteCount: Int, entryBytesMax: Int) throws(StorageError) -> Bool {
+    ///
+    /// - Parameter hasQuorum: whether a quorum has so many bytes free.
+    func takesBatch(
+        of byteCount: Int, entryBytesMax: Int, hasQuorum: (UInt64) -> Bool
+    ) throws(StorageError) -> Bool {
         guard byteCount > entryBytesMax else { return true }
         // The log, and the pages that the next checkpoint adds.
         let needed = UInt64(4 * byteCount) + SpaceGuard.reserveBytes
         let free = try space.freeBytes()
-        return !isFull && free >= needed
+        return !isFull && free >= needed && hasQuorum(needed)
     }
 
     /// The log has found no space since the last look.

@@ -10,6 +10,8 @@ struct FollowerState {
     private var refusedBytes = 0
     /// The last entry known to be committed, by what the leader sent then.
     private var committed = LogIndex.zero
+    /// The last entry of a batch that exceeds this member's memory budget, and when that batch first came.
+    private var oversized: (entry: EntryID, since: Tick)?
 
     /// A leader sends entries: the room that they need, which counts as refused until `taken`.
     ///
@@ -21,6 +23,23 @@ struct FollowerState {
         refusedBytes = bytes
         committed = max(committed, commit)
         return bytes
+    }
+
+    /// Notes an entry whose batch exceeds this member's memory budget; returns when that batch first came.
+    mutating func noteOversized(
+        _ entry: EntryID, commit: LogIndex, now: Tick
+    ) -> (tick: Tick, isNew: Bool) {
+        refusedBytes = max(1, refusedBytes)
+        committed = max(committed, commit)
+        // The later parts of an accepted batch follow at once, without another wait.
+        if let oversized, oversized.entry.term == entry.term,
+            entry.index <= oversized.entry.index.next
+        {
+            self.oversized = (entry, oversized.since)
+            return (oversized.since, false)
+        }
+        oversized = (entry, now)
+        return (now, true)
     }
 
     /// The room that entries need.

@@ -26,6 +26,8 @@ struct PendingSaves {
         }
     }
 
+    /// Bytes of entries at which no more may be added.
+    var bytesMax = ReplicaLimits.bytesInFlightMax
     private var saves: [Save] = []
     /// Messages that wait for a save.
     private var held: [(number: SaveNumber, messages: [Message])] = []
@@ -36,7 +38,7 @@ struct PendingSaves {
     /// Bytes of entries.
     var byteCount: Int { saves.reduce(0) { $0 + $1.byteCount } }
     /// Whether so much waits that nothing may be added: others may commit without this disk, and go on.
-    var isFull: Bool { byteCount >= ReplicaLimits.bytesInFlightMax }
+    var isFull: Bool { byteCount >= bytesMax }
     /// When the log was asked for the oldest one, and for the newest.
     var oldestAsked: Tick? { saves.first?.asked }
     var newestAsked: Tick? { saves.last?.asked }

@@ -141,7 +141,7 @@ extension Replica {
         let shared = EventBatch(events: events, revision: revision)
         for loop in publication.loops where publication.isWatched(by: loop) {
             let waiting = output.eventBytesWaiting(on: loop)
-            if waiting + shared.byteCount > ReplicaLimits.eventBytesPerLoopMax, waiting > 0 {
+            if waiting + shared.byteCount > settings.memory.eventBytes, waiting > 0 {
                 #if SIMULATION
                     if ServerBug.skipUntold.isPlanted { continue }
                 #endif
@@ -186,7 +186,7 @@ extension Replica {
                     key: Bytes(Array(cursor.key)), value: Bytes(Array(try cursor.value())),
                     record: cursor.record, previous: cursor.previous)
                 bytes += event.byteCount
-                guard bytes <= ReplicaLimits.eventBytesPerLoopMax else { return nil }
+                guard bytes <= settings.memory.eventBytes else { return nil }
                 events.append(event)
             }
             return events

@@ -15,16 +15,26 @@ extension Replica {
     var isPaced: Bool {
         let isHeldUp = pageMemory.isHeldUp
         part.leadership?.note(isHeldUp: isHeldUp, now: now)
-        let throttleBytes = settings.memory.throttleBytes(databaseBytes: pages.tipState.byteCount)
-        return isHeldUp
-            || pageMemory.delaysBatch(
-                after: now.since(inFlight.lastBegun), throttleBytes: throttleBytes)
+        let throttleBytes = capacity.budget.throttleBytes(databaseBytes: pages.tipState.byteCount)
+        if pageMemory.delaysBatch(
+            after: now.since(inFlight.lastBegun), throttleBytes: throttleBytes)
+        {
+            wantsCheckpoint = true
+            return true
+        }
+        return isHeldUp || waitsForPageMemory()
+    }
+
+    /// Whether the smallest member has memory for another batch beside those that wait for their commit.
+    private var hasMemoryInFlight: Bool {
+        inFlight.byteCount < capacity.budget.inFlightBytes
+            && inFlight.pageBytes < capacity.budget.batchPageBytes / 4
     }
 
     /// Carries out what waits, as far as the window of uncommitted batches allows.
     func runBatches() throws(StorageError) {
         while hasWindow,
-            inFlight.byteCount < ReplicaLimits.bytesInFlightMax,
+            hasMemoryInFlight,
             // Others may commit without this disk: the log's queue must not fill up all the same.
             !saves.isFull, !isPaced,
             let tip
@@ -39,7 +49,7 @@ extension Replica {
             }
             // Under the quota's alarm puts that would end a slow copy do not come: they would all wait for it.
             if !tip.executor.hasQuotaAlarm, pageMemory.servesCopy {
-                // It is ended once there are four times as many versions (`ReplicaLimits.followedOverlayBytesMax`).
+                // The copy is canceled at `MemoryBudget.pinnedBytes`, which this work would soon reach.
                 background.holdPacking(now: now)
             }
             let due =
@@ -52,6 +62,10 @@ extension Replica {
             inFlight.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
             try runBatch(chunk, due, on: tip)
+            let wasHeavy =
+                tip.executor.isBatchFull
+                || chunk.reduce(0) { $0 + $1.byteCount } >= capacity.budget.batchBytes
+            if wasHeavy, !isSeparating { backlog.promoteLight() }
             // A batch that was void has left another executor behind.
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
             // The connections, and with them the heartbeats, have their turn, also after a batch that came to nothing.
@@ -88,7 +102,7 @@ extension Replica {
         var count = 0
         var bytes = 0
         let last = min(backlog.count, isSeparating ? 1 : ReplicaLimits.requestsPerBatchMax)
-        while count < last, bytes < ReplicaLimits.bytesPerBatchMax {
+        while count < last, bytes < capacity.budget.batchBytes {
             guard !backlog[count].body.kind.changesMembers else { break }
             bytes += backlog[count].byteCount
             count += 1
@@ -108,16 +122,14 @@ extension Replica {
         executor.beginBatch(
             now: now, term: node.term.rawValue, bytesInUse: status.bytesInUse,
             isDiskFull: diskRoom.isFull, recordsEvents: publication.isWatched,
-            logIndex: node.last.index.next.rawValue)
+            logIndex: node.last.index.next.rawValue, budget: capacity.budget)
         var answers: [ProposedBatch.Answer] = []
         answers.reserveCapacity(chunk.count)
         var rest = chunk
         let payloads: [[UInt8]]?
         do throws(RequestFailure) {
             try storing { () throws(StorageError) in try tip.begin.run() }
-            while executor.workInBatch < ReplicaLimits.changesPerBatchMax,
-                let request = rest.popFirst()
-            {
+            while !executor.isBatchFull, let request = rest.popFirst() {
                 try run(request, on: executor, answers: &answers)
             }
             try background.run(due, on: executor, answers: &answers, output: output)
@@ -152,22 +164,28 @@ extension Replica {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)
         }
         if status.readsLocally, !pages.hasPendingChanges { return nil }
+        try executor.checkPageMemory()
         // To compare and pack what many changes have left takes long, too.
         if executor.workInBatch >= ReplicaLimits.changesPerBatchMax { executor.showLife() }
         let header = executor.stateHeader
         let maySplit =
             min(header.format, pages.tipState.header.format) > .plain && !executor.roll.hasChanged
         let split = PageStore.Split(
-            partBytes: min(log.payloadBytesMax / 2, settings.partBytesMax),
-            bytesMax: ReplicaLimits.splitBatchBytesMax)
+            partBytes: min(
+                log.payloadBytesMax / 2, settings.partBytesMax,
+                capacity.budget.replicationWindowBytes),
+            bytesMax: capacity.budget.batchEntryBytes)
         let payloads = try pages.encode(header: header, split: maySplit ? split : nil)
         let byteCount = payloads.reduce(0) { $0 + $1.count }
-        guard payloads.allSatisfy({ $0.count <= log.payloadBytesMax }) else {
+        guard byteCount <= capacity.budget.batchEntryBytes,
+            payloads.allSatisfy({ $0.count <= log.payloadBytesMax })
+        else {
             throw .tooLarge(what: "a batch of \(byteCount) bytes for the log")
         }
         // On a full disk the log would refuse it later, when it can't be taken back any more.
         guard log.space.takes(byteCount + ReplicaLimits.preparedBytesBehindBatch),
-            try diskRoom.takesBatch(of: byteCount, entryBytesMax: log.payloadBytesMax)
+            try diskRoom.takesBatch(
+                of: byteCount, entryBytesMax: log.payloadBytesMax, hasQuorum: hasQuorum)
         else { throw .disk(.full(path: "log")) }
         return payloads
     }
@@ -184,7 +202,8 @@ extension Replica {
         defer { if let operation { output.note(.executed(operation, succeeded: succeeded)) } }
         do throws(RequestFailure) {
             let bytes = try executor.execute(
-                request.body, by: request.authority, answering: member(answering: request.origin))
+                request.body, by: request.authority, answering: member(answering: request.origin),
+                isRetry: request.isRetry)
             succeeded = true
             executor.noteAnswer(byteCount: bytes.count)
             answers.append(
@@ -224,6 +243,7 @@ extension Replica {
             return false
         }
         let last = first.index.rawValue + UInt64(payloads.count - 1)
+        let pageBytes = pages.pendingBytes
         pages.seal(index: last, term: first.term.rawValue)
         issueReceipts(of: node.last, answers: answers)
         inFlight.add(
@@ -233,7 +253,7 @@ extension Replica {
                 events: executor.takeEvents(), header: executor.stateHeader,
                 changesMembers: executor.roll.hasChanged, operations: executor.takeOperations(),
                 expiries: executor.batch.expiries, grants: executor.batch.grants,
-                callCount: answers.count(where: { $0.origin.isCall })))
+                callCount: answers.count(where: { $0.origin.isCall }), pageBytes: pageBytes))
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
                 // Without a word on what they rest: so it is the clients' histories that have to show it.
@@ -337,114 +357,5 @@ extension Replica {
             now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
             isLogScarce: SpaceGuard.isScarce(log.space))
         try runBatch([], due, on: tip)
-    }
-
-    /// Opens a writer on the tip; false if a damaged page is in the way.
-    ///
-    /// Such a member leads without carrying out anything until another takes over, or it is mended.
-    func openTipUnlessDamaged(
-        with memory: Executor.Memory? = nil
-    ) throws(StorageError) -> Bool {
-        do throws(StorageError) {
-            try openTip(with: memory)
-            return true
-        } catch {
-            lookForDamage()
-            guard damage != nil else { throw error }
-            part.leadership?.tip = nil
-            // Without a tip they are published like entries of others: the log shows what becomes of them.
-            inFlight.orphan()
-            return false
-        }
-    }
-
-    /// Opens a writer on the tip.
-    ///
-    /// - Parameter memory: what to go on with, where this member led before.
-    private func openTip(with memory: Executor.Memory?) throws(StorageError) {
-        let connection = try openWriter()
-        if try !isBegun(connection) { try bootstrap(connection) }
-        let executor = try Executor(
-            connection: connection, identity: settings.identity, settings: settings.executor,
-            leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
-            leaseGrace: settings.electionTimeoutMilliseconds, logIndex: pages.tipState.index,
-            showLife: { [unowned self] in showLife() })
-        if let memory { executor.goOn(with: memory) }
-        executor.leases.agreed = status.applied
-        executor.clusterView = { [unowned self] in clusterView }
-        executor.isAnyDiskNearlyFull = { [unowned self] in diskRoom.isAnyNearlyFull(of: $0) }
-        executor.leases.use(status.leaseBoard)
-        part.leadership?.tip = Tip(connection: connection, executor: executor)
-        status.alarmKinds = executor.alarmBook.kinds
-        // A disk that was full when this store was last open may have space now.
-        if try executor.alarmBook.isRaisedByDisk() {
-            background.diskChanged(isFull: diskRoom.isFull)
-        }
-        background.leading(isCompacting: try executor.compactor.isPending(), now: now)
-    }
-
-    /// The connection of a new tip: never one from before, whose cache has pages that were cut off or changed since.
-    private func openWriter() throws(StorageError) -> Connection {
-        #if SIMULATION
-            if let kept = keptWriter {
-                keptWriter = nil
-                return kept
-            }
-        #endif
-        let connection = try pages.openWriter()
-        #if SIMULATION
-            if settings.isFirstRelease { try Schema.actAsFirstRelease(on: connection) }
-        #endif
-        return connection
-    }
-
-    private func isBegun(_ connection: Connection) throws(StorageError) -> Bool {
-        guard try Schema.isCurrent(on: connection) else { return false }
-        if status.incarnation != 0 { return true }
-        return try MetaTable(connection: connection).value(.incarnation) != nil
-    }
-
-    // The first leader of a new cluster, or of a new release, makes the tables and draws the incarnation: they reach
-    // everybody as pages.
-    private func bootstrap(_ connection: Connection) throws(StorageError) {
-        var header = StateHeader(revision: 1, compactedRevision: -1)
-        try connection.execute("BEGIN IMMEDIATE")
-        if try Schema.exists(on: connection) {
-            try Schema.upgrade(on: connection)
-            header = pages.tipState.header
-        } else {
-            try Schema.create(on: connection)
-            try MetaTable(connection: connection).set(
-                .clusterID, to: Int64(bitPattern: settings.identity.clusterID))
-            let table = MemberTable(connection: connection)
-            for member in settings.initialMembers {
-                try table.set(member.id == settings.member.id ? settings.member : member)
-            }
-            if settings.executor.acceptedFormat > .plain {
-                try FormatTable(connection: connection).beginCluster()
-            }
-        }
-        let meta = MetaTable(connection: connection)
-        if try meta.value(.incarnation) == nil {
-            // Zero stands for none.
-            try meta.set(.incarnation, to: Int64(bitPattern: settings.incarnation | 1))
-            if let clock = settings.wallClock, try meta.value(.revisionFloor) == header.revision {
-                try RevisionTimeWriter(connection: connection).recordRestore(
-                    to: header.revision, at: clock())
-            }
-        }
-        try connection.execute("COMMIT")
-        let payload = try pages.encode(header: header)
-        let effects = node.step(.propose([payload]))
-        guard case .accepted(let first) = effects.proposal else {
-            preconditionFailure("the first proposal was refused: \(effects.proposal as Any)")
-        }
-        pages.seal(index: first.index.rawValue, term: first.term.rawValue)
-        issueReceipts(of: first, answers: [])
-        inFlight.add(
-            ProposedBatch(
-                index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
-                answers: [], events: [], header: header, changesMembers: true))
-        try perform(effects)
     }
 }

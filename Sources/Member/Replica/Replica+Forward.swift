@@ -13,6 +13,7 @@
 // A request whose fate is unknown is never sent again: it may have been carried out. Questions about leases are, for
 // they may be asked twice.
 
+internal import Calls
 internal import Etcd
 internal import Raft
 internal import Storage
@@ -25,6 +26,7 @@ extension Replica {
             !forwards.isPaused(now: now), forwards.maySend(now: now)
         else { return dropExpired() }
         forwards.aim(at: leader.rawValue)
+        forwards.windowBytes = capacity.budget.forwardWindowBytes
         var requests: [ForwardedRequest] = []
         func send(_ request: ReplicaRequest) {
             guard request.expires > now else { return drop(request) }
@@ -39,10 +41,11 @@ extension Replica {
             _ = backlog.popFirst()
             send(next)
         }
-        // The others are held up by those before them: what keeps the cluster alive passes.
-        if backlog.vitalCount > 0 {
-            _ = backlog.takeVital { next in
-                guard forwards.admits(next) else { return false }
+        // Vital requests pass all that wait for the window, and light requests pass large ones.
+        let isBehindLarge = backlog.first.map { $0.cost > ClientMemory.smallBytesMax } ?? false
+        if backlog.vitalCount > 0 || isBehindLarge {
+            _ = backlog.takeVital(includesLight: isBehindLarge) { next in
+                guard forwards.admits(next, isPassing: true) else { return false }
                 send(next)
                 return true
             }
@@ -150,7 +153,9 @@ extension Replica {
         } else if request.body.isKeepAlive, answer.tellsOfLiveLease {
             deliver(answer.content, to: request.origin)
         } else {
-            forwards.hold(answer, to: request)
+            forwards.hold(
+                forwards.aheadBytes > settings.memory.queuedResponseBytes
+                    ? ForwardFrames.shortened(answer) : answer, to: request)
         }
     }
 
@@ -158,6 +163,13 @@ extension Replica {
     func again(_ request: ReplicaRequest) {
         guard request.expires > now, !request.isFence else { return drop(request) }
         if tip != nil { accept(request) } else { backlog.append(request) }
+    }
+
+    /// Starts over with a request that a former leader left without effect and without a response.
+    func resend(_ request: ReplicaRequest) {
+        var request = request
+        request.isRetry = true
+        again(request)
     }
 
     private func takeBack(_ request: ReplicaRequest) {

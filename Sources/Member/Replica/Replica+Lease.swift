@@ -33,14 +33,18 @@ extension Replica {
             writer.beginLeaseTimeToLiveResponse(
                 header, id: lease.id, ttl: remaining, grantedTTL: lease.timeToLive)
             guard question.keys else { break }
+            let bytesMax = capacity.budget.messageBytes
             do throws(StorageError) {
-                try executor.keys.reader.forEachKey(ofLease: lease.id) { key, _ in
+                try executor.keys.reader.forEachKey(
+                    ofLease: lease.id, while: { writer.count <= bytesMax }
+                ) { key, _ in
                     executor.showLifeIfDue()
                     writer.appendLeaseKey(key)
                 }
             } catch {
                 return fail(request.origin, after: error)
             }
+            guard writer.count <= bytesMax else { return fail(request.origin, .answerTooLarge) }
         case .leaseLeases:
             // To sort a million takes so long that the other members would take this one for gone.
             if executor.leases.count >= ReplicaLimits.changesPerBatchMax { executor.showLife() }

@@ -20,6 +20,7 @@ extension Replica {
 
     /// Raft's configuration changed, committed or not.
     func noteMembership(_ membership: Membership) {
+        capacity.keep(membership.members)
         status.isLearner = membership.learners.contains(node.id)
         regression.keep(only: membership.members)
         status.note(lost: regression.lost)

@@ -14,7 +14,7 @@ extension Replica {
             ?? FollowerState.byteCount(of: entries)
         guard bytes > 0 else { return true }
         // A leader sends more at every heartbeat, however long this disk stalls.
-        guard !saves.isFull, !pageMemory.refusesEntries,
+        guard !saves.isFull, !waitsForPageMemory(),
             log.space.takes(ReplicaLimits.preparedBytesMin + bytes)
         else { return false }
         part.following?.taken()
@@ -54,12 +54,22 @@ extension Replica {
     /// Looks at this disk, and decides whether what grows the store has to be refused.
     func lookAtDisk() throws(StorageError) {
         try diskRoom.look(now: now, pages: pages, log: log)
+        status.capacity = MemberCapacity(settings.memory, freeDiskBytes: diskRoom.spareBytes)
         if status.isDiskFull != diskRoom.isShort {
             status.isDiskFull = diskRoom.isShort
             output.report(.diskFull(diskRoom.isShort))
         }
         let isNews = diskRoom.decide(by: node.membership.voters) { isAway($0) }
         if isNews { background.diskChanged(isFull: diskRoom.isFull) }
+    }
+
+    /// Whether a quorum of voters is reachable and has this much free disk space, as far as is known.
+    func hasQuorum(withFreeBytes bytes: UInt64) -> Bool {
+        let voters = node.membership.voters
+        let able = voters.count {
+            $0 == node.id || !capacity.lacks(diskBytes: bytes, $0) && !isAway($0)
+        }
+        return able > voters.count / 2
     }
 
     /// Whether a voter has been silent for an election timeout, or nearly two, while this member led.

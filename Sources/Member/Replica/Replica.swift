@@ -21,6 +21,8 @@ package protocol ReplicaOutput: AnyObject {
     func post(_ message: LoopMessage, to loop: Int)
     /// Bytes of events handed to a loop and not yet taken.
     func eventBytesWaiting(on loop: Int) -> Int
+    /// Bytes of responses handed to a loop and not yet taken.
+    func responseBytesWaiting(on loop: Int) -> Int
     /// Sends a message of the consensus core; it may be lost, and may not be delayed by other traffic.
     func send(_ message: Message)
     /// Sends such messages, and hands over what was posted, before the turn ends, which takes long.
@@ -44,6 +46,9 @@ package protocol ReplicaOutput: AnyObject {
 }
 
 extension ReplicaOutput {
+    /// Where a loop takes its messages at once, none wait.
+    func responseBytesWaiting(on loop: Int) -> Int { 0 }
+
     /// Nobody measures.
     func note(_ activity: ReplicaActivity) {}
 }
@@ -135,6 +140,10 @@ package final class Replica {
     var diskRoom: ClusterDiskSpace
     /// What versions of pages take of the memory.
     let pageMemory: PageMemory
+    /// The memory limits and free disk space of the other members.
+    var capacity: ClusterCapacity
+    /// Whether writes have waited for page memory since the host last asked.
+    var wantsCheckpoint = false
     /// Tells when the quota comes near.
     var quotaWatch = QuotaWatch()
 
@@ -149,6 +158,7 @@ package final class Replica {
         self.log = log
         self.pages = pages
         pageMemory = PageMemory(of: pages, bytesMax: settings.overlayBytesMax)
+        capacity = ClusterCapacity(settings.memory)
         self.status = status
         self.output = output
         memberBook = PublishedMembers(of: settings.identity.memberID, publishing: settings.member)
@@ -159,6 +169,8 @@ package final class Replica {
         forwards = ForwardTable(seed: settings.seed)
         store = LoopStore(pages: pages) { _ in }
         background = BackgroundWork(settings: settings)
+        saves.bytesMax = settings.memory.inFlightBytes
+        status.capacity = MemberCapacity(settings.memory, freeDiskBytes: nil)
         status.note(last: node.last)
         status.acceptedFormat = settings.executor.acceptedFormat
         status.learnersServe = settings.organisesItself
@@ -212,14 +224,16 @@ package final class Replica {
             diskRoom.note(message.from, isFull: stamp.isDiskFull)
             memberBook.note(stamp.acceptedFormat, of: message.from.rawValue)
             keep(stamp.receipts)
+            if stamp.capacity != MemberCapacity() {
+                capacity.note(stamp.capacity, of: message.from, among: node.membership.members)
+            }
         }
         guard checkRegression(message, stamp: stamp) else { return }
         // Nothing else brings entries, and to ask the core that takes a copy of it.
         if case .append = message.body, let entry = node.contradiction(in: message) {
             return stop(.twoHistories(index: entry.index.rawValue, member: message.from.rawValue))
         }
-        // Entries that can't be written down are as good as lost: the leader sends them again.
-        guard hasRoom(for: message.body) else { return }
+        if case .append = message.body { return receive(append: message) }
         if case .readIndexRequest = message.body { reads.asked(now: now) }
         if case .heartbeat = message.body { fenceIfNeeded(in: message.term) }
         guarded { () throws(StorageError) in try perform(node.step(.received(message))) }
@@ -371,7 +385,7 @@ package final class Replica {
         switch origin {
         case .call(let ticket):
             if !begunCalls.isEmpty { begunCalls[ticket] = nil }
-            switch outcome {
+            switch fitting(outcome, on: Int(ticket.loop)) {
             case .message(let bytes): output.post(.answer(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))
             case .notTaken: break

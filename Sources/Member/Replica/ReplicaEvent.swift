@@ -31,6 +31,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case requestFailed(StorageError)
     /// A batch was discarded because of this transient error, and its requests are executed again.
     case batchRepeated(StorageError)
+    /// The leader sent a batch that this member cannot apply within its memory budget.
+    case batchExceedsBudget(index: UInt64)
     /// The store cannot go on; the process has to stop.
     case stopped(StorageError)
     /// A compaction has removed its last row.

@@ -62,27 +62,17 @@ package enum ReplicaLimits {
     static let bytesInFlightMax = 32 << 20
     /// What log and consensus core take on: the above, and one more batch of the largest kind.
     static let logQueueBytesMax = 256 << 20
-    /// The entries of one batch together, in format 2; they stay in memory until the last is committed.
-    static let splitBatchBytesMax = 208 << 20
     /// Bytes of the keys that one request may delete: the log has each of them up to twice.
     static let deletedKeyBytesMax = 96 << 20
 
     /// Bytes of changed pages that no checkpoint has written yet, above which batches are begun only so often.
     ///
     /// In milliseconds: 4 MiB of requests each then are less than a disk takes. Unless each change is to a page of its
-    /// own: so the pause doubles with each 64 MiB more, up to 1.6 s. They are never stopped: a checkpoint of such
-    /// pages may take longer than clients wait.
+    /// own: so the pause doubles with each 64 MiB more, up to 1.6 s. They stop only at `MemoryBudget.versionBytes`.
     static let overlayBytesMax = 160 << 20
     static let overlayPauseMilliseconds: UInt64 = 100
     static let overlayShift = 26
     static let overlayDoublingsMax = 4
-    /// Bytes of page versions above which a follower takes no entries until there is less, if readers of old states
-    /// need them; whatever the reason, there may be twice as many.
-    ///
-    /// A leader begins no batch while readers that do not get on keep as much from being used again.
-    ///
-    /// Twice what a copy of the database may keep: whoever is slower than that has been ended before.
-    static let followedOverlayBytesMax = 2 * PageLimits.copiedOverlayBytesMax
 
     /// Room in the log that is kept for a batch and what follows from it, once the disk is full.
     static let preparedBytesMin = 8 << 20

@@ -25,7 +25,7 @@ package struct ReplicaSettings: Sendable {
     var leaseCheckpointTTLMin: Int64
     var leaseCheckpointMilliseconds: UInt64
     package var loopCount: Int
-    /// Bytes of page versions in memory above which no entries of a leader are taken; see the default.
+    /// Bytes of page versions in memory at which no batch is begun and no entry is accepted.
     var overlayBytesMax: Int
     /// What caches and buffers may take; set by `keep(to:)`.
     package internal(set) var memory = MemoryBudget()
@@ -60,7 +60,7 @@ package struct ReplicaSettings: Sendable {
         compactionSleepMilliseconds: UInt64 = 10,
         leaseCheckpointTTLMin: Int64 = ReplicaLimits.leaseCheckpointTTLMin,
         leaseCheckpointMilliseconds: UInt64 = ReplicaLimits.leaseCheckpointMilliseconds,
-        loopCount: Int = 1, overlayBytesMax: Int = ReplicaLimits.followedOverlayBytesMax,
+        loopCount: Int = 1, overlayBytesMax: Int = MemoryBudget().versionBytes,
         appendBytesMax: Int = Raft.Limits().appendBytesMax,
         requestTimeoutMilliseconds: UInt64 = 7000, seed: UInt64 = 0, incarnation: UInt64 = 0,
         member: MemberRow, isUnconfirmedFounder: Bool = false, promotesLearners: Bool = false,

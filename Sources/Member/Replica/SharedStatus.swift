@@ -47,6 +47,7 @@ package final class SharedStatus: Sendable {
     private let atomicReadsBegun = Atomic<Int>(0)
     private let atomicFormat = Atomic<UInt8>(1)
     private let atomicAcceptedFormat = Atomic<UInt8>(1)
+    private let atomicCapacity = Atomic<UInt64>(0)
     private let atomicWishes = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
     private let atomicWithoutV2Users = Atomic<Bool>(false)
@@ -224,6 +225,21 @@ package final class SharedStatus: Sendable {
             incarnation: incarnation, isDiskFull: isDiskFull, acceptedFormat: acceptedFormat)
     }
 
+    /// This member's memory limit and free disk space.
+    var capacity: MemberCapacity {
+        get {
+            let both = atomicCapacity.load(ordering: .relaxed)
+            return MemberCapacity(
+                memoryMebibytes: UInt32(both >> 32), diskMebibytes: UInt32(truncatingIfNeeded: both)
+            )
+        }
+        set {
+            atomicCapacity.store(
+                UInt64(newValue.memoryMebibytes) << 32 | UInt64(newValue.diskMebibytes),
+                ordering: .relaxed)
+        }
+    }
+
     /// The format of the published state.
     package var format: StoreFormat { StoreFormat(version: atomicFormat.load(ordering: .relaxed)) }
 
@@ -236,8 +252,13 @@ package final class SharedStatus: Sendable {
     /// The stamp of one message, with the receipts of its entries and the entries that its receiver has lost.
     package func stamp(for message: Message) -> SenderStamp {
         var stamp = stamp
-        if case .append(_, let entries, _) = message.body, !entries.isEmpty {
+        switch message.body {
+        case .append(_, let entries, _) where !entries.isEmpty:
             stamp.receipts = receipts.withLock { $0.receipts(of: entries) }
+        case .heartbeat, .heartbeatAnswer, .preVoteRequest, .preVoteAnswer, .voteRequest,
+            .voteAnswer:
+            stamp.capacity = capacity
+        default: break
         }
         guard atomicHasLostEntries.load(ordering: .relaxed) else { return stamp }
         stamp.lostThrough =
@@ -316,7 +337,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// Leases on this member.
-    var leases: Int {
+    package var leases: Int {
         get { atomicLeases.load(ordering: .relaxed) }
         set { atomicLeases.store(newValue, ordering: .relaxed) }
     }

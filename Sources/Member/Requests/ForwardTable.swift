@@ -38,7 +38,9 @@ struct ForwardTable {
     /// Answers of the leader to what this member has not applied yet.
     private var ahead: [Ahead] = []
     /// What they cost in bytes.
-    private var aheadBytes = 0
+    private(set) var aheadBytes = 0
+    /// What requests without a response may cost in bytes.
+    var windowBytes = ReplicaLimits.forwardedUnansweredBytesMax
     private(set) var count = 0
     private var traceableCount = 0
     /// What the requests that are counted cost in bytes.
@@ -60,6 +62,9 @@ struct ForwardTable {
     private var nextFence = Tick(milliseconds: 0)
     /// The newest round that the leader was told to have been heard of, and its term.
     private var told = SenderState()
+
+    /// Light requests pass large ones while fewer requests than this have no response.
+    private static let passingMax = 64
 
     /// - Parameter seed: differs between starts, so that an answer to what was asked before a restart meets no
     ///   request of now.
@@ -102,13 +107,17 @@ struct ForwardTable {
     /// Whether one more request may be sent.
     ///
     /// Answers that this member is too far behind to give count as well: else they would grow without a bound.
-    func admits(_ request: ReplicaRequest) -> Bool {
+    ///
+    /// - Parameter isPassing: whether it passes larger requests, which have filled the window.
+    func admits(_ request: ReplicaRequest, isPassing: Bool = false) -> Bool {
         guard count > 0 || !ahead.isEmpty else { return true }
         let reserve = request.body.kind.isVital ? ReplicaLimits.forwardedVitalReserve : 0
-        let share = ReplicaLimits.forwardedUnansweredBytesMax
+        let share = windowBytes
         // A large one needs half of it at most: smaller ones would else pass it for ever.
         let hasRoom =
-            aim.byteCount + min(request.cost, share / 2) <= share
+            (isPassing
+                ? aim.count < Self.passingMax
+                : aim.byteCount + min(request.cost, share / 2) <= share)
             && byteCount + aheadBytes + request.cost <= ReplicaLimits.forwardedBytesMax
         return aim.count < ReplicaLimits.forwardedRequestsMax + reserve
             && count < ReplicaLimits.forwardedToAllMax + reserve && (hasRoom || reserve > 0)
@@ -137,7 +146,7 @@ struct ForwardTable {
         return ForwardedRequest(
             sequence: sequence, body: request.body, byteCount: request.byteCount,
             encoded: request.encoded, authority: request.authority, isModest: request.isModest,
-            isFence: request.isFence, needsTermCheck: isTraceable)
+            isFence: request.isFence, isRetry: request.isRetry, needsTermCheck: isTraceable)
     }
 
     /// Notes what the process at the other end of a new connection does with requests of other terms.

@@ -57,10 +57,16 @@ package struct ReplicaRequest: Sendable {
     /// Whether it only makes the leader refuse its sender's earlier requests (Replica+Fence.swift).
     var isFence = false
 
+    /// Whether a leader failed while it had this request, which may have been the cause.
+    var isRetry = false
+    /// What it takes in memory while it waits, in bytes.
+    package let cost: Int
+
     package init(
         origin: RequestOrigin, body: Body, byteCount: Int, authority: Authority = .nobody,
         encoded: [UInt8] = []
     ) {
+        cost = byteCount + ReplicaLimits.requestOverheadBytes + body.decodedBytes
         self.origin = origin
         self.body = body
         self.byteCount = byteCount

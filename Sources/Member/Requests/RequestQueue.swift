@@ -4,6 +4,7 @@
 // (leases kept alive, alarms cleared, members changed) has places that nobody else can take. So have clients
 // with little waiting: one that fills the queue must not shut out the others.
 
+package import Etcd
 internal import Calls
 
 /// Whether one more request may wait where some wait already.
@@ -35,8 +36,51 @@ extension ConnectionLoad {
 }
 
 extension ReplicaRequest {
-    /// What it takes in memory while it waits, in bytes.
-    package var cost: Int { byteCount + ReplicaLimits.requestOverheadBytes }
+    /// Whether it is small, touches single keys only, and comes from a connection with little else waiting.
+    var isLight: Bool {
+        guard isModest, byteCount <= ClientMemory.smallBytesMax else { return false }
+        switch body {
+        case .put(let put): return !put.ignoreValue
+        case .deleteRange(let deletion): return deletion.rangeEnd.isEmpty
+        case .txn(let txn): return txn.isLight
+        case .leaseGrant: return true
+        default: return false
+        }
+    }
+
+    /// Whether it may pass heavier requests that came before it.
+    var hasPriority: Bool { body.kind.isVital || isLight }
+}
+
+extension TxnRequest {
+    /// Whether it has a few operations on single keys, like the updates of kube-apiserver.
+    fileprivate var isLight: Bool {
+        guard compare.count + success.count + failure.count <= 8 else { return false }
+        func isLight(_ operation: RequestOp) -> Bool {
+            switch operation {
+            case .put(let put): !put.ignoreValue
+            case .range(let range): range.rangeEnd.isEmpty && range.revision == 0
+            case .deleteRange(let deletion): deletion.rangeEnd.isEmpty
+            case .txn, .none: false
+            }
+        }
+        return compare.allSatisfy(\.rangeEnd.isEmpty) && success.allSatisfy(isLight)
+            && failure.allSatisfy(isLight)
+    }
+
+    /// What its compares and operations take in memory beside their keys and values.
+    package var decodedBytes: Int {
+        var bytes =
+            compare.count * MemoryLayout<Compare>.stride
+            + (success.count + failure.count) * MemoryLayout<RequestOp>.stride
+        for case .txn(let inner) in success { bytes += inner.decodedBytes }
+        for case .txn(let inner) in failure { bytes += inner.decodedBytes }
+        return bytes
+    }
+}
+
+extension ReplicaRequest.Body {
+    var decodedBytes: Int { if case .txn(let txn) = self { txn.decodedBytes } else { 0 } }
 }
 
 /// Requests in the order in which they came, with what they cost together.
@@ -107,13 +151,24 @@ struct RequestQueue {
         return all
     }
 
-    /// Takes the vital ones, oldest first, as long as `isWanted`; the others keep their order.
-    mutating func takeVital(while isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest] {
+    /// Moves the light requests to the front, after a heavy batch: they then wait for one such batch, not for all.
+    mutating func promoteLight() {
+        guard items[start...].drop(while: \.isLight).contains(where: \.isLight) else { return }
+        let all = takeAll()
+        // A fence keeps its place among the requests of its sender, which it refuses from then on.
+        let end = all.firstIndex(where: \.isFence) ?? all.count
+        fill(with: all[..<end].filter(\.isLight) + all[..<end].filter { !$0.isLight } + all[end...])
+    }
+
+    /// Takes the vital ones, and the light ones if `includesLight`, oldest first and as long as `isWanted`.
+    mutating func takeVital(includesLight: Bool = false, while isWanted: (ReplicaRequest) -> Bool)
+        -> [ReplicaRequest]
+    {
         var taken: [ReplicaRequest] = []
         var kept: [ReplicaRequest] = []
         var isOpen = true
         for request in takeAll() {
-            if isOpen, request.body.kind.isVital {
+            if isOpen, includesLight ? request.hasPriority : request.body.kind.isVital {
                 isOpen = isWanted(request)
                 if isOpen {
                     taken.append(request)

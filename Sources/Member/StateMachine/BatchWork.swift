@@ -14,7 +14,8 @@ struct BatchWork {
 
     /// Changes of keys; deletions of long keys count several times.
     private(set) var changeCount = 0
-    private var answerBytes = 0
+    /// Bytes of responses, and of stored values that were written again.
+    private(set) var answerBytes = 0
     /// What reading had cost when the batch began.
     private var before = Reading()
     /// What each page counts for.

@@ -1,9 +1,24 @@
 // Executor+Deletion.swift: deleting a range of keys, alone or inside a transaction.
 // Belongs here: its limits, its response, its events. Never here: revisions (KeyWriter).
-// Source: Rules.md D1-D4.
+// Source: Rules.md D1-D4. A large deletion is measured first and then executed in chunks, so that it is refused before
+// it writes, and never holds a list of all its keys.
 
 internal import Etcd
 internal import Storage
+
+/// Keys that are deleted together.
+struct DeletionChunk {
+    private(set) var keys: [(key: Bytes, record: KeyRecord)] = []
+    private var byteCount = 0
+
+    /// Whether more keys may follow these.
+    var isFull: Bool { keys.count >= 1000 || byteCount >= 256 << 10 }
+
+    mutating func add(_ key: UnsafeRawBufferPointer, _ record: KeyRecord) {
+        keys.append((Bytes(Array(key)), record))
+        byteCount += key.count
+    }
+}
 
 extension Executor {
     func deleteRange(_ request: DeleteRangeRequest) throws(RequestFailure) -> [UInt8] {
@@ -21,66 +36,94 @@ extension Executor {
         _ request: DeleteRangeRequest, into writer: inout ProtoWriter,
         header: (_ revision: Int64) -> ResponseHeader
     ) throws(RequestFailure) {
-        let doomed = try liveKeys(in: request.bounds)
+        var chunk = try firstKeys(in: request.bounds)
+        let keysMax = min(
+            limits.deletionsMax - deletionCount, settings.changesPerRequestMax - keys.changeCount)
+        guard chunk.keys.count <= keysMax else { throw .refused(.requestTooLarge) }
+        if chunk.isFull { try measure(request, keysMax: keysMax, answered: writer.count) }
         let start = writer.count
-        if request.prevKV { try show(doomed, in: &writer) }
-        try storing { () throws(StorageError) in
-            for (key, record) in doomed { try delete(key, record) }
-            batch.countDeletions()
+        var count = 0
+        while let last = chunk.keys.last?.key {
+            if request.prevKV { try show(chunk, in: &writer) }
+            try storing { () throws(StorageError) in
+                for (key, record) in chunk.keys { try delete(key, record) }
+            }
+            count += chunk.keys.count
+            guard chunk.isFull else { break }
+            // The last key has a tombstone by now, which the cursor skips.
+            chunk = try firstKeys(in: KeyBounds(start: last, end: request.bounds.end))
         }
-        writer.endDeleteRangeResponse(
-            from: start, header(visibleRevision), deleted: Int64(doomed.count))
+        batch.countDeletions()
+        writer.endDeleteRangeResponse(from: start, header(visibleRevision), deleted: Int64(count))
     }
 
-    /// Writes what is about to be deleted into the answer.
-    private func show(
-        _ doomed: [(Bytes, KeyRecord)], in writer: inout ProtoWriter
-    ) throws(RequestFailure) {
-        for (_, record) in doomed {
+    /// Writes what is about to be deleted into the response.
+    private func show(_ chunk: DeletionChunk, in writer: inout ProtoWriter) throws(RequestFailure) {
+        for (_, record) in chunk.keys {
             showLifeIfDue()
             try storing { () throws(StorageError) in
                 _ = try keys.reader.withChange(at: record.revision) { key, record, value in
                     writer.appendDeletedKV(KeyValueView(key, record, value))
                 }
             }
-            guard writer.count <= RangeLimits.wholeAnswerBytesMax else {
-                throw .refused(.answerTooLarge)
+            guard writer.count <= limits.responseBytesMax else { throw .refused(.answerTooLarge) }
+        }
+    }
+
+    private func firstKeys(in bounds: KeyBounds) throws(RequestFailure) -> DeletionChunk {
+        var chunk = DeletionChunk()
+        try scan(bounds, values: .none) { cursor in
+            chunk.add(cursor.key, cursor.record)
+            return !chunk.isFull
+        }
+        return chunk
+    }
+
+    /// Refuses a deletion that exceeds the limits of a request.
+    private func measure(
+        _ request: DeleteRangeRequest, keysMax: Int, answered: Int
+    ) throws(RequestFailure) {
+        // Counting is several times faster than a scan, and all writes wait meanwhile.
+        if keysMax > ReplicaLimits.changesPerBatchMax,
+            try hasMoreKeys(than: keysMax, in: request.bounds)
+        {
+            throw .refused(.requestTooLarge)
+        }
+        var (count, keyBytes, responseBytes) = (0, 0, answered)
+        try scan(request.bounds, values: request.prevKV ? .length : .none) { cursor in
+            count += 1
+            keyBytes += cursor.key.count + RequestLimits.rowBytes
+            if request.prevKV { responseBytes += cursor.key.count + cursor.valueCount }
+            return count <= keysMax && keyBytes <= limits.deletedBytesMax
+                && responseBytes <= limits.responseBytesMax
+        }
+        guard responseBytes <= limits.responseBytesMax else { throw .refused(.answerTooLarge) }
+        guard count <= keysMax, keyBytes <= limits.deletedBytesMax else {
+            throw .refused(.requestTooLarge)
+        }
+    }
+
+    private func hasMoreKeys(than limit: Int, in bounds: KeyBounds) throws(RequestFailure) -> Bool {
+        try storing { () throws(StorageError) in
+            try bounds.withBounds { (start, end) throws(StorageError) in
+                try keys.reader.hasMoreKeys(than: limit, from: start, to: end) { showLifeIfDue() }
             }
         }
     }
 
-    /// Lists the keys of a range, and refuses more than one request may delete.
-    private func liveKeys(in bounds: KeyBounds) throws(RequestFailure) -> [(Bytes, KeyRecord)] {
-        let limit = settings.changesPerRequestMax - keys.changeCount
-        let found = try storing { () throws(StorageError) -> [(Bytes, KeyRecord)]? in
+    /// Passes the live keys of a range to `body` until it returns false.
+    private func scan(
+        _ bounds: KeyBounds, values: ValueNeed, _ body: (RangeCursor) -> Bool
+    ) throws(RequestFailure) {
+        try storing { () throws(StorageError) in
             let cursor = try RangeCursor.make(
-                reader: keys.reader, bounds: bounds, at: nil, values: .none)
+                reader: keys.reader, bounds: bounds, at: nil, values: values)
             defer { cursor.close() }
-            var found: [(Bytes, KeyRecord)] = []
-            var keyBytes = 0
-            let showingLife = { () -> Bool in
+            let sendingHeartbeats = { () -> Bool in
                 self.showLifeIfDue()
                 return true
             }
-            while try cursor.next(while: showingLife) {
-                found.append((Bytes(Array(cursor.key)), cursor.record))
-                keyBytes += cursor.key.count
-                guard found.count <= limit, keyBytes <= ReplicaLimits.deletedKeyBytesMax else {
-                    return nil
-                }
-                // Counting is several times faster than listing, and all writes wait meanwhile.
-                guard found.count == ReplicaLimits.changesPerBatchMax else { continue }
-                if try hasMoreKeys(than: limit, in: bounds) { return nil }
-            }
-            return found
-        }
-        guard let found else { throw .refused(.requestTooLarge) }
-        return found
-    }
-
-    private func hasMoreKeys(than limit: Int, in bounds: KeyBounds) throws(StorageError) -> Bool {
-        try bounds.withBounds { (start, end) throws(StorageError) in
-            try keys.reader.hasMoreKeys(than: limit, from: start, to: end) { showLifeIfDue() }
+            while try cursor.next(while: sendingHeartbeats), body(cursor) {}
         }
     }
 
@@ -90,6 +133,8 @@ extension Executor {
             try keys.delete(bytes, replacing: record)
         }
         noteChanges(Self.changes(deleting: key))
+        deletionCount += 1
+        try checkPageMemory()
         var tombstone = record
         tombstone.revision = place
         tombstone.version = 0

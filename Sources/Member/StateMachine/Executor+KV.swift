@@ -47,7 +47,9 @@ extension Executor {
                 }
             }
             authBook.attached(request.key, to: lease)
+            if request.ignoreValue { noteAnswer(byteCount: value.count) }
             noteChanges(1)
+            try checkPageMemory()
             batch.countPut(bytes: request.key.count + value.count)
             let previous = former.flatMap { $0.isLive ? $0.revision : nil }
             batch.add(

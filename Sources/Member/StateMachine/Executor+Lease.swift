@@ -20,6 +20,7 @@ extension Executor {
         guard request.ttl <= Self.leaseTTLMax else { throw .refused(.leaseTTLTooLarge) }
         guard request.id == 0 || leases[request.id] == nil else { throw .refused(.leaseExists) }
         try admit(cost: 64)
+        guard leases.count < batch.budget.leasesMax else { throw .refused(.tooManyRequests) }
         let id = request.id == 0 ? makeLeaseID() : request.id
         let ttl = max(request.ttl, settings.minimumLeaseTTL)
         try storing { () throws(StorageError) in
@@ -46,47 +47,61 @@ extension Executor {
     func revoke(_ request: LeaseRevokeRequest) throws(RequestFailure) -> [UInt8] {
         try refuseIfCorrupt()
         guard leases[request.id] != nil else { throw .refused(.leaseNotFound) }
-        let attached = try keys(ofLease: request.id, limit: settings.changesPerRequestMax + 1)
-        guard attached.count <= settings.changesPerRequestMax else {
-            throw .refused(.requestTooLarge)
-        }
-        try end(request.id, with: attached)
+        try measure(lease: request.id)
+        _ = try deleteKeys(ofLease: request.id) { _ in true }
+        try end(request.id)
         var writer = ProtoWriter()
         writer.leaseRevokeResponse(header(revision: visibleRevision))
         return writer.take()
     }
 
-    /// Some of the keys that hang on a lease.
-    private func keys(
-        ofLease id: Int64, limit: Int
-    ) throws(RequestFailure) -> [(key: Bytes, record: KeyRecord)] {
-        var attached: [(key: Bytes, record: KeyRecord)] = []
+    /// Refuses the revocation of a lease whose keys exceed the limits of a request.
+    private func measure(lease id: Int64) throws(RequestFailure) {
+        var (count, bytes) = (0, 0)
         try storing { () throws(StorageError) in
-            try keys.reader.forEachKey(ofLease: id, limit: limit) { key, record in
+            try keys.reader.forEachKey(
+                ofLease: id, limit: limits.deletionsMax + 1,
+                while: { bytes <= limits.deletedBytesMax }
+            ) { key, _ in
                 showLifeIfDue()
-                attached.append((Bytes(Array(key)), record))
+                count += 1
+                bytes += key.count + RequestLimits.rowBytes
             }
         }
-        return attached
+        guard count <= limits.deletionsMax, bytes <= limits.deletedBytesMax else {
+            throw .refused(.requestTooLarge)
+        }
     }
 
-    /// Removes a lease with all of its keys, in one revision (L2).
-    private func end(
-        _ id: Int64, with attached: [(key: Bytes, record: KeyRecord)]
-    ) throws(RequestFailure) {
-        try storing { () throws(StorageError) in
-            #if SIMULATION
-                if ServerBug.leaseKeysForgotten.isPlanted { return try leaseTable.remove(id) }
-            #endif
-            for (key, record) in attached {
-                try delete(key, record)
-                #if SIMULATION
-                    if ServerBug.leaseEndsTorn.isPlanted { keys.finishRequest() }
-                #endif
+    /// Deletes the keys of a lease in their order, as long as `admit` returns true; returns whether none is left.
+    private func deleteKeys(
+        ofLease id: Int64, while admit: (Bytes) -> Bool
+    ) throws(RequestFailure) -> Bool {
+        #if SIMULATION
+            if ServerBug.leaseKeysForgotten.isPlanted { return true }
+        #endif
+        return try storing { () throws(StorageError) in
+            while true {
+                var chunk = DeletionChunk()
+                try keys.reader.forEachKey(ofLease: id, while: { !chunk.isFull }) {
+                    chunk.add($0, $1)
+                }
+                for (key, record) in chunk.keys {
+                    guard admit(key) else { return false }
+                    try delete(key, record)
+                    batch.countDeletions()
+                    #if SIMULATION
+                        if ServerBug.leaseEndsTorn.isPlanted { keys.finishRequest() }
+                    #endif
+                }
+                guard chunk.isFull else { return true }
             }
-            batch.countDeletions(attached.count)
-            try leaseTable.remove(id)
         }
+    }
+
+    /// Removes a lease whose keys are deleted.
+    private func end(_ id: Int64) throws(RequestFailure) {
+        try storing { () throws(StorageError) in try leaseTable.remove(id) }
         leases.settle(id)
         if let lease = leases[id] { batch.ended(lease) }
         leases.remove(id)
@@ -98,36 +113,36 @@ extension Executor {
         for lease in batch.takeEndedLeases() { leases.insert(lease) }
     }
 
-    /// Revokes a lease whose time is over; gone already is no error, nor is one granted anew under its id.
+    /// Revokes a lease whose time is over; one that is gone, or was granted again under its ID, is no error.
     ///
-    /// - Parameter fitsOneEntry: whether the batch must not need several entries, which format 1 never allows.
+    /// - Parameter stepMax: the most changes in this revision, after an attempt that was too large.
     /// - Returns: false if it has more keys than go in one revision: some of them are deleted, and the lease stays.
-    func expire(_ id: Int64, fitsOneEntry: Bool = false) throws(RequestFailure) -> Bool {
+    func expire(_ id: Int64, stepMax: Int? = nil) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
         guard let lease = leases[id], lease.deadline <= now else { return true }
-        let isSmall = fitsOneEntry || converter.state.current == .plain
-        let limit = isSmall ? ReplicaLimits.changesPerExpiryMax : settings.changesPerRequestMax
-        let attached = try keys(ofLease: id, limit: limit + 1)
-        var changes = 0
-        let fitting = attached.prefix { key, _ in
-            let more = Self.changes(deleting: key)
-            guard changes == 0 || changes + more <= limit else {
-                return false
-            }
-            changes += more
+        // In format 1 a batch has to fit into one entry.
+        let isPlain = converter.state.current == .plain
+        let limit = min(
+            limits.deletionsMax, stepMax ?? (isPlain ? ReplicaLimits.changesPerExpiryMax : .max))
+        var (first, count, changes) = ([Bytes](), 0, 0)
+        let isWhole = try deleteKeys(ofLease: id) { key in
+            changes += Self.changes(deleting: key)
+            // The rest of the page budget is for SQLite's cache, and for the batch's other work.
+            let fits = changes <= limit && writtenBytes() < batch.budget.batchPageBytes / 4 * 3
+            guard fits || count == 0 else { return false }
+            if count < LeaseExpiry.keysMax { first.append(key) }
+            count += 1
             return true
         }
         batch.expired(
             LeaseExpiry(
-                lease: id, revision: fitting.isEmpty ? keys.revision : keys.nextRevision,
-                keys: fitting.prefix(LeaseExpiry.keysMax).map { $0.key }, keyCount: fitting.count))
-        guard fitting.count < attached.count else {
-            try end(id, with: attached)
+                lease: id, revision: count == 0 ? keys.revision : keys.nextRevision, keys: first,
+                keyCount: count))
+        if isWhole {
+            try end(id)
             return true
         }
         try storing { () throws(StorageError) in
-            for (key, record) in fitting { try delete(key, record) }
-            batch.countDeletions(fitting.count)
             try leaseTable.set(LeaseRow(id: id, timeToLive: lease.timeToLive, remaining: 0))
         }
         leases.checkpoint(id, remaining: 0, entry: lease.entry)

@@ -30,7 +30,7 @@ extension Executor {
     private var currentView: TxnView {
         TxnView(
             reader: keys.reader, revision: keys.revision, compacted: compacted,
-            showLife: showLifeIfDue)
+            responseBytesMax: limits.responseBytesMax, showLife: showLifeIfDue)
     }
 
     /// The larger cost of the two lists; 0 if neither puts (T14).
@@ -52,7 +52,7 @@ extension Executor {
     ) throws(RequestFailure) {
         var nested = path.nested.makeIterator()
         for operation in path.succeeded ? txn.success : txn.failure {
-            guard answers.count <= RangeLimits.wholeAnswerBytesMax else {
+            guard answers.count <= limits.responseBytesMax else {
                 throw .refused(.answerTooLarge)
             }
             switch operation {

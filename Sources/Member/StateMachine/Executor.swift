@@ -91,6 +91,12 @@ package final class Executor {
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
     /// What the open batch goes by, and what it has done.
     var batch = OpenBatch.none
+    /// What the current request may delete and return.
+    private(set) var limits: RequestLimits
+    /// The keys that it has deleted so far.
+    var deletionCount = 0
+    /// Bytes of the open batch's pages that SQLite has passed on to the page store.
+    var writtenBytes: () -> Int = { 0 }
     /// How long it has taken.
     private var work: BatchWork
     /// Tells the other members that their leader lives; called in the midst of work that keeps it from its heartbeats.
@@ -116,6 +122,7 @@ package final class Executor {
         self.identity = identity
         answeringMember = identity.memberID
         self.settings = settings
+        limits = RequestLimits(MemoryBudget(), changesMax: settings.changesPerRequestMax)
         self.leaseIDs = leaseIDs
         keys = try KeyWriter(connection: connection, encodedBytesMin: settings.encodedBytesMin)
         converter = try FormatConverter(keys: keys)
@@ -167,11 +174,12 @@ package final class Executor {
     /// Begins a batch.
     package func beginBatch(
         now: Tick, term: UInt64, bytesInUse: Int64, isDiskFull: Bool, recordsEvents: Bool = true,
-        logIndex: UInt64 = 0
+        logIndex: UInt64 = 0, budget: MemoryBudget = MemoryBudget()
     ) {
         batch = OpenBatch(
             now: now, term: term, logIndex: logIndex, bytesInUse: bytesInUse,
-            isDiskFull: isDiskFull, recordsEvents: recordsEvents)
+            isDiskFull: isDiskFull, recordsEvents: recordsEvents, budget: budget)
+        limits = RequestLimits(budget, changesMax: settings.changesPerRequestMax)
         work.begin(at: reading)
         roll.beginBatch()
         #if SIMULATION
@@ -192,6 +200,20 @@ package final class Executor {
 
     /// How long the open batch has taken, in changes of keys.
     var workInBatch: Int { work.total(at: reading) }
+
+    /// Whether the open batch has taken so much time or memory that further requests wait for the next one.
+    var isBatchFull: Bool {
+        workInBatch >= ReplicaLimits.changesPerBatchMax
+            || work.answerBytes >= batch.budget.messageBytes / 2
+            || writtenBytes() >= batch.budget.batchPageBytes / 4
+    }
+
+    /// Fails the open batch if it has changed more pages than the smallest member can hold.
+    func checkPageMemory() throws(StorageError) {
+        guard writtenBytes() > batch.budget.batchPageBytes else { return }
+        throw .tooLarge(
+            what: "a batch for the memory limit of \(batch.budget.limitBytes >> 20) MiB")
+    }
 
     /// Takes the length of the turn that ends now, in milliseconds.
     func turnEnded(after milliseconds: UInt64) {
@@ -253,18 +275,35 @@ package final class Executor {
     /// Carries out one request that changes the store, or reads it in the order of the log.
     ///
     /// Whether its caller may ask for it comes first: who may not write causes no alarm either.
-    ///
-    /// - Parameter member: the one that the client asked; nil for this one.
+    /// - Parameters:
+    ///   - member: the one that the client asked; nil for this one.
+    ///   - isRetry: whether a leader failed while it had this request.
     package func execute(
         _ body: ReplicaRequest.Body, by authority: Authority = .nobody,
-        answering member: UInt64? = nil
+        answering member: UInt64? = nil, isRetry: Bool = false
     ) throws(RequestFailure) -> [UInt8] {
         answeringMember = member ?? identity.memberID
+        deletionCount = 0
         defer {
             hasChangedKeys = keys.hasChanges
             keys.finishRequest()
         }
         if auth.isEnabled { try authorize(body, by: authority) }
+        guard isRetry else { return try dispatch(body, by: authority) }
+        let usual = limits
+        limits = usual.forRetry
+        defer { limits = usual }
+        do throws(RequestFailure) {
+            return try dispatch(body, by: authority)
+        } catch .refused(.requestTooLarge), .refused(.answerTooLarge) {
+            // The request had no effect, and its client decides whether to send it again.
+            throw .refused(.leaderChanged)
+        }
+    }
+
+    private func dispatch(
+        _ body: ReplicaRequest.Body, by authority: Authority
+    ) throws(RequestFailure) -> [UInt8] {
         switch body {
         case .put(let request): return try put(request)
         case .deleteRange(let request): return try deleteRange(request)

@@ -14,6 +14,10 @@ struct OpenBatch {
     let isDiskFull: Bool
     /// Changes in order; nil where no loop wants them.
     private var events: [ChangeEvent]?
+    /// What further events may take; watches read a batch with more from the store.
+    private var eventBytesLeft: Int
+    /// The smallest budget among the members.
+    let budget: MemoryBudget
     /// What was done to keys.
     private var operations = KeyOperations()
     /// Leases that it has ended, as they were before.
@@ -25,8 +29,9 @@ struct OpenBatch {
 
     init(
         now: Tick, term: UInt64, logIndex: UInt64, bytesInUse: Int64, isDiskFull: Bool,
-        recordsEvents: Bool
+        recordsEvents: Bool, budget: MemoryBudget = MemoryBudget()
     ) {
+        (self.budget, eventBytesLeft) = (budget, budget.eventBytes)
         (self.now, self.term, self.logIndex) = (now, term, logIndex)
         (self.bytesInUse, self.isDiskFull) = (bytesInUse, isDiskFull)
         events = recordsEvents ? [] : nil
@@ -42,7 +47,12 @@ struct OpenBatch {
     // MARK: keys
 
     /// Notes a change, which is not even made where nobody wants it.
-    mutating func add(_ event: @autoclosure () -> ChangeEvent) { events?.append(event()) }
+    mutating func add(_ event: @autoclosure () -> ChangeEvent) {
+        guard events != nil else { return }
+        let event = event()
+        eventBytesLeft -= event.byteCount
+        if eventBytesLeft < 0 { events = nil } else { events?.append(event) }
+    }
 
     /// Hands over the changes.
     mutating func takeEvents() -> [ChangeEvent]? {

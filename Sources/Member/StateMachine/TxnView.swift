@@ -21,13 +21,16 @@ package struct TxnView {
     let compacted: Int64
     /// Called again and again as the transaction reads, for a leader of which the others have to hear meanwhile.
     let showLife: () -> Void
+    /// The maximum size of the response.
+    let responseBytesMax: Int
     /// Where `reader.work` stands when the transaction has read all that it may.
     private let workMax: Int
 
     package init(
         reader: KeyReader, revision: Int64, compacted: Int64,
-        showLife: @escaping () -> Void = {}
+        responseBytesMax: Int = RangeLimits.wholeAnswerBytesMax, showLife: @escaping () -> Void = {}
     ) {
+        self.responseBytesMax = responseBytesMax
         self.reader = reader
         self.revision = revision
         self.compacted = compacted
@@ -153,7 +156,7 @@ package struct TxnView {
                 lists.bytes += try listBytes(request)
                 // It would be read once more.
                 try admitRange()
-                guard lists.bytes <= RangeLimits.wholeAnswerBytesMax else {
+                guard lists.bytes <= responseBytesMax else {
                     throw .refused(.answerTooLarge)
                 }
             case .txn(let inner):
@@ -183,7 +186,7 @@ package struct TxnView {
             var bytes = 0
             var rows = 0
             let rowsMax = request.limit > 0 ? Int(request.limit) : .max
-            while rows < rowsMax, bytes <= RangeLimits.wholeAnswerBytesMax,
+            while rows < rowsMax, bytes <= responseBytesMax,
                 try cursor.next(while: mayGoOn)
             {
                 rows += 1

@@ -39,6 +39,19 @@ package struct CheckpointPace {
         overlayBytesMax ?? memory.checkpointBytes(databaseBytes: pages.checkpointState.byteCount)
     }
 
+    /// Whether a checkpoint cannot wait for the next look.
+    ///
+    /// While a reader pins an old state, every version of a page stays in memory until a checkpoint removes those
+    /// that nobody reads. Few changed pages can then take much memory.
+    ///
+    /// - Parameter pinnedBytes: the page versions that the last checkpoint left.
+    func isDue(for pages: PageStore, pinnedBytes: Int) -> Bool {
+        let (dirtyBytes, bytesMax) = (pages.dirtyBytes, overlayBytesMax(of: pages))
+        return dirtyBytes > bytesMax
+            || dirtyBytes > 0
+                && pages.overlayBytes > max(pinnedBytes + bytesMax, pages.pinnedBytesMax / 2)
+    }
+
     /// Looks at what has gathered: whether to write a checkpoint now.
     ///
     /// Also ends a hold (`PageStore.holdCheckpoints`) before the log fills the disk: the snapshot may take long, or lie

@@ -41,6 +41,8 @@ package final class CheckpointWork: @unchecked Sendable {
         var space: CheckpointSpace
         var awaited = Awaited.pages
         var hasLogFailed = false
+        /// The page versions that the last checkpoint could not free, because readers need them.
+        var pinnedBytes = 0
         /// The work is about to end.
         var isEnding = false
         /// A new node begins in this process once it has.
@@ -117,10 +119,11 @@ package final class CheckpointWork: @unchecked Sendable {
 
     /// Whether the log has just saved what the work waits for.
     var isAwaited: Bool {
-        switch sharing({ $0.awaited }) {
+        let (awaited, pinnedBytes) = sharing { ($0.awaited, $0.pinnedBytes) }
+        return switch awaited {
         case .nothing: false
         // Pages change with entries: this is soon enough to look, and costs nothing while there are none.
-        case .pages: pages.dirtyBytes > pace.overlayBytesMax(of: pages)
+        case .pages: pace.isDue(for: pages, pinnedBytes: pinnedBytes)
         case .intent: true
         }
     }
@@ -325,6 +328,8 @@ package final class CheckpointWork: @unchecked Sendable {
         isWritingFile = false
         trend = LoadTrend()
         onSpace { $0.succeeded() }
+        let pinnedBytes = pages.overlayBytes - pages.dirtyBytes
+        sharing { $0.pinnedBytes = pinnedBytes }
         releaseLog(through: running.target.index)
         report(.written(index: running.target.index, pageCount: running.pageCount))
         finish(.pages)

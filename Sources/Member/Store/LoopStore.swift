@@ -94,7 +94,9 @@ package final class LoopReader {
 /// Read access to the store from one event loop.
 package final class LoopStore {
     /// Long reads of one loop at once; more wait.
-    private static let longReadsMax = 8
+    package static let longReadsMax = 8
+    /// The same under this member's memory limit.
+    package var longReadsMax = LoopStore.longReadsMax
     /// Readers kept for the next read: each has a connection, and a place of which the page store has only so many.
     private static let idleMax = 2
 
@@ -175,7 +177,7 @@ package final class LoopStore {
     /// Takes a reader with an open transaction for a long read; nil if too many are out.
     package func checkOut() throws(StorageError) -> LoopReader? {
         // Idle readers do not count: short reads between two steps of long ones make more of them.
-        guard lentCount < Self.longReadsMax else { return nil }
+        guard lentCount < longReadsMax else { return nil }
         let reader = try takeReader()
         do throws(StorageError) {
             try reader.open()

@@ -210,9 +210,12 @@ package struct OpenedStore {
         }
         configuration.failureDetector = settings.makeDetector?(configuration)
         configuration.limits.appendBytesMax = settings.appendBytesMax
+        configuration.limits.inflightBytesMax = settings.memory.replicationWindowBytes
         configuration.limits.retainedBytesMax = settings.memory.retainedEntryBytes
         configuration.limits.uncommittedBytesMax = ReplicaLimits.logQueueBytesMax
-        configuration.limits.unappliedBytesMax = ReplicaLimits.logQueueBytesMax
+        configuration.limits.unappliedBytesMax = min(
+            ReplicaLimits.logQueueBytesMax,
+            3 * settings.memory.batchEntryBytes + settings.memory.replicationWindowBytes)
         return RaftNode(configuration: configuration, restoring: restored)
     }
 

@@ -43,7 +43,12 @@ package func answeringV2(
 package struct V2Reader {
     let tables: TreeTables
 
-    package init(_ tables: TreeTables) {
+    /// The maximum size of a list.
+    private let listBytesMax: Int
+
+    package init(_ tables: TreeTables, listBytesMax: Int = V2Limits.answerBytesMax) {
+        self.listBytesMax = listBytesMax
+
         self.tables = tables
     }
 
@@ -176,7 +181,7 @@ package struct V2Reader {
                         of: node.directory, path: place, depth: depth - 1, to: &json, times)
                 }
                 json.close(node)
-                guard json.bytes.count <= V2Limits.answerBytesMax else {
+                guard json.bytes.count <= listBytesMax else {
                     throw .refused(
                         V2Error(
                             .raftInternal, "the list is too large: read its directories one by one")

@@ -11,8 +11,10 @@ final class PinnedPages: PageSource {
     /// The reader's open database file, which serves the pinned state from the member's page cache.
     private let file: UnsafeMutablePointer<sqlite3_file>
     let pageCount: UInt32
+    private let pinnedBytesMax: Int
 
     init(_ store: PageStore) throws(QueryFailure) {
+        pinnedBytesMax = store.pinnedBytesMax
         var opened: StoreReader?
         do throws(StorageError) {
             opened = try store.openReader()
@@ -31,9 +33,7 @@ final class PinnedPages: PageSource {
     }
 
     /// Whether the pin keeps more page versions in memory than allowed; any thread.
-    func isTooOld(overlayBytesMax: Int) -> Bool {
-        reader.isTooOld(overlayBytesMax: overlayBytesMax)
-    }
+    var isTooOld: Bool { reader.isTooOld(overlayBytesMax: pinnedBytesMax) }
 
     func read(from first: UInt32, count: Int) throws(QueryFailure) -> [UInt8] {
         let size = PageLimits.pageBytes

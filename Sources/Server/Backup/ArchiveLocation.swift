@@ -63,13 +63,14 @@ enum ArchiveLocation {
 
 extension BackupSettings {
     /// The bucket of the flags, with the credentials of this process; nil if there is none.
-    func openBucket() throws(NodeError) -> S3Bucket? {
+    func openBucket(partBytes: Int) throws(NodeError) -> S3Bucket? {
         guard let bucket else { return nil }
         do throws(ConfigurationError) {
             let access = try BucketAccess(
                 ProcessArguments.environment, read: ArchiveLocation.readText)
             var opened = S3Bucket(bucket, access)
             (opened.bytesPerSecond, opened.encryptionHeaders) = (bytesPerSecond, encryptionHeaders)
+            opened.partBytes = partBytes
             return opened
         } catch {
             throw .configuration(error)

@@ -59,7 +59,10 @@ final class ArchiveThread: @unchecked Sendable {
         _ configuration: Configuration, writer: UInt64, stopping: StopSignal
     ) throws(NodeError) -> any ArchiveStore {
         let (backup, data) = (configuration.backup, configuration.dataDirectory)
-        guard var bucket = try backup.openBucket() else {
+        guard
+            var bucket = try backup.openBucket(
+                partBytes: configuration.memoryBudget.uploadPartBytes)
+        else {
             return DirectoryArchive("\(backup.directory)/\(ArchiveLocation.folder)", writer: writer)
             {
                 PosixDisk().sharesSpace(backup.directory, with: data)

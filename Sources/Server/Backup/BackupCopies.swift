@@ -115,8 +115,10 @@ final class BackupCopies: Sendable {
 
 extension BackupSettings {
     /// What copies backups, by the flag and the variables of this process; nil if nothing is to.
-    func copies(_ metrics: BackupMetrics, _ logger: Logger) throws(NodeError) -> BackupCopies? {
-        guard let bucket = try openBucket() else { return nil }
+    func copies(_ metrics: BackupMetrics, _ logger: Logger, partBytes: Int) throws(NodeError)
+        -> BackupCopies?
+    {
+        guard let bucket = try openBucket(partBytes: partBytes) else { return nil }
         for warning in bucket.warnings { logger.warning("\(warning)") }
         return BackupCopies(to: bucket, from: directory, metrics: metrics, logger: logger)
     }

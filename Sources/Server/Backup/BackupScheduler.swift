@@ -113,13 +113,13 @@ final class BackupScheduler: @unchecked Sendable {
 
     /// Takes the pages back from a backup for which too many are kept in memory; called each second by a thread that
     /// does not wait for its disk.
-    func watch(overlayBytesMax: Int = PageLimits.copiedOverlayBytesMax) {
+    func watch(overlayBytesMax: Int? = nil) {
         monitor.lock()
         defer { monitor.unlock() }
         guard let reader else { return }
         // Writes are slowed down for one that goes on, but not for one that does not.
         let isStuck = MonotonicClock.nanoseconds - progressed > Self.stuckNanoseconds
-        let limit = isStuck ? overlayBytesMax / 4 : overlayBytesMax
+        let limit = (overlayBytesMax ?? reader.pinnedBytesMax) / (isStuck ? 4 : 1)
         guard reader.isTooOld(overlayBytesMax: limit), reader.takeBack() else { return }
         isGivenUp = true
         report(.tooSlow)

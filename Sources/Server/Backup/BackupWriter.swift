@@ -60,7 +60,7 @@ struct BackupWriter {
     let stopping: StopSignal
     /// Page versions in memory above which `bytesPerSecond` does not count: the longer the copy takes, the more there
     /// are, and at four times as many it is given up.
-    var pacedOverlayBytesMax = PageLimits.copiedOverlayBytesMax / 4
+    var pacedOverlayBytesMax: Int?
 
     private static let pagesPerPart = 256
     /// Left free on a disk of the backups' own.
@@ -162,7 +162,7 @@ struct BackupWriter {
         var offset: UInt64 = 0
         var due = MonotonicClock.nanoseconds
         while true {
-            if source.isTooOld(overlayBytesMax: pacedOverlayBytesMax) {
+            if source.isTooOld(overlayBytesMax: pacedOverlayBytesMax ?? source.pinnedBytesMax / 4) {
                 due = MonotonicClock.nanoseconds
             }
             guard stopping.pause(until: due) else { throw .stopped }

@@ -22,6 +22,7 @@ final class GatewayCall: ClientCall {
     var expires: Tick?
     var user: String?
     var lastMessage: [UInt8] = []
+    var charge: MemoryCharge?
     private(set) var receivedBytes = 0
     private(set) var sentBytes = 0
     private(set) var finalStatus: RPCStatus?
@@ -53,6 +54,7 @@ final class GatewayCall: ClientCall {
     private var answer: [UInt8] = []
     /// A message that the service gives in parts.
     private var parts: MessageToJSON?
+    private var partBytesLeft = 0
 
     /// - Parameters:
     ///   - headers: what every answer on this port carries.
@@ -112,20 +114,30 @@ final class GatewayCall: ClientCall {
     func beginMessage(length: Int) {
         guard isOpen else { return }
         parts = MessageToJSON(route.response)
+        partBytesLeft = length
         begin()
-        if !isUnary { stream.write(Array(#"{"result":"#.utf8)) }
+        if !isUnary { stream.write(Array(#"{"result":"#.utf8), endsMessage: false) }
     }
 
     func sendPart(_ bytes: consuming [UInt8]) {
         guard isOpen else { return }
         count(sent: bytes.count)
+        partBytesLeft -= bytes.count
+        // The message of a unary call ends with the call.
+        let isLast = partBytesLeft == 0 && !isUnary
         var text: [UInt8] = []
         do throws(WireError) {
             try parts?.add(bytes, to: &text)
+            if isLast { try parts?.finish(&text) }
         } catch {
             return finish(Self.unwritable(error))
         }
-        stream.write(text, endsMessage: false)
+        if isLast {
+            parts = nil
+            text.append(contentsOf: (stream.isWebSocket ? "}" : "}\n").utf8)
+            sent?()
+        }
+        stream.write(text, endsMessage: isLast)
     }
 
     private static func unwritable(_ error: WireError) -> RPCStatus {
@@ -151,7 +163,7 @@ final class GatewayCall: ClientCall {
             begin()
             return stream.end()
         }
-        guard parts != nil else { return respond(200, answer) }
+        guard parts != nil else { return respond(200, exchange(&answer, with: [])) }
         var text: [UInt8] = []
         do throws(WireError) {
             try parts?.finish(&text)

@@ -107,6 +107,7 @@ extension Configuration {
     /// The bounds of a client's connection.
     var connectionLimits: ConnectionLimits {
         var limits = ConnectionLimits()
+        limits.hasSmallBuffers = memoryBudget.isTight
         limits.receiveMessageBytesMax = receiveMessageBytesMax
         // The same request as JSON: base64 makes it a third larger, names a little more.
         limits.httpBodyBytesMax = max(limits.httpBodyBytesMax, 2 * receiveMessageBytesMax)

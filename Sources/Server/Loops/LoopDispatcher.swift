@@ -1,6 +1,7 @@
 // LoopDispatcher.swift: carries the replica's messages to the event loops, one wake-up for many messages.
 // Belongs here: mailboxes. Never here: what a message means (RequestRouter).
 
+internal import Calls
 internal import Machine
 internal import Member
 internal import NIOCore
@@ -17,6 +18,7 @@ final class LoopMailbox: @unchecked Sendable {
     private var isScheduled = false
     private let eventBytes = Atomic<Int>(0)
     private let events = Atomic<Int>(0)
+    private let responseBytes = Atomic<Int>(0)
     /// Takes the messages, on the loop; set there before the first is posted.
     var receiver: ((LoopMessage) -> Void)?
 
@@ -29,6 +31,14 @@ final class LoopMailbox: @unchecked Sendable {
 
     /// Events that the loop has not taken yet.
     var eventsWaiting: Int { events.load(ordering: .relaxed) }
+
+    /// Bytes of large responses that the loop has not taken yet.
+    var responseBytesWaiting: Int { responseBytes.load(ordering: .relaxed) }
+
+    /// Counts a response that is about to be posted.
+    func expect(_ response: [UInt8]) {
+        if response.count > ClientMemory.smallBytesMax { responseBytes.add(response.count) }
+    }
 
     /// Adds messages and wakes the loop if need be.
     func post(_ batch: inout [LoopMessage]) {
@@ -61,6 +71,10 @@ final class LoopMailbox: @unchecked Sendable {
             if case .events(let batch) = message {
                 eventBytes.wrappingSubtract(batch.byteCount, ordering: .relaxed)
                 events.wrappingSubtract(batch.events.count, ordering: .relaxed)
+            } else if case .answer(_, let response) = message,
+                response.count > ClientMemory.smallBytesMax
+            {
+                responseBytes.add(-response.count)
             }
             receiver?(message)
         }
@@ -97,8 +111,11 @@ final class LoopDispatcher: ReplicaOutput {
 
     func post(_ message: LoopMessage, to loop: Int) {
         if case .events(let batch) = message { outgoingEventBytes[loop] += batch.byteCount }
+        if case .answer(_, let response) = message { mailboxes[loop].expect(response) }
         outgoing[loop].append(message)
     }
+
+    func responseBytesWaiting(on loop: Int) -> Int { mailboxes[loop].responseBytesWaiting }
 
     func eventBytesWaiting(on loop: Int) -> Int {
         mailboxes[loop].eventBytesWaiting + outgoingEventBytes[loop]

@@ -1,6 +1,7 @@
 // LoopSet.swift: the services of every event loop, made on their loops.
 // Belongs here: one RequestRouter, hub and store per loop, shared by all listeners. Never here: their behaviour.
 
+internal import Calls
 internal import Etcd
 internal import Logging
 internal import Machine
@@ -21,6 +22,8 @@ struct ServiceParts: Sendable {
     let inbox: ReplicaInbox
     let pool: ComputePool
     let queryPool: ComputePool
+    let memory: NodeMemory
+    let loopCount: Int
     let queries: QuerySlots
     let activity: Activity
     let metrics: Metrics
@@ -58,10 +61,13 @@ final class LoopServices {
             logger.error("a read failed with a storage error", metadata: ["error": "\(error)"])
             inbox.add(.damaged(error))
         }
+        let (budget, loopCount) = (parts.memory.budget, parts.loopCount)
+        store.longReadsMax = budget.longReadsMax(loops: loopCount)
+        let memory = MemoryAccount(parts.memory.clients)
         let context = LoopContext(
             identity: parts.identity, limits: parts.limits, status: parts.status, store: store,
             environment: environment, loop: Int32(index), pages: parts.pages,
-            queries: parts.queries)
+            queries: parts.queries, memory: memory)
         context.reporter = { [reporter = parts.reporter] done in
             reporter.gather(on: loop) { done(ClusterReport(reports: $0).encoded()) }
         }
@@ -69,7 +75,8 @@ final class LoopServices {
         let hub = WatchHub(
             identity: parts.identity, status: parts.status, store: store, environment: environment,
             loop: Int32(index), fragmentBytesMax: parts.fragmentBytesMax,
-            progressMilliseconds: parts.progressMilliseconds)
+            progressMilliseconds: parts.progressMilliseconds, memory: memory)
+        hub.keep(to: budget, loops: loopCount)
         let front = RequestRouter(context: context, watches: hub)
         self.front = front
         self.environment = environment
@@ -116,10 +123,14 @@ final class LoopSet: Sendable {
         probes = loops.map { .makeEmptyBox(valueType: Endpoints.self, eventLoop: $0) }
     }
 
+    /// The memory for connections to the ports of metrics and probes, which clients cannot use up.
+    private static let probeBytes = 8 << 20
+
     /// The handlers for the ports of metrics and probes, which are open without services too.
     func probeRegistry(logger: Logger) throws(TransportError) -> HandlerRegistry {
         try HandlerRegistry(
-            group: group, methods: [], rpc: { _, _ in NoRPCHandler() },
+            group: group, methods: [], memory: ClientMemory(capacity: Self.probeBytes),
+            rpc: { _, _ in NoRPCHandler() },
             http: { [probes] index, _ in ProbeHandler(probes[index]) },
             report: TransportEvent.logging(to: logger))
     }
@@ -142,7 +153,7 @@ final class LoopSet: Sendable {
     /// The handlers for the ports of clients.
     func registry(services parts: ServiceParts) throws(TransportError) -> HandlerRegistry {
         try HandlerRegistry(
-            group: group, methods: Method.table,
+            group: group, methods: Method.table, memory: parts.memory.clients,
             rpc: { [self] index, loop in
                 let services = make(parts, index, loop)
                 return LoopRPCHandler(

@@ -14,6 +14,7 @@ final class Metrics: Sendable {
     let lease: LeaseMetrics
     let server: ServerMetrics
     let network: NetworkMetrics
+    let memory: MemoryMetrics
     let peers = PeerMetrics()
     let certificates = CertificateMetrics()
     let requests: RequestTimes
@@ -52,6 +53,7 @@ final class Metrics: Sendable {
         lease = LeaseMetrics(&registry)
         server = ServerMetrics(&registry)
         network = NetworkMetrics(&registry)
+        memory = MemoryMetrics(&registry)
         peers.register(&registry, ownID: identity.memberID)
         certificates.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil

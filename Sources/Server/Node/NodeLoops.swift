@@ -2,6 +2,7 @@
 // Belongs here: the threads, and when the probe ports open. Never here: the responses (HTTP/Endpoints.swift).
 // Without it a kubelet kills a member that waits for a majority, a discovery service or a slow disk.
 
+internal import Member
 internal import Logging
 internal import NIOCore
 internal import NIOPosix
@@ -9,12 +10,14 @@ internal import Settings
 
 /// The loops for clients, and the ports of `--listen-metrics-urls`; one node inherits both.
 final class NodeLoops {
-    // One processor is the replica's. A thread more would not serve more, but wake more often for less.
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, Processors.used - 1))
+    let group: MultiThreadedEventLoopGroup
     let set: LoopSet
     private var probes: ProbePorts?
 
-    init() {
+    init(_ budget: MemoryBudget = MemoryBudget()) {
+        // One processor is the replica's. Another thread would not serve more, but wake more often for less.
+        group = MultiThreadedEventLoopGroup(
+            numberOfThreads: min(max(1, Processors.used - 1), budget.loopsMax))
         set = LoopSet(group: group)
     }
 

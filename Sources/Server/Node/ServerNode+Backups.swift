@@ -12,7 +12,8 @@ extension ServerNode {
         _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
     ) throws(NodeError) -> BackupScheduler? {
         guard let backupMetrics = metrics.backup else { return nil }
-        let copies = try configuration.backup.copies(backupMetrics, logger)
+        let copies = try configuration.backup.copies(
+            backupMetrics, logger, partBytes: configuration.memoryBudget.uploadPartBytes)
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
             dataDirectory: configuration.dataDirectory, copies: copies, metrics: backupMetrics,

@@ -63,6 +63,10 @@ extension ServerNode {
             logger.error(
                 "a cached page changed in memory and was read again; check this host's memory",
                 metadata: ["error": "\(error)"])
+        case .batchExceedsBudget(let index):
+            logger.warning(
+                "a batch of the leader exceeds this member's memory limit; catching up by a snapshot if possible",
+                metadata: ["index": "\(index)"])
         case .logDamaged(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",

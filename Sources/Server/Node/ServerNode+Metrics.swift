@@ -25,6 +25,7 @@ extension ServerNode {
         metrics.server.authRevision.bind { Double(status.authMark.revision) }
         metrics.network.droppedLogLines.bind { sink.droppedLines }
         metrics.network.droppedAuditLines.bind { audit?.droppedLines ?? 0 }
+        metrics.memory.show(memory.budget, memory.clients)
         bindCounts(mailboxes)
     }
 

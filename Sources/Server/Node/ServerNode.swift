@@ -39,6 +39,8 @@ final class ServerNode {
     let identity: Identity
     let status = SharedStatus()
     let metrics: Metrics
+    let memory: NodeMemory
+    private let memoryMonitor: MemoryMonitor
     let group: MultiThreadedEventLoopGroup
     /// One thread for the replica and all members: one wake-up serves what a turn has for all of them, and
     /// no client's traffic holds a heartbeat up.
@@ -84,6 +86,7 @@ final class ServerNode {
         (self.configuration, self.logger, self.audit) = (configuration, logger, audit)
         self.ended = ended
         inbox = ReplicaInbox(status: status)
+        memory = NodeMemory(configuration, logger: logger)
         authSettings = try ServerNode.auth(configuration, logger)
         (group, loops) = (made.group, made.set)
         let tls = try ServerNode.loadTLS(configuration, logger)
@@ -102,6 +105,8 @@ final class ServerNode {
         let settings = ServerNode.settings(configuration, stored, group)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         (pages, log) = (opened.pages, opened.log)
+        memoryMonitor = MemoryMonitor(
+            memory.budget, clients: memory.clients, pages: pages, status: status, logger: logger)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
         let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
@@ -111,11 +116,11 @@ final class ServerNode {
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
-        observer = MemberObserver(configuration, identity, status, metrics, activity, sink)
+        observer = MemberObserver(configuration, identity, status, metrics, activity, sink, memory)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
-            metrics: metrics.peers, callers: configuration.callersOfMembers,
+            metrics: metrics.peers, budget: memory.budget, callers: configuration.callersOfMembers,
             evidence: PeerEvidence(directory, opening, logger, ended), observer: observer,
             logger: logger,
             removed: ServerNode.removalHandler(membership, ended))
@@ -179,6 +184,7 @@ final class ServerNode {
             }
         case .checkpoints:
             checkpointer.start()
+            memoryMonitor.start()
             backups?.start()
             archive?.start()
             statefulSet?.start()
@@ -220,6 +226,7 @@ final class ServerNode {
     ///   for, nor for a checkpoint of what a snapshot replaces.
     func stop(startsAnew: Bool = false) {
         queryWorkers.stop()
+        memoryMonitor.stop()
         for step in StopStep.order { take(step, startsAnew: startsAnew) }
         probes.close()
         do {
@@ -340,17 +347,14 @@ final class ServerNode {
         _ configuration: Configuration, _ store: OpenedStore, _ inbox: ReplicaInbox,
         _ backups: BackupScheduler?, _ logger: Logger
     ) -> CheckpointWork {
-        let budget = configuration.memoryBudget
-        let memory = MemoryPolicy(budget, pages: store.pages)
-        return CheckpointWork(
+        CheckpointWork(
             pages: store.pages, log: store.log,
-            pace: CheckpointPace(memory: budget),
+            pace: CheckpointPace(memory: configuration.memoryBudget),
             retainedBytes: Int(clamping: configuration.logRetentionBytes), tell: inbox.add
         ) { report in
             if case .looking = report {
                 // Checkpoints go past the pages that a backup needs, which then stay in memory.
                 backups?.watch()
-                memory.look()
             }
             log(report, logger)
         }
@@ -409,7 +413,8 @@ final class ServerNode {
 
     private var services: ServiceParts {
         var limits = RouterLimits()
-        limits.requestBytesMax = configuration.maxRequestBytes
+        limits.keep(to: memory.budget, loops: loops.mailboxes.count)
+        limits.requestBytesMax = configuration.requestBytesMax
         limits.operationsMax = configuration.maxTxnOps
         limits.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
         limits.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)
@@ -421,7 +426,10 @@ final class ServerNode {
         return ServiceParts(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,
             pool: pool, queryPool: queryPool,
-            queries: queryWorkers.places { [activity] in activity.figures },
+            memory: memory, loopCount: loops.mailboxes.count,
+            queries: queryWorkers.places(memoryBytesMax: memory.budget.queryBytes) { [activity] in
+                activity.figures
+            },
             activity: activity, metrics: metrics, logger: logger,
             observer: ObserverSettings(
                 audit: audit,

@@ -38,7 +38,7 @@ extension PeerNetwork {
         _ answers: [ForwardedAnswer], on back: PeerConnection, _ counts: PeerCounts?
     ) {
         var frames = ForwardFrames.frames(of: answers)
-        var isSent = back.send(frames, excess: ForwardFrames.answerBytesMax)
+        var isSent = back.send(frames, excess: queuedResponseBytes)
         if !isSent, back.isOpen {
             frames = ForwardFrames.frames(of: answers.map(ForwardFrames.shortened))
             isSent = back.send(frames, excess: .max)

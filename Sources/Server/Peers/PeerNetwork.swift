@@ -27,6 +27,8 @@ final class PeerNetwork: @unchecked Sendable {
     let inbox: ReplicaInbox
     let directory: PeerDirectory
     private let limits: PeerLimits
+    /// What responses may take in a follower's queue beyond its usual bound.
+    let queuedResponseBytes: Int
     private let callers: PeerCallers?
     /// What members show that join by themselves.
     let gate: JoinGate
@@ -58,7 +60,8 @@ final class PeerNetwork: @unchecked Sendable {
         identity: PeerIdentity, group: MultiThreadedEventLoopGroup, tls: PeerTLS?,
         inbox: ReplicaInbox, directory: PeerDirectory, snapshots: SnapshotExchange,
         gate: JoinGate = JoinGate(.closed, seal: []),
-        metrics: PeerMetrics, limits: PeerLimits = PeerLimits(),
+        metrics: PeerMetrics, budget: MemoryBudget = MemoryBudget(),
+        limits: PeerLimits = PeerLimits(),
         callers: PeerCallers? = nil, evidence: PeerEvidence? = nil, observer: MemberObserver? = nil,
         logger: Logger,
         removed: @escaping @Sendable () -> Void
@@ -78,7 +81,13 @@ final class PeerNetwork: @unchecked Sendable {
         olderReleases = RateLimitedWarning(logger)
         self.metrics = metrics
         reports = ReportExchange(of: identity.memberID, observer: observer)
+        var limits = limits
+        // One frame always fits into an empty queue.
+        limits.queueBytesMax.forward = min(
+            limits.queueBytesMax.forward, budget.queuedResponseBytes / 2)
+        limits.queueBytesMax.log = min(limits.queueBytesMax.log, 4 * budget.queuedResponseBytes)
         self.limits = limits
+        queuedResponseBytes = budget.queuedResponseBytes
         self.callers = callers
         self.logger = logger
         self.removed = removed

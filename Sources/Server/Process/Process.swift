@@ -16,7 +16,7 @@ public func runMartlet() -> Never {
     openStandardStreams()
     // A client that hangs up while it is written to is an error of that connection alone.
     signal(SIGPIPE, SIG_IGN)
-    MemoryPolicy.set()
+    MemoryMonitor.configureAllocator()
     DescriptorLimit.raise()
     let program = ProcessArguments.program
     var arguments = Array(ProcessArguments.all.dropFirst())
@@ -112,7 +112,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
         end(0, audit, sink)
     }
     do throws(NodeError) {
-        var loops = NodeLoops()
+        var loops = NodeLoops(configuration.memoryBudget)
         let (directory, settings) = try signals.stoppable(by: stopped) { () throws(NodeError) in
             try StartPreparation(configuration, isCalledEtcd: isCalledEtcd, logger: logger).run(
                 loops: loops)
@@ -136,7 +136,7 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
             ServiceManager.tell(reason.isAnotherStart || joinsAnew ? .startingAnew : .stopping)
             node.stop(startsAnew: reason.isAnotherStart)
             signals.forgetEnd()
-            if joinsAnew || reason.isAnotherStart { loops = NodeLoops() }
+            if joinsAnew || reason.isAnotherStart { loops = NodeLoops(configuration.memoryBudget) }
             switch reason {
             case .node(.removed) where joinsAnew:
                 try ServerNode.storing(in: directory) { () throws(StorageError) in

@@ -24,8 +24,12 @@ final class WorkerLauncher: Sendable {
     }
 
     /// Slots for queries that run in these workers.
-    func places(figures: @escaping @Sendable () -> MemberFigures) -> QuerySlots {
-        QuerySlots(makeWorker: { [self] in makeWorker() }, figures: figures)
+    func places(
+        memoryBytesMax: Int = Query.memoryBytesMax, figures: @escaping @Sendable () -> MemberFigures
+    ) -> QuerySlots {
+        QuerySlots(
+            makeWorker: { [self] in makeWorker() }, memoryBytesMax: memoryBytesMax, figures: figures
+        )
     }
 
     /// Kills all workers and lets no further one start.

@@ -24,12 +24,14 @@ package protocol ClientCall: ServiceCall {
 }
 
 extension ServiceCall {
+    /// Where its client is, for the log.
+    var address: String {
+        (self as? InnerCall)?.remoteAddress ?? (self as? any ClientCall)?.remoteAddress ?? ""
+    }
+
     /// Where its client is, without the port; empty for one that no client made over a connection.
     var host: String {
-        let ownAddress = (self as? InnerCall)?.remoteAddress
-        guard let address = ownAddress ?? (self as? any ClientCall)?.remoteAddress else {
-            return ""
-        }
+        let address = address
         guard let colon = address.lastIndex(of: ":") else { return address }
         return String(address[..<colon])
     }

@@ -3,6 +3,7 @@
 // Never here: reading in steps (LongReads.swift, ReadTxns.swift).
 // Source: Rules.md G7, R1-R14, T4.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
@@ -82,6 +83,10 @@ final class KVService {
                     guard auth.isCurrent(state) else { return nil }
                     let shown =
                         request.keysOnly ? UnsafeRawBufferPointer(rebasing: value[..<0]) : value
+                    // A long read waits for memory.
+                    guard context.memory.admits(response: key.count + shown.count) else {
+                        return nil
+                    }
                     return Self.singleAnswer(
                         context.header(revision: state.revision), KeyValueView(key, record, shown))
                 }
@@ -154,6 +159,7 @@ final class KVService {
     ) throws(CallFailure) {
         let operationsMax = context.limits.operationsMax
         try validated { () throws(EtcdError) in try request.validate(operationsMax: operationsMax) }
+        try context.admit(call, bytes: request.decodedBytes)
         guard request.isReadOnly else { return try desk.submit(call, .txn(request), message) }
         if request.isSerializable { return try txns.begin(call, request, message.count) }
         try desk.whenLinearizable(call) { [self] () throws(CallFailure) in

@@ -1,6 +1,7 @@
 // LongRead.swift: a read that may take more than one turn of its event loop.
 // Belongs here: its state, and the queue for a reader. Never here: the steps (LongReads.swift).
 
+internal import Calls
 package import Etcd
 internal import Member
 
@@ -34,8 +35,16 @@ package final class LongRead {
 
     let call: any ServiceCall
     let work: Work
-    var phase = Phase.waiting
+    var phase = Phase.waiting {
+        didSet { if case .ended = phase { charge = nil } }
+    }
     var isScheduled = false
+    /// What it holds while it is under way.
+    var charge: MemoryCharge?
+    /// The bytes of a response in parts that are not sent yet, and whether none is.
+    var unsentBytes = 0
+    var hasSentPart = false
+    var isWaitingForMemory = false
     /// When it began, or its client last took something of a snapshot or of an answer that is sent in parts.
     var progressed = Tick(milliseconds: 0)
 
@@ -97,14 +106,16 @@ struct LongReadQueue {
     /// A client that takes nothing for so long, while others wait, loses its answer; in milliseconds.
     static let patienceMilliseconds: UInt64 = 30_000
 
+    /// How often a read that pins a state checks the memory of page versions, in milliseconds: writes may wait for it.
+    static let checkMilliseconds: UInt64 = 100
     /// Snapshots that run at once on a loop: each takes one of the store's places for readers.
-    static let snapshotsMax = 4
+    static let snapshotsMax = 16
 
     private var reads: [LongRead] = []
     /// Reads whose answers are being sent in parts.
-    private var sending: [LongRead] = []
+    private var sending: [(read: LongRead, heldBytes: Int)] = []
     private var heldBytes = 0
-    private var snapshots: [LongRead] = []
+    private(set) var snapshots: [LongRead] = []
     /// For answers whose rows need not be read twice.
     let partsRoom: PartsBudget
 
@@ -115,8 +126,7 @@ struct LongReadQueue {
 
     /// Whether a read may begin now.
     func admits(_ read: LongRead) -> Bool {
-        (heldBytes < heldBytesMax || read.isSmall)
-            && (snapshots.count < Self.snapshotsMax || !read.isSnapshot)
+        heldBytes < heldBytesMax || read.isSmall || read.isSnapshot
     }
 
     /// The next read that may begin.
@@ -127,22 +137,18 @@ struct LongReadQueue {
 
     /// Notes that an answer is being sent in parts.
     mutating func beginSending(_ read: LongRead, _ operation: RangeOperation) {
-        sending.append(read)
+        sending.append((read, operation.heldBytes))
         heldBytes += operation.heldBytes
     }
 
-    mutating func endSending(_ read: LongRead, _ operation: RangeOperation) {
-        guard let place = sending.firstIndex(where: { $0 === read }) else { return }
-        sending.remove(at: place)
-        heldBytes -= operation.heldBytes
+    mutating func endSending(_ read: LongRead) {
+        guard let place = sending.firstIndex(where: { $0.read === read }) else { return }
+        heldBytes -= sending.remove(at: place).heldBytes
     }
 
     mutating func beginSnapshot(_ read: LongRead) { snapshots.append(read) }
 
     mutating func endSnapshot(_ read: LongRead) { snapshots.removeAll { $0 === read } }
-
-    /// Whether a snapshot waits for another one to end.
-    var isSnapshotWaiting: Bool { reads.contains(where: \.isSnapshot) }
 
     /// Whether a read waits for the memory of answers that are being sent.
     var isWaitingForBytes: Bool {
@@ -151,7 +157,7 @@ struct LongReadQueue {
 
     /// Of the answers that are being sent from a reader, the one whose client has taken nothing for the longest time.
     var slowestWithReader: LongRead? {
-        sending.filter(\.hasReader).min { $0.progressed < $1.progressed }
+        sending.lazy.map(\.read).filter(\.hasReader).min { $0.progressed < $1.progressed }
     }
 
     /// False if too many wait.

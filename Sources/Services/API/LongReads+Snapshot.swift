@@ -39,6 +39,32 @@ extension LongReads {
         return operation
     }
 
+    /// Charges a snapshot, or refuses it at once: the downloads before it may take hours.
+    func admit(snapshot read: LongRead) throws(CallFailure) {
+        let bytes = context.limits.snapshotBytes
+        func fits() -> Bool {
+            queue.snapshots.isEmpty
+                || queue.snapshots.count < LongReadQueue.snapshotsMax
+                    && context.memory.admits(lasting: bytes, isModest: false)
+        }
+        while !fits(),
+            let stuck = queue.snapshots.first(where: { $0.isStuck(now: context.environment.now) })
+        {
+            end(stuck)
+            desk.end(stuck.call, context.refusal(.slowClient, of: stuck.call).status)
+        }
+        guard fits() else {
+            context.note(.snapshotRefused, of: read.call)
+            throw CallFailure(Self.tooManySnapshots)
+        }
+        read.charge = MemoryCharge(bytes, to: context.memory.memory, isLasting: true)
+    }
+
+    static let tooManySnapshots = RPCStatus(
+        .resourceExhausted,
+        "too many snapshots are being downloaded from this member: retry later, or use another member"
+    )
+
     private static let snapshotNeedsV2Root = RPCStatus(
         .permissionDenied,
         "v2 auth is enabled, and a snapshot in SQLite format contains v2 keys and password hashes: use the client "
@@ -51,6 +77,7 @@ extension LongReads {
     ) throws(StorageError) {
         // `drained` brings it back.
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
+        guard context.memory.admits(response: 0) else { return waitForMemory(read, bytes: 0) }
         read.progressed = context.environment.now
         var message = operation.next()
         if message == nil {
@@ -66,18 +93,16 @@ extension LongReads {
         read.call.finish(.ok)
     }
 
-    /// Looks each second whether a snapshot may go on: its client alone decides how long it lasts.
+    /// Checks periodically whether a snapshot may go on: its client alone decides how long it lasts.
     func lookAfter(snapshot read: LongRead) {
-        context.environment.after(milliseconds: 1000) { [self] in
+        context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .snapshot(let operation) = read.phase else { return }
             let isStuck = read.isStuck(now: context.environment.now)
             let limit = context.limits.snapshotOverlayBytesMax
             // Writes are slowed down for a snapshot that goes on, but not for one that does not.
             if operation.isTooOld(overlayBytesMax: isStuck ? limit / 4 : limit) {
+                context.note(.oldState, of: read.call)
                 return desk.end(read.call, Self.snapshotTooSlow)
-            }
-            if isStuck, queue.isSnapshotWaiting {
-                return desk.end(read.call, EtcdError.tooManyRequests.status)
             }
             lookAfter(snapshot: read)
         }

@@ -47,7 +47,7 @@ package final class LongReads {
     }
 
     private func enqueue(_ read: LongRead) throws(CallFailure) {
-        guard queue.append(read) else { throw CallFailure(.tooManyRequests) }
+        guard queue.append(read) else { throw context.refusal(.requestRefused, of: read.call) }
     }
 
     /// A reader for a read that begins; nil if all are at work.
@@ -79,7 +79,9 @@ package final class LongReads {
             }
         case .leases: try auth.authorize(read.call, reading: reader.view) { access = $0 }
         case .hash: try auth.check(.hashKV, read.call, reading: reader.view)
-        case .snapshot(let format): snapshot = try openSnapshot(format, for: read.call)
+        case .snapshot(let format):
+            snapshot = try openSnapshot(format, for: read.call)
+            try admit(snapshot: read)
         // The server reads for itself.
         case .range: break
         }
@@ -107,14 +109,14 @@ package final class LongReads {
         }
     }
 
-    /// Looks each second whether an answer in parts may go on, and keep its reader: its client alone decides how long
+    /// Checks periodically whether an answer in parts may go on, and keep its reader: its client alone decides how long
     /// it lasts.
     private func lookAfter(parts read: LongRead) {
-        context.environment.after(milliseconds: 1000) { [self] in
+        context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .parts(_, let reader) = read.phase else { return }
             let isStuck = read.isStuck(now: context.environment.now)
             if isStuck, queue.isWaitingForBytes {
-                return desk.end(read.call, EtcdError.tooManyRequests.status)
+                return desk.end(read.call, context.refusal(.slowClient, of: read.call).status)
             }
             // Half of a snapshot's bound: no write is slowed down for what can go on without.
             let limit = context.limits.snapshotOverlayBytesMax / 2
@@ -149,7 +151,7 @@ package final class LongReads {
         let operation = try RangeOperation(
             request: request, reader: reader.keys, revision: isNewest ? nil : request.revision,
             header: context.header(revision: state.revision), splits: true, streams: streams,
-            room: queue.partsRoom, knownCount: known)
+            heldBytesMax: context.limits.listBytesMax, room: queue.partsRoom, knownCount: known)
         read.phase = .range(operation, reader)
         context.status.counts.ranges.add(1)
     }
@@ -180,6 +182,7 @@ package final class LongReads {
     func advance(_ read: LongRead) {
         guard read.call.isOpen else { return end(read) }
         guard !keepsTooMuch(read) else {
+            context.note(.oldState, of: read.call)
             end(read)
             return read.call.finish(Self.readTooSlow)
         }
@@ -237,7 +240,7 @@ package final class LongReads {
 
     /// Has it go on once the other connections have had their turn.
     func schedule(_ read: LongRead) {
-        guard !read.isScheduled else { return }
+        guard !read.isScheduled, !read.isWaitingForMemory else { return }
         switch read.phase {
         case .parts:
             guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
@@ -253,11 +256,21 @@ package final class LongReads {
     private func step(
         _ read: LongRead, _ operation: RangeOperation, _ reader: LoopReader
     ) throws(StorageError) {
+        operation.hasMemory = context.memory.admitsLarge()
         let progress = try reader.readRested(
             { (_) throws(StorageError) in try operation.step() }, rest: { operation.rest() })
         switch progress {
-        case .more: return
+        case .more:
+            charge(read, bytes: operation.chargedBytes)
+            // Lists that each fit may not fit together.
+            guard operation.heldBytes > ClientMemory.smallBytesMax,
+                !context.memory.admits(response: 0)
+            else { return }
+            note(read, succeeded: false)
+            finish(read, reader)
+            read.call.finish(context.refusal(.requestRefused, of: read.call).status)
         case .tooLarge:
+            context.note(.tooLarge, of: read.call)
             note(read, succeeded: false)
             finish(read, reader)
             read.call.finish(EtcdError.answerTooLarge.status)
@@ -276,7 +289,8 @@ package final class LongReads {
             read.progressed = context.environment.now
             queue.beginSending(read, operation)
             lookAfter(parts: read)
-            if !read.isStream { read.call.beginMessage(length: total) }
+            read.unsentBytes = total
+            charge(read, bytes: operation.chargedBytes)
             admitNext()
         }
     }
@@ -312,6 +326,10 @@ package final class LongReads {
         _ read: LongRead, _ operation: RangeOperation, _ reader: LoopReader?
     ) throws(StorageError) {
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
+        let bytes = min(read.unsentBytes, Self.partsBufferedMax)
+        guard context.memory.admits(response: bytes) else {
+            return waitForMemory(read, bytes: bytes)
+        }
         let next = { (reader: KeyReader) throws(StorageError) in
             read.isStream
                 ? try operation.nextChunk(reader: reader) : try operation.nextPart(reader: reader)
@@ -327,10 +345,34 @@ package final class LongReads {
             return read.call.finish(EtcdError.compacted.status)
         }
         read.progressed = context.environment.now
+        if !read.isStream, !read.hasSentPart { read.call.beginMessage(length: read.unsentBytes) }
+        read.hasSentPart = true
+        read.unsentBytes = max(0, read.unsentBytes - part.count)
+        charge(read, bytes: operation.chargedBytes)
         if read.isStream { read.call.send(part) } else { read.call.sendPart(part) }
         guard !operation.hasParts else { return }
         end(read)
         read.call.finish(.ok)
+    }
+
+    private func charge(_ read: LongRead, bytes: Int) {
+        if let charge = read.charge {
+            charge.bytes = bytes
+        } else {
+            read.charge = MemoryCharge(bytes, to: context.memory.memory)
+        }
+    }
+
+    func waitForMemory(_ read: LongRead, bytes: Int) {
+        guard !read.isWaitingForMemory else { return }
+        read.isWaitingForMemory = true
+        context.memoryQueue.wait(read.call, bytes: bytes) { [self] hasMemory in
+            read.isWaitingForMemory = false
+            guard hasMemory else {
+                return desk.end(read.call, context.refusal(.requestRefused, of: read.call).status)
+            }
+            advance(read)
+        }
     }
 
     /// A RangeResponse as the only message of a stream.
@@ -353,9 +395,9 @@ package final class LongReads {
             queue.endSnapshot(read)
             read.phase = .ended
             admitNext()
-        case .parts(let operation, _):
+        case .parts:
             letGo(read)
-            queue.endSending(read, operation)
+            queue.endSending(read)
             read.phase = .ended
             admitNext()
         case .ended: break
@@ -391,7 +433,7 @@ package final class LongReads {
         "the read took too long for the database's write rate: read less at a time, or retry later")
 
     /// Reads up to this are not to blame for what is kept in memory.
-    private static let shortReadMilliseconds: UInt64 = 1000
+    private static let shortReadMilliseconds: UInt64 = 500
 
     /// Unsent bytes of a call above which no more parts are produced.
     static let partsBufferedMax = 256 << 10

@@ -1,6 +1,7 @@
 // LoopContext.swift: what all services of one event loop work with, and their settings.
 // Belongs here: what belongs to no service. Never here: calls (ReplicaClient.swift), what a method does (the services).
 
+package import Calls
 package import Etcd
 package import Member
 package import Query
@@ -16,6 +17,9 @@ package final class LoopContext {
     let loop: Int32
     let pages: PageStore
     let queries: QuerySlots
+    let memory: MemoryAccount
+    /// Reads that wait for memory for their responses.
+    let memoryQueue: MemoryQueue
     /// Gets an encoded `ClusterReport`, and passes it on in a later turn of this loop; nil where there is none.
     package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
     /// The cluster's id, as each answer of API v2 has it.
@@ -24,8 +28,11 @@ package final class LoopContext {
     package init(
         identity: Identity, limits: RouterLimits, status: SharedStatus, store: LoopStore,
         environment: any LoopEnvironment, loop: Int32, pages: PageStore,
-        queries: QuerySlots = QuerySlots()
+        queries: QuerySlots = QuerySlots(), memory: MemoryAccount = MemoryAccount()
     ) {
+        self.memory = memory
+        memoryQueue = MemoryQueue(
+            memory, environment, patienceMilliseconds: limits.requestTimeoutMilliseconds)
         self.identity = identity
         self.limits = limits
         self.status = status
@@ -81,6 +88,12 @@ package struct RouterLimits: Sendable {
     var partsHeldBytesMax = 80 << 20
     /// Bytes of such answers whose rows need not be read twice: by default four lists of 10,000 keys of 1 kB.
     var partsGatheredBytesMax = 40 << 20
+    /// What one list may hold to order its rows.
+    var listBytesMax = Int.max
+    /// The maximum size of a response that cannot be sent in parts.
+    var responseBytesMax = RangeLimits.wholeAnswerBytesMax
+    /// What a snapshot download is charged.
+    var snapshotBytes = 0
     /// `--martlet-snapshot-format`.
     package var snapshotFormat: SnapshotFormat
     /// The directory or bucket of the continuous backup; empty for none.
@@ -104,6 +117,15 @@ package struct RouterLimits: Sendable {
         self.snapshotOverlayBytesMax = snapshotOverlayBytesMax
         self.snapshotFormat = snapshotFormat
         self.version = version
+    }
+
+    /// Applies the limits that follow from a memory budget.
+    package mutating func keep(to budget: MemoryBudget, loops: Int) {
+        snapshotOverlayBytesMax = budget.pinnedBytes
+        partsHeldBytesMax = min(partsHeldBytesMax, budget.listBytes / loops)
+        partsGatheredBytesMax = budget.encodedListBytes(loops: loops)
+        (listBytesMax, responseBytesMax) = (budget.listBytes, budget.messageBytes)
+        snapshotBytes = budget.snapshotBytes
     }
 
     /// The greatest request message in its wire form (G12).

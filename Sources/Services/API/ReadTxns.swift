@@ -2,6 +2,7 @@
 // Belongs here: which of them wait for a step of their loop. Never here: those that write (Executor+Txn.swift), single
 // ranges (KVService.swift). Source: Rules.md T4.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
@@ -29,7 +30,9 @@ final class ReadTxns {
             _ = try read(call, request)
             return
         }
-        guard queue.add(call, request, byteCount) else { throw CallFailure(.tooManyRequests) }
+        guard queue.add(call, request, byteCount) else {
+            throw context.refusal(.requestRefused, of: call)
+        }
         if queue.waiting.count == 1 { schedule() }
     }
 
@@ -64,6 +67,9 @@ final class ReadTxns {
         var refusal: EtcdError?
         var failure: CallFailure?
         var work = 0
+        // Without memory for the largest response, only a small one is produced.
+        let responseBytesMax = context.limits.responseBytesMax
+        let bytesMax = context.memory.admitsLarge() ? responseBytesMax : ClientMemory.smallBytesMax
         let message = try context.reading { (reader, state) throws(StorageError) -> [UInt8] in
             do throws(CallFailure) {
                 try auth.authorize(call, reading: state) { (access) throws(EtcdError) in
@@ -78,7 +84,9 @@ final class ReadTxns {
                 let load = RangeLimits.workPerStep / RangeLimits.pageLoadsPerStep
                 work = reader.work - before + (reader.connection.pageLoads - loads) * load
             }
-            let view = TxnView(reader: reader, revision: state.revision, compacted: state.compacted)
+            let view = TxnView(
+                reader: reader, revision: state.revision, compacted: state.compacted,
+                responseBytesMax: bytesMax)
             do throws(RequestFailure) {
                 let path = try view.path(of: request)
                 try view.check(request, path) { _ in true }
@@ -93,9 +101,27 @@ final class ReadTxns {
             }
         }
         if let failure { throw failure }
+        let isCut = refusal == .answerTooLarge && bytesMax < responseBytesMax
+        if isCut
+            || message.count <= ClientMemory.smallBytesMax
+                && !context.memory.admits(response: message.count)
+        {
+            readLater(call, request, bytes: isCut ? ClientMemory.smallBytesMax + 1 : message.count)
+            return work
+        }
+        if refusal == .answerTooLarge { context.note(.tooLarge, of: call) }
         if let refusal { throw CallFailure(refusal) }
         desk.answer(call, message)
         return work
+    }
+
+    private func readLater(_ call: any ServiceCall, _ request: TxnRequest, bytes: Int) {
+        context.memoryQueue.wait(call, bytes: bytes) { [self] hasMemory in
+            desk.attempt(call) { () throws(CallFailure) in
+                guard hasMemory else { throw context.refusal(.requestRefused, of: call) }
+                try begin(call, request, 0)
+            }
+        }
     }
 }
 

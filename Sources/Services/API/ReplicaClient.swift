@@ -15,6 +15,8 @@ package final class ReplicaClient {
     var failed: (any ServiceCall, CallWork) -> Void = { _, _ in }
     private var table: CallTable
     private var reads: ReadBatcher
+    /// The charge for the calls in both, which stay there even if their clients cancel them.
+    private var waitingBytes = 0
     private var isSweeping = false
     /// When the newest question for a read index was asked.
     private var askedReadIndex = Tick(milliseconds: 0)
@@ -23,6 +25,8 @@ package final class ReplicaClient {
 
     private static let sweepMilliseconds: UInt64 = 500
     private static let answeredBytesPerStep = 16 << 20
+    /// What a waiting call takes in these tables and in the replica's queues.
+    private static let waitingCallBytes = 1 << 10
 
     init(_ context: LoopContext, _ auth: LoopAuth) {
         self.context = context
@@ -35,6 +39,7 @@ package final class ReplicaClient {
     func abandon() {
         table = CallTable(loop: context.loop)
         reads = ReadBatcher(loop: context.loop)
+        chargeWaiting()
     }
 
     // MARK: the end of a call
@@ -95,6 +100,7 @@ package final class ReplicaClient {
         let kind = body.kind
         let load = kind.isVital ? nil : call.load
         let isModest = load?.isModest ?? false
+        if !kind.isVital { try admitWaiting(call) }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline, interregnum: context.status.interregnum,
             isProposal: kind.isLogged && !kind.changesMembers, load: load, byteCount: byteCount)
@@ -108,7 +114,23 @@ package final class ReplicaClient {
             milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
         request.expires = min(expires, call.expires ?? expires)
         context.environment.submit(request)
+        chargeWaiting()
         sweepLater()
+    }
+
+    private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {
+        guard
+            context.memory.admits(
+                request: Self.waitingCallBytes, isModest: call.load?.isModest ?? true)
+        else {
+            throw context.refusal(.requestRefused, of: call)
+        }
+    }
+
+    private func chargeWaiting() {
+        let bytes = (table.count + reads.count) * Self.waitingCallBytes
+        context.memory.charge(bytes - waitingBytes)
+        waitingBytes = bytes
     }
 
     /// Refuses what the leader would carry out, and this member could not answer: its own state has to have come as
@@ -127,6 +149,7 @@ package final class ReplicaClient {
     /// The call that an answer is for, which then waits no more; nil if it timed out.
     func take(_ ticket: CallTicket) -> (call: any ServiceCall, purpose: CallTable.Purpose)? {
         guard let (call, purpose, _) = table.take(ticket) else { return nil }
+        chargeWaiting()
         return (call, purpose)
     }
 
@@ -138,6 +161,8 @@ package final class ReplicaClient {
             return
         }
         guard let (call, _, isProposal) = table.take(ticket) else { return }
+        chargeWaiting()
+        if let shortage = MemoryShortage(status) { context.note(shortage, of: call) }
         if isProposal, status.code == .unavailable { context.status.countFailedProposals(1) }
         end(call, status)
     }
@@ -153,6 +178,7 @@ package final class ReplicaClient {
         #endif
         if context.status.readsLocally { return try read() }
         guard !context.status.standsStill else { throw CallFailure(.noLeader) }
+        try admitWaiting(call)
         let waiting = ReadBatcher.Read(
             call: call,
             run: { [self] in
@@ -162,6 +188,7 @@ package final class ReplicaClient {
             }, deadline: requestDeadline)
         context.status.countRead()
         if let ticket = reads.add(waiting, turn: context.environment.turn) { ask(ticket) }
+        chargeWaiting()
         sweepLater()
     }
 
@@ -183,6 +210,7 @@ package final class ReplicaClient {
     /// The reads of a question that was answered, or refused; others may be asked for now.
     private func takeReads(_ ticket: CallTicket) -> [ReadBatcher.Read] {
         let taken = reads.take(ticket)
+        chargeWaiting()
         if let next = reads.next(turn: context.environment.turn) { ask(next) }
         return taken
     }
@@ -246,6 +274,7 @@ package final class ReplicaClient {
             let lateReads = reads.takeOverdue(now: now)
             if !lateReads.isEmpty { context.status.counts.addMissedReadIndex() }
             for read in lateReads { end(read.call, EtcdError.timeout.status) }
+            chargeWaiting()
             if table.count + reads.count > 0 { sweepLater() }
         }
     }

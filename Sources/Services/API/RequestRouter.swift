@@ -57,6 +57,7 @@ package final class RequestRouter {
     /// What waits holds the services, which hold it.
     package func abandon() {
         desk.abandon()
+        context.memoryQueue.abandon()
         reads.abandon()
         keys.abandon()
         logins.abandon()
@@ -86,6 +87,9 @@ package final class RequestRouter {
     /// A message arrived; for unary methods the only one.
     package func receive(_ call: any ServiceCall, _ method: Method, _ message: [UInt8]) {
         do throws(CallFailure) {
+            if method.kind != .bidi {
+                try context.admit(call, bytes: message.count, isLasting: method.isEndless)
+            }
             try dispatch(call, method, message)
         } catch {
             desk.end(call, error.status)
@@ -201,7 +205,12 @@ package final class RequestRouter {
         _ bytes: [UInt8], for call: any ServiceCall, _ purpose: CallTable.Purpose
     ) {
         switch purpose {
-        case .unary: desk.answer(call, bytes)
+        case .unary:
+            guard context.memory.admits(result: bytes.count) else {
+                context.note(.responseDropped, of: call)
+                return desk.end(call, EtcdError.responseDropped.status)
+            }
+            desk.answer(call, bytes)
         case .stream(let stream, let question):
             leases.keptAlive(stream, bytes, to: question)
             finishIfDone(.keepAlive(stream))

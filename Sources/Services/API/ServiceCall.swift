@@ -14,6 +14,8 @@ package protocol ServiceCall: AnyObject {
     var expires: Tick? { get }
     /// What the call is doing; the services keep it here.
     var work: CallWork { get set }
+    /// The charge for a large request, which lasts as long as anything refers to the call.
+    var charge: MemoryCharge? { get set }
     /// Bytes accepted by `send` that the client has not taken yet.
     var bufferedBytes: Int { get }
     /// Whether the call can still be answered.
@@ -35,6 +37,11 @@ package protocol ServiceCall: AnyObject {
 extension ServiceCall {
     /// Came on no connection.
     package var load: ConnectionLoad? { nil }
+    /// Carries no large request.
+    package var charge: MemoryCharge? {
+        get { nil }
+        set {}
+    }
     /// Waits as long as it may.
     package var expires: Tick? { nil }
 }

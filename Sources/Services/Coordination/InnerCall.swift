@@ -17,6 +17,7 @@ final class InnerCall: ServiceCall {
     let expires: Tick?
     /// Whether anybody wants to know what became of it.
     let isAwaited: Bool
+    var charge: MemoryCharge?
     var work = CallWork.none
     let bufferedBytes = 0
     private(set) var isOpen = true
@@ -127,6 +128,9 @@ extension RequestRouter {
         _ request: WatchCreateRequest, for outer: any ServiceCall,
         _ then: @escaping (Result<WatchAnswer, RPCStatus>) -> Void
     ) -> InnerWatch {
+        var request = request
+        // A large revision then comes in messages of its own, and never in parts.
+        request.fragment = true
         let watch = InnerWatch(in: outer, environment: context.environment) { result in
             then(result.flatMap { RequestRouter.read($0) })
         }

@@ -13,9 +13,11 @@ package final class QueryOperation {
     let query: Query
     /// Whether a thread reads a part.
     var isReading = false
+    /// For its worker, which is in the member's cgroup.
+    let charge: MemoryCharge
 
-    init(_ call: any ServiceCall, _ query: Query) {
-        (self.call, self.query) = (call, query)
+    init(_ call: any ServiceCall, _ query: Query, charge: MemoryCharge) {
+        (self.call, self.query, self.charge) = (call, query, charge)
     }
 }
 
@@ -43,9 +45,19 @@ final class QueryService {
     }
 
     private func begin(_ call: any ServiceCall, _ sql: String) throws(CallFailure) {
+        let sqliteBytes = context.queries.memoryBytesMax
+        // The worker's process, SQLite's memory, and one row on both sides of the socket.
+        let bytes = min(3 * sqliteBytes + (2 << 20), context.memory.memory.capacity / 3)
+        guard context.memory.admitsLarge(bytes),
+            context.queries.isIdle || context.memory.admits(lasting: bytes, isModest: false)
+        else {
+            context.note(.queryRefused, of: call)
+            throw CallFailure(status(of: .tooMany))
+        }
         let query: Query
         do throws(QueryFailure) {
-            query = try Query(sql, on: context.pages, in: context.queries)
+            query = try Query(
+                sql, on: context.pages, in: context.queries, memoryBytesMax: sqliteBytes)
         } catch {
             throw CallFailure(status(of: error))
         }
@@ -53,7 +65,8 @@ final class QueryService {
         // users and roles that precedes the data which the query reads.
         let view = try context.reading { _, view in view }
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
-        let operation = QueryOperation(call, query)
+        let operation = QueryOperation(
+            call, query, charge: MemoryCharge(bytes, to: context.memory.memory, isLasting: true))
         call.work = .query(operation)
         context.environment.after(milliseconds: Self.queryMilliseconds) { [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }
@@ -65,11 +78,13 @@ final class QueryService {
         advance(operation)
     }
 
-    /// Checks every second that the pinned state does not keep too many page versions in memory.
+    /// Checks periodically that the pinned state does not keep too many page versions in memory.
     private func watch(_ operation: QueryOperation) {
-        context.environment.after(milliseconds: 1000) { [self, weak operation] in
+        context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) {
+            [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }
             guard !operation.query.keepsTooMuch() else {
+                context.note(.oldState, of: operation.call)
                 return desk.end(
                     operation.call,
                     RPCStatus(

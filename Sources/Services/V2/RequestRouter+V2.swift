@@ -108,6 +108,7 @@ extension RequestRouter {
         command.isByToken = client.token != nil
         guard !context.status.hasMemberWithoutV2 else { throw CallFailure(Self.unknownToMember) }
         let byteCount = command.path.count + command.value.count + command.previousValue.count
+        try context.admit(call, bytes: byteCount)
         try desk.submit(call, .v2(command), byteCount)
     }
 
@@ -125,12 +126,25 @@ extension RequestRouter {
     ) -> (any ServiceCall)? {
         answerV2(isLinearizable: isLinearizable, by: client, report) {
             [self] () throws(CallFailure) in
-            if let answer = try readKeyV2(path, by: client) { return answer }
-            let now = context.environment.wallClockNanoseconds
-            return try readingV2(need, by: client) { (reader) throws(V2Failure) in
-                try reader.answer(at: path, isRecursive: isRecursive, now: now)
-            }
+            let key = try readKeyV2(path, by: client)
+            let answer =
+                if let key { key } else {
+                    try readingV2(need, by: client) { (reader) throws(V2Failure) in
+                        try reader.answer(
+                            at: path, isRecursive: isRecursive,
+                            now: context.environment.wallClockNanoseconds)
+                    }
+                }
+            try admitV2(responseBytes: answer.body.count, for: client)
+            return answer
         }
+    }
+
+    /// Refuses a read for whose response there is no memory.
+    func admitV2(responseBytes: Int, for client: V2Client) throws(CallFailure) {
+        guard !context.memory.admits(response: responseBytes) else { return }
+        context.memory.memory.note(.requestRefused, client: client.remoteAddress ?? "")
+        throw CallFailure(.tooManyRequests)
     }
 
     /// Answers the commonest request, for a key that is just there; nil if it is not that.
@@ -232,7 +246,11 @@ extension RequestRouter {
     ) throws(CallFailure) -> (answer: V2Answer, view: StoreView) {
         guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
         return try context.reading { (keys, view) throws(StorageError) in
-            (try answeringV2 { () throws(V2Failure) in try body(V2Reader(keys.tree)) }, view)
+            (
+                try answeringV2 { () throws(V2Failure) in
+                    try body(V2Reader(keys.tree, listBytesMax: context.limits.responseBytesMax))
+                }, view
+            )
         }
     }
 }

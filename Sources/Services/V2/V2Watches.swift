@@ -3,6 +3,7 @@
 // The replica says once that a newer state is published; the loop reads what happened from the last events, on any
 // member, and after a change of leaders. While nobody waits, nothing is said and nothing read.
 
+internal import Calls
 internal import Etcd
 package import Member
 internal import Storage
@@ -93,6 +94,7 @@ package final class V2Watches {
             return try reader.indexAnswer()
         }
         if let refusal = answer.error { return refusal }
+        if byteCount > 0 { try front.admitV2(responseBytes: byteCount, for: client) }
         let watch = V2Watch(
             interest, isStream: isStream, next: max(index, answer.index + 1), tell: tell, end: end)
         begin(answer.index, watch)
@@ -186,7 +188,10 @@ package final class V2Watches {
         for path in paths(of: event) {
             for watch in watches[path] ?? []
             where event.index >= watch.next && watch.interest.includes(event, isPast: false) {
-                let keepsUp = watch.tell(event.body)
+                // Without memory the watch ends, and its client asks again from the same index.
+                let keepsUp =
+                    front.context.memory.admits(response: event.body.count)
+                    && watch.tell(event.body)
                 guard !watch.isStream || !keepsUp else { continue }
                 remove(watch)
                 watch.end()

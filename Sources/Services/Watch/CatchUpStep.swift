@@ -5,6 +5,7 @@
 // Invariant: a revision is looked at as a whole or not at all, so all watches can go on from the same one. A large one
 // takes several turns of the loop.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
@@ -30,12 +31,14 @@ final class CatchUpStep {
     /// Changes looked at.
     private(set) var changesRead = 0
     /// The last revision of which somebody wanted something: only that one may be large.
-    private(set) var matched: Int64 = -1
+    private var matched: Int64 = -1
     /// Where in `events` it begins.
-    private(set) var matchedPlace: Int32 = 0
+    private var matchedPlace: Int32 = 0
 
     private let end: Int64
     private let placesMax: Int
+    private let bytesMax: Int
+    private let charge: MemoryCharge
     private var index = WatchIndex()
     /// The revision being looked at.
     private var current: Int64
@@ -50,7 +53,12 @@ final class CatchUpStep {
     private var isReadingPrevious = false
 
     /// Prepares a step from a revision that is not after `end`.
-    init(_ watchers: [Watcher], from start: Int64, through end: Int64, placesMax: Int) {
+    init(
+        _ watchers: [Watcher], from start: Int64, through end: Int64, placesMax: Int, bytesMax: Int,
+        memory: ClientMemory
+    ) {
+        self.bytesMax = bytesMax
+        charge = MemoryCharge(0, to: memory)
         self.watchers = watchers
         place = PackedRevision(main: start)
         self.end = end
@@ -69,7 +77,10 @@ final class CatchUpStep {
         let bound = reader.stepBound
         let changesBefore = changesRead
         let cursor = try ChangeCursor(reader: reader, from: place)
-        defer { cursor.close() }
+        defer {
+            cursor.close()
+            charge.bytes = heldBytes
+        }
         while try cursor.next() {
             let revision = cursor.revision.main
             guard revision <= end else { break }
@@ -91,9 +102,27 @@ final class CatchUpStep {
                 }
             }
             changesRead += 1
+            if heldBytes > bytesMax, matched == current, revisions > 1 {
+                return endBeforeCurrentRevision()
+            }
             try offer(cursor, reader)
         }
         nextRevision = end + 1
+    }
+
+    /// What the events take in memory.
+    private var heldBytes: Int { eventBytes + events.count * 48 }
+
+    /// Leaves a revision that does not fit behind the earlier ones to the next step, which begins with it.
+    private func endBeforeCurrentRevision() {
+        for watcher in watchers {
+            while watcher.pending.last.map({ $0 >= matchedPlace }) == true {
+                watcher.pending.removeLast()
+            }
+        }
+        events.removeSubrange(Int(matchedPlace)...)
+        eventBytes = events.byteCount
+        nextRevision = current
     }
 
     /// Lets go of watches that ended during a pause.
@@ -117,7 +146,7 @@ final class CatchUpStep {
     }
 
     private var isFull: Bool {
-        changesRead >= WatchLimits.catchUpChangesMax
+        heldBytes > bytesMax || changesRead >= WatchLimits.catchUpChangesMax
             || revisions >= WatchLimits.catchUpRevisionsMax
             || isFullOfBytes
     }
@@ -141,6 +170,17 @@ final class CatchUpStep {
             takers.append(watcher)
         }
         guard !takers.isEmpty else { return }
+        if heldBytes > bytesMax, matched == revision {
+            // This revision alone fills the step. Watches that have a part of it stream it; the others get another step.
+            for watcher in takers {
+                if !watcher.pending.isEmpty {
+                    (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)
+                }
+                release(watcher)
+            }
+            let leaving = Set(takers.map(ObjectIdentifier.init))
+            return watchers.removeAll { leaving.contains(ObjectIdentifier($0)) }
+        }
         if matched != revision {
             matched = revision
             matchedPlace = Int32(events.count)
@@ -189,7 +229,7 @@ final class CatchUpStep {
     }
 
     // Without a previous value the event is the same for all.
-    private static func hasPrevious(_ cursor: ChangeCursor, _ record: KeyRecord) -> Bool {
+    static func hasPrevious(_ cursor: ChangeCursor, _ record: KeyRecord) -> Bool {
         #if SIMULATION
             if ServerBug.watchPreviousLost.isPlanted { return false }
         #endif
@@ -201,21 +241,30 @@ final class CatchUpStep {
     ) throws(StorageError) -> EncodedEvent {
         let new = try cursor.value()
         isReadingPrevious = true
-        let encoded = try reader.withChange(
-            cursor.previous, before: record.revision.main
-        ) { key, previous, value in
-            EncodedEvent.make(
-                key: cursor.key, record: record, value: new,
-                previous: previous.isLive ? KeyValueView(key, previous, value) : nil)
-        }
+        let encoded = try EncodedEvent.make(cursor, record, value: new, previousFrom: reader)
         isReadingPrevious = false
         return encoded
-            ?? EncodedEvent.make(key: cursor.key, record: record, value: new, previous: nil)
     }
 
     private static func encode(_ cursor: ChangeCursor, _ record: KeyRecord) throws(StorageError)
         -> EncodedEvent
     {
         EncodedEvent.make(key: cursor.key, record: record, value: try cursor.value(), previous: nil)
+    }
+}
+
+extension EncodedEvent {
+    /// Encodes the change under a cursor with its previous value, unless that is compacted.
+    static func make(
+        _ cursor: ChangeCursor, _ record: KeyRecord, value new: UnsafeRawBufferPointer,
+        previousFrom reader: KeyReader
+    ) throws(StorageError) -> EncodedEvent {
+        let encoded = try reader.withChange(cursor.previous, before: record.revision.main) {
+            key, previous, value in
+            make(
+                key: cursor.key, record: record, value: new,
+                previous: previous.isLive ? KeyValueView(key, previous, value) : nil)
+        }
+        return encoded ?? make(key: cursor.key, record: record, value: new, previous: nil)
     }
 }

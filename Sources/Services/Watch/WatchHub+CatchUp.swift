@@ -8,6 +8,7 @@
 // one revision may be more than a turn can send, or a stream can take. It may also be more than a turn can read: then
 // the step goes on in the next ones, and nobody gets anything of it before it is read as a whole.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
@@ -17,6 +18,8 @@ extension WatchHub {
     func pump() {
         guard let delivered else { return }
         enterLive(after: delivered)
+        isWaitingForMemory = false
+        beginTransfers()
         let hasMoved = if let unfinished { handOut(unfinished) } else { false }
         if !hasMoved { readOn(through: delivered) }
         enterLive(after: delivered)
@@ -28,13 +31,17 @@ extension WatchHub {
     private func readOn(through delivered: Int64) {
         if let paused { return read(paused) }
         // `drained` brings back those whose stream is congested.
-        let ready = Array(behind.lazy.filter(\.canCatchUp).prefix(watchesPerStep))
+        // A watch with pending events waits for memory, and still has them from `unfinished`.
+        let ready = Array(
+            behind.lazy.filter { $0.canCatchUp && !$0.awaitsTransfer && $0.pending.isEmpty }.prefix(
+                watchesPerStep))
         guard let first = ready.first else { return }
         let lowest = ready.reduce(first.nextRevision) { min($0, $1.nextRevision) }
         let start = spareReads > 0 ? first.nextRevision : lowest
         let step = CatchUpStep(
             ready.filter { $0.nextRevision >= start }, from: start, through: delivered,
-            placesMax: limits.catchUpPlacesMax)
+            placesMax: limits.catchUpPlacesMax, bytesMax: limits.stepBytesMax, memory: memory.memory
+        )
         step.isSpare = start != lowest
         read(step)
         // More watches share more reading; but where bytes end a step, each would get less of them at a time.
@@ -80,6 +87,7 @@ extension WatchHub {
                 return
             }
             let overtaken = step.watchers.filter { !$0.isCanceled && $0.nextRevision < compacted }
+            for watcher in step.watchers { watcher.pending = [] }
             end(overtaken) { watcher in
                 // W6: no reason, no revision in the header, but the revision to go on from.
                 var head = WatchResponseHead(header: header(0), watchID: watcher.id)
@@ -105,7 +113,7 @@ extension WatchHub {
         var byteCount = 0
         var hasMoved = false
         var waiting: [Watcher] = []
-        var tooLarge: [Watcher] = []
+
         // One that is further ahead was not reached.
         for watcher in step.watchers where !watcher.isCanceled && watcher.nextRevision < next {
             let places = watcher.pending
@@ -122,18 +130,22 @@ extension WatchHub {
                 waiting.append(watcher)
                 continue
             }
+            let events = places.map { step.events[Int($0)] }
+            guard places.isEmpty || admits(events.byteCount, for: watcher) else {
+                isWaitingForMemory = true
+                waiting.append(watcher)
+                continue
+            }
             hasMoved = true
             watcher.pending = []
             watcher.nextRevision = next
             #if SIMULATION
                 if ServerBug.watchLosesSwitch.isPlanted { watcher.nextRevision += 1 }
             #endif
-            let events = places.map { step.events[Int($0)] }
-            guard send(events, at: places, of: step, to: watcher) else {
-                tooLarge.append(watcher)
-                continue
-            }
-            byteCount += events.reduce(0) { $0 + $1.field.count }
+            // The header says how far the step looked, in a quiet store its revision. Some clients resume behind it
+            // when their stream breaks, and etcd's proxy does when it joins two watches.
+            send(events, at: next - 1, to: watcher)
+            byteCount += events.byteCount
         }
         keep(step, for: waiting)
         guard hasMoved else { return false }
@@ -141,31 +153,14 @@ extension WatchHub {
         let served = behind.filter { $0.nextRevision == next }
         behind.removeAll { $0.nextRevision == next }
         behind += served
-        cancelTooLarge(tooLarge)
         return true
-    }
-
-    /// Sends a watch its events of a step, at those places.
-    ///
-    /// - Returns: false if the last revision is too large to be sent, and the watch has to end.
-    private func send(
-        _ events: [EncodedEvent], at places: [Int32], of step: CatchUpStep, to watcher: Watcher
-    ) -> Bool {
-        // The header says how far the step looked, in a quiet store its revision. Some clients go on behind it
-        // when their stream breaks, etcd's proxy also when it joins two watches.
-        let end = step.nextRevision - 1
-        if send(events[...], at: end, to: watcher) { return true }
-        // The client has what comes before the large revision, and can go on from there.
-        let last = places.firstIndex { $0 >= step.matchedPlace } ?? places.count
-        return send(events[..<last], at: step.matched - 1, to: watcher)
-            && send(events[last...], at: end, to: watcher)
     }
 
     /// Keeps what a step found for the watches that did not get it yet.
     private func keep(_ step: CatchUpStep, for waiting: [Watcher]) {
         step.keep(for: waiting)
         // A client that does not read must not have much kept for it.
-        if step.eventBytes > WatchLimits.catchUpKeptBytesMax {
+        if step.eventBytes > min(WatchLimits.catchUpKeptBytesMax, limits.stepBytesMax / 2) {
             for watcher in waiting where watcher.stream.isCongested { watcher.pending = [] }
             step.watchers.removeAll { $0.pending.isEmpty }
         }
@@ -179,7 +174,7 @@ extension WatchHub {
     }
 
     // The page that a watch needs may be damaged, and stay so for a while.
-    private func scheduleRetry() {
+    func scheduleRetry() {
         guard !isRetryScheduled else { return }
         isRetryScheduled = true
         environment.after(milliseconds: WatchLimits.failedReadPauseMilliseconds) { [self] in

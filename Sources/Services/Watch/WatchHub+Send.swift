@@ -2,6 +2,7 @@
 // Belongs here: bytes, fragments, congestion. Never here: which watch wants what (WatchHub.swift).
 // Source: Rules.md W8, W10-W12, W19.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
@@ -9,6 +10,17 @@ internal import Storage
 extension WatchHub {
     func send(_ head: WatchResponseHead, to stream: WatchStream) {
         guard stream.call.isOpen else { return }
+        var isDeferred = stream.transfer?.hasBegun == true
+        #if SIMULATION
+            if ServerBug.transferInterleaves.isPlanted { isDeferred = false }
+        #endif
+        if isDeferred {
+            stream.deferred.append(head)
+            if stream.deferred.count == WatchLimits.deferredResponsesMax {
+                stream.call.pauseReceiving()
+            }
+            return
+        }
         var writer = ProtoWriter(capacity: head.encodedSize)
         writer.beginWatchResponse(head)
         stream.call.send(writer.take())
@@ -16,12 +28,10 @@ extension WatchHub {
 
     /// Sends each touched watch its pending events of a batch.
     func send(_ batch: EventBatch, to touched: [Watcher]) {
-        var encoder = BatchEncoder(batch: batch, store: store)
+        var encoder = BatchEncoder(batch: batch, store: store, bytesMax: limits.stepBytesMax)
         // Both arrays keep their memory from watch to watch; from batch to batch each watch keeps that of few places.
         var places: [Int32] = []
         var fields: [EncodedEvent] = []
-        // They end when all others have their events: then clients may hear how far they have seen everything.
-        var tooLarge: [Watcher] = []
         var isTurnFull = false
         for watcher in touched {
             swap(&places, &watcher.pending)
@@ -32,7 +42,7 @@ extension WatchHub {
             guard let first = places.first, !watcher.isCanceled else { continue }
             #if SIMULATION
                 if ServerBug.congestedWatchEnds.isPlanted, watcher.stream.isCongested {
-                    tooLarge.append(watcher)
+                    cancelTooLarge(watcher)
                     continue
                 }
             #endif
@@ -49,40 +59,43 @@ extension WatchHub {
                 while end < places.count, batch.revision(at: places[end]) == revision { end += 1 }
                 let isEncoded = encoder.encode(
                     places[start..<end], withPrevious: watcher.wantsPrevious, into: &fields)
-                guard isEncoded else {
+                guard isEncoded, admits(fields.byteCount, for: watcher) else {
                     fallBehind(watcher, from: revision)
                     break
                 }
-                guard send(fields[...], at: revision, to: watcher) else {
-                    tooLarge.append(watcher)
-                    break
-                }
+                send(fields, at: revision, to: watcher)
                 start = end
             }
         }
-        cancelTooLarge(tooLarge)
     }
 
-    /// Ends watches that want more of one revision than can be sent.
-    func cancelTooLarge(_ watchers: [Watcher]) {
-        guard !watchers.isEmpty else { return }
-        end(watchers) { watcher in
-            // No revision in the header: the client has not seen this one.
-            var head = WatchResponseHead(header: header(0), watchID: watcher.id)
-            head.cancelReason = EtcdError.answerTooLarge.rawValue
-            return head
+    /// Whether there is memory for events; a watch that does not get them reads them from the store later.
+    func admits(_ byteCount: Int, for watcher: Watcher) -> Bool {
+        var isAdmitted = memory.admits(response: byteCount)
+        #if SIMULATION
+            if ServerBug.eventsNotAdmitted.isPlanted { isAdmitted = true }
+        #endif
+        if !isAdmitted, !watcher.isWaitingForMemory {
+            memory.memory.note(.responseQueued, client: watcher.stream.call.address)
         }
+        watcher.isWaitingForMemory = !isAdmitted
+        return isAdmitted
+    }
+
+    /// Ends a watch that wants more of one revision than fits into a message.
+    func cancelTooLarge(_ watcher: Watcher) {
+        memory.memory.note(.tooLarge, client: watcher.stream.call.address)
+        // No revision in the header: the client has not seen this one.
+        var head = WatchResponseHead(header: header(0), watchID: watcher.id)
+        head.cancelReason = EtcdError.answerTooLarge.rawValue
+        end(watcher, head)
     }
 
     /// Sends events in one response, or in fragments where the watch asked for them (W12).
-    ///
-    /// - Returns: false if they are too many bytes: none was sent, and the watch has to end.
     func send(
-        _ events: ArraySlice<EncodedEvent>, at revision: Int64, to watcher: Watcher
-    ) -> Bool {
-        guard !events.isEmpty, watcher.stream.call.isOpen else { return true }
-        let byteCount = events.reduce(0) { $0 + $1.field.count }
-        guard byteCount <= limits.revisionBytesMax else { return false }
+        _ events: [EncodedEvent], at revision: Int64, to watcher: Watcher
+    ) {
+        guard !events.isEmpty, watcher.stream.call.isOpen else { return }
         watcher.wasSent = true
         status.counts.eventsSent.add(events.count)
         var head = WatchResponseHead(header: header(revision), watchID: watcher.id)
@@ -105,7 +118,6 @@ extension WatchHub {
             noteSent(size)
             first = end
         }
-        return true
     }
 
     private func noteSent(_ byteCount: Int) {
@@ -132,7 +144,7 @@ extension WatchHub {
     }
 
     // Tag and value of the field `fragment`.
-    private static let fragmentFlagBytes = 2
+    static let fragmentFlagBytes = 2
 }
 
 /// Encodes the events of a batch at first need, with and without the previous value.
@@ -145,8 +157,11 @@ private struct BatchEncoder {
     private var bound: ReadingBound?
     /// Whether those that are left are read by watches that catch up: there are too many, or one could not be read.
     private var hasReadEnough = false
+    /// What further events with previous values may take.
+    private var bytesLeft: Int
 
-    init(batch: EventBatch, store: LoopStore) {
+    init(batch: EventBatch, store: LoopStore, bytesMax: Int) {
+        bytesLeft = bytesMax
         self.batch = batch
         self.store = store
         plain = Array(repeating: nil, count: batch.events.count)
@@ -200,6 +215,8 @@ private struct BatchEncoder {
             guard !hasReadEnough else { return nil }
             encoded = try encodeWithPrevious(event)
             full[place] = encoded
+            bytesLeft -= encoded.field.count
+            if bytesLeft < 0 { hasReadEnough = true }
         } else {
             encoded = event.encoded(previous: nil)
             plain[place] = encoded
@@ -252,4 +269,8 @@ extension EncodedEvent {
             value: UnsafeRawBufferPointer(start: nil, count: 0), lease: 0)
         return EncodedEvent(.delete, bare, previous: previous)
     }
+}
+
+extension [EncodedEvent] {
+    var byteCount: Int { reduce(0) { $0 + $1.field.count } }
 }

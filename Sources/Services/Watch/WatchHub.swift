@@ -8,7 +8,7 @@
 // Invariants: `delivered` is the last revision whose events this loop has been handed; a live watch has been
 // sent every event up to it; a watch behind has been sent every event before its `nextRevision`.
 
-internal import Calls
+package import Calls
 internal import Etcd
 package import Member
 internal import Storage
@@ -20,6 +20,7 @@ package final class WatchHub {
     let store: LoopStore
     let environment: any LoopEnvironment
     let loop: Int32
+    let memory: MemoryAccount
     /// A response above this is split for watches that asked for it (W12).
     let fragmentBytesMax: Int
     /// How often idle watches that asked for it hear of the revision (W14), in milliseconds.
@@ -49,6 +50,8 @@ package final class WatchHub {
     var turnBytes = 0
     /// Bytes that clients had not taken when that was last looked at, and those of events sent since.
     var untakenBytes = 0
+    /// Whether the last step of catching up left events unsent for lack of memory.
+    var isWaitingForMemory = false
     /// How many of `behind` operators were told of.
     private var toldBehind = 0
     /// The last revision handed to this loop; nil until the replica has confirmed the subscription.
@@ -58,8 +61,8 @@ package final class WatchHub {
     private var subscriptions: UInt32 = 0
     private var isPumpScheduled = false
     private var isSweepScheduled = false
-    private var isProgressScheduled = false
-    private var progressWatchers = 0
+    var isProgressScheduled = false
+    var progressWatchers = 0
     /// All watches on this loop.
     private(set) var watcherCount = 0 {
         didSet { status.counts.watchers.add(watcherCount - oldValue) }
@@ -68,13 +71,14 @@ package final class WatchHub {
     private(set) var streams: [WatchStream] = []
     /// Those of them whose client waits to hear how far it has seen everything, and until the next look some that no
     /// longer wait.
-    private var progressAsked: [WatchStream] = []
+    var progressAsked: [WatchStream] = []
 
     package init(
         identity: Identity, status: SharedStatus, store: LoopStore,
         environment: any LoopEnvironment, loop: Int32, fragmentBytesMax: Int,
-        progressMilliseconds: UInt64
+        progressMilliseconds: UInt64, memory: MemoryAccount = MemoryAccount()
     ) {
+        self.memory = memory
         self.identity = identity
         self.status = status
         self.store = store
@@ -102,7 +106,12 @@ package final class WatchHub {
         guard request.startRevision >= 0 else {
             return refuse(stream, WatchCancelReason.negativeRevision, state)
         }
-        guard stream.watchers.count < WatchLimits.watchesPerStreamMax else {
+        guard stream.watchers.count < WatchLimits.watchesPerStreamMax,
+            memory.admits(
+                lasting: Watcher.charge(for: request),
+                isModest: stream.watchers.count < WatchLimits.fewWatches)
+        else {
+            memory.memory.note(.watchRefused, client: stream.call.address)
             return refuse(stream, EtcdError.tooManyRequests.rawValue, state)
         }
         guard let id = stream.takeID(asked: request.watchID) else {
@@ -121,6 +130,7 @@ package final class WatchHub {
         }
         stream.insert(watcher)
         watcherCount += 1
+        memory.chargeLasting(watcher.charge)
         var head = WatchResponseHead(header: header(state.revision), watchID: id)
         head.created = true
         send(head, to: stream)
@@ -155,42 +165,9 @@ package final class WatchHub {
         end(watcher, WatchResponseHead(header: header(try store.state().revision), watchID: id))
     }
 
-    /// Tells the client how far it has seen everything, as soon as all its watches have (W15, W16).
-    ///
-    /// etcd answers at once or never. Here a watch from now on has caught up only once this loop has been
-    /// handed the newest events, and a client that asked before that may not ask again. It may have read the newest
-    /// state just now, and wait for the word that its watches are as far: Kubernetes does before each list.
-    func progress(on stream: WatchStream) throws(StorageError) {
-        let newest = max(try store.state().revision, delivered ?? 0)
-        let isOfFuture = stream.watchers.contains { $0.nextRevision > newest + 1 }
-        guard !stream.watchers.isEmpty, !isOfFuture else { return }
-        if stream.progressAsked == nil { progressAsked.append(stream) }
-        stream.progressAsked = newest
-        answerProgress()
-    }
-
-    /// Answers those who asked for progress and whose watches have all caught up.
-    ///
-    /// Requests of one stream that wait together have one answer.
-    func answerProgress() {
-        progressAsked.removeAll { stream in
-            guard let wanted = stream.progressAsked else { return true }
-            guard let delivered, delivered >= wanted else { return false }
-            var isAnswerable = stream.watchers.allSatisfy {
-                $0.isLive && $0.nextRevision <= delivered + 1
-            }
-            #if SIMULATION
-                if ServerBug.progressOvertakes.isPlanted { isAnswerable = true }
-            #endif
-            guard isAnswerable else { return false }
-            stream.progressAsked = nil
-            send(WatchResponseHead(header: header(delivered), watchID: -1), to: stream)
-            return true
-        }
-    }
-
     /// The call is gone.
     func close(_ stream: WatchStream) {
+        stream.transfer = nil
         guard !stream.watchers.isEmpty else { return }
         stream.watchers.forEach(forget)
         stream.removeAll()
@@ -201,6 +178,7 @@ package final class WatchHub {
     /// The client has caught up with what was sent to it.
     func drained(_ stream: WatchStream) {
         stream.drained()
+        if let transfer = stream.transfer { schedule(transfer) }
         guard stream.watchers.contains(where: { !$0.isLive }) else { return }
         schedulePump()
     }
@@ -276,7 +254,7 @@ package final class WatchHub {
         }
     }
 
-    private func forEachLiveWatcher(_ body: (Watcher) -> Void) {
+    func forEachLiveWatcher(_ body: (Watcher) -> Void) {
         for stream in streams {
             for watcher in stream.watchers where watcher.isLive { body(watcher) }
         }
@@ -349,6 +327,7 @@ package final class WatchHub {
         }
         watcher.isCanceled = true
         watcherCount -= 1
+        memory.chargeLasting(-watcher.charge)
         if watcher.wantsProgress { progressWatchers -= 1 }
     }
 
@@ -432,48 +411,10 @@ package final class WatchHub {
         // Soon and not when clients have taken enough: those that hardly read would hold up all others.
         if !isOnlyReading, hasMuchUntaken() {
             environment.after(milliseconds: WatchLimits.untakenPauseMilliseconds, next)
+        } else if !isOnlyReading, isWaitingForMemory {
+            environment.after(milliseconds: MemoryQueue.intervalMilliseconds, next)
         } else {
             environment.step(next)
-        }
-    }
-
-    // MARK: progress
-
-    private func scheduleProgress() {
-        guard !isProgressScheduled, progressWatchers > 0 else { return }
-        isProgressScheduled = true
-        environment.after(milliseconds: progressMilliseconds) { [self] in
-            isProgressScheduled = false
-            notifyProgress()
-            scheduleProgress()
-        }
-    }
-
-    private func notifyProgress() {
-        #if SIMULATION
-            if ServerBug.progressNeverTold.isPlanted { return }
-        #endif
-        guard let delivered else { return }
-        forEachLiveWatcher { watcher in
-            guard watcher.wantsProgress else { return }
-            defer { watcher.wasSent = false }
-            var hasBegun = watcher.nextRevision <= delivered + 1
-            #if SIMULATION
-                if ServerBug.futureWatchTold.isPlanted { hasBegun = true }
-            #endif
-            guard !watcher.wasSent, hasBegun,
-                !watcher.stream.isCongested
-            else { return }
-            #if SIMULATION
-                if ServerBug.progressTooEarly.isPlanted {
-                    return send(
-                        WatchResponseHead(header: header(delivered + 1), watchID: watcher.id),
-                        to: watcher.stream)
-                }
-            #endif
-            send(
-                WatchResponseHead(header: header(delivered), watchID: watcher.id),
-                to: watcher.stream)
         }
     }
 
@@ -481,5 +422,15 @@ package final class WatchHub {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.memberID, revision: revision,
             raftTerm: status.term)
+    }
+}
+
+extension WatchHub {
+    /// Applies the limits that follow from a memory budget.
+    package func keep(to budget: MemoryBudget, loops: Int) {
+        let bytes = budget.watchStepBytes(loops: loops)
+        limits.stepBytesMax = min(limits.stepBytesMax, bytes)
+        limits.placesMax = min(limits.placesMax, bytes / 8)
+        limits.catchUpPlacesMax = min(limits.catchUpPlacesMax, bytes / 4)
     }
 }

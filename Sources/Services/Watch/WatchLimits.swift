@@ -37,6 +37,14 @@ enum WatchLimits {
     static let responseBytesMin = 1 << 10
     /// Places in a batch for which a watch keeps the memory until the next one.
     static let keptPlacesMax = 256
+    /// What a watch is charged beside its keys.
+    static let watchBytes = 640
+    /// A stream with fewer watches may use the reserve of memory.
+    static let fewWatches = 16
+    /// The size of one part of a revision that is streamed.
+    static let partBytes = 128 << 10
+    /// Responses without events that may wait behind such a revision; then flow control holds the client back.
+    static let deferredResponsesMax = 100
     /// Watches of one stream; beyond, creation is refused.
     static let watchesPerStreamMax = 100_000
 }
@@ -53,11 +61,10 @@ struct WatchLoopLimits {
     /// No less than where Transport begins to drop what clients that hardly read leave untaken: they would slow down
     /// all others for good. At twice as much it drops what clients that read well leave.
     var untakenBytesMax = 256 << 20
-    /// Bytes of the events of one revision, with former values, that a watch is sent; above it the watch ends.
-    ///
-    /// At twice as much Transport drops what waits for the client, who would ask for the same revision again, for ever.
-    /// As JSON it is a third longer.
-    var revisionBytesMax = 256 << 20
+    /// Bytes of events that are encoded at one time for all watches; a larger revision is streamed to each of them.
+    var stepBytesMax = 16 << 20
+    /// The largest revision that a watch without `fragment` gets: the limit of one gRPC message.
+    var revisionBytesMax = Int(Int32.max) - 1024
     /// Places in a batch that live watches note, of four bytes and some nanoseconds each.
     var placesMax = 1 << 20
     /// The same in a step of catching up; what is too much is read again.

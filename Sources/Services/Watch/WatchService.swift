@@ -111,7 +111,9 @@ final class WatchService {
     /// Streams of refused watches stay. Without a permission jetcd tries again on a new stream, and still heeds the
     /// old one: after `unavailable` it would try twice, after most other errors no more.
     func finishIfLeft(_ stream: WatchStream) {
-        guard stream.isHalfClosed, stream.isLeft, stream.call.isOpen else { return }
+        guard stream.isHalfClosed, stream.isLeft, stream.transfer?.hasBegun != true,
+            stream.call.isOpen
+        else { return }
         desk.end(stream.call, EtcdError.watchCanceled.status)
     }
 }

@@ -34,12 +34,24 @@ final class Watcher {
     var pending: [Int32] = []
     /// Whether the store could not be read for it a moment ago.
     var isUnreadable = false
+    /// Whether `nextRevision` is too large for a step, and has to be streamed to it.
+    var awaitsTransfer = false
+    /// Whether its last events were held back for lack of memory.
+    var isWaitingForMemory = false
+    /// What it is charged.
+    let charge: Int
+
     /// Whether a step of catching up may read for it.
     var canCatchUp: Bool { !isUnreadable && !stream.isCongested }
+
+    static func charge(for request: WatchCreateRequest) -> Int {
+        WatchLimits.watchBytes + request.key.count + request.rangeEnd.count
+    }
 
     init(_ request: WatchCreateRequest, id: Int64, stream: WatchStream, nextRevision: Int64) {
         self.id = id
         self.stream = stream
+        charge = Self.charge(for: request)
         range = request.range
         wantsPrevious = request.prevKV
         wantsProgress = request.progressNotify
@@ -72,6 +84,10 @@ package final class WatchStream {
     var placeInHub = 0
     /// The client waits to hear that it has seen everything up to this revision at least; kept by the hub.
     var progressAsked: Int64?
+    /// The large revision that is being streamed; nothing else may be sent meanwhile.
+    var transfer: RevisionTransfer?
+    /// Responses without events that wait for its end.
+    var deferred: [WatchResponseHead] = []
     /// Whether the client was seen to have too much to take, and has not taken nearly all of it since.
     private var wasFull = false
 
@@ -85,7 +101,7 @@ package final class WatchStream {
     /// wait for.
     var isCongested: Bool {
         if call.bufferedBytes > WatchLimits.streamBufferedBytesMax { wasFull = true }
-        return wasFull
+        return wasFull || transfer != nil
     }
 
     /// The client has taken nearly all that was sent.

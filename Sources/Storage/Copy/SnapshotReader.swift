@@ -58,10 +58,13 @@ public final class SnapshotReader {
         UInt64(plain?.database.pageCount ?? state.pageCount) << PageLimits.pageShift
     }
 
+    /// Page versions above which it has to give up its state.
+    public var pinnedBytesMax: Int { store.pinnedBytesMax }
+
     /// Whether this pin keeps more page versions in memory than `overlayBytesMax`, as
     /// `SnapshotSource.isTooOld`.
-    public func isTooOld(overlayBytesMax: Int = PageLimits.copiedOverlayBytesMax) -> Bool {
-        store.isTooOld(state, overlayBytesMax: overlayBytesMax)
+    public func isTooOld(overlayBytesMax: Int? = nil) -> Bool {
+        store.isTooOld(state, overlayBytesMax: overlayBytesMax ?? store.pinnedBytesMax)
     }
 
     /// Lets the state go while its reader does something else, maybe for good; any thread.
@@ -111,7 +114,10 @@ public final class SnapshotReader {
 extension PageStore {
     /// Whether a pinned state is what keeps versions in memory, and they take too much.
     func isTooOld(_ state: StoreState, overlayBytesMax: Int) -> Bool {
-        checkpointState.index > state.index && overlayBytes > overlayBytesMax
+        // A running checkpoint copies the file's pages for older readers, so it counts like a finished one.
+        let running = readers.checkpoint.pointee.pin.load(ordering: .relaxed)
+        let newest = max(checkpointState.index, running == ReaderSlot.idle ? 0 : running)
+        return newest > state.index && overlayBytes > overlayBytesMax
     }
 
     /// Pins the committed state for reading it as a whole; any thread.

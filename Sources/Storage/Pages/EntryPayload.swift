@@ -87,6 +87,15 @@ extension StateHeader {
 }
 
 extension PageStore {
+    /// Bytes of the page versions that applying an entry creates; 0 if these are not an entry's bytes.
+    public static func changedBytes(entryPayload: [UInt8]) -> Int {
+        entryPayload.withUnsafeBytes { bytes in
+            guard let start = bytes.baseAddress else { return 0 }
+            var reader = ByteReader(start, count: bytes.count)
+            return Int(EntryHeader(&reader)?.changedPages ?? 0) * PageLimits.pageBytes
+        }
+    }
+
     /// Whether an entry is a part of a batch that the next entry continues; its state must never be published.
     public static func isContinued(entryPayload: [UInt8]) -> Bool {
         entryPayload.count >= EntryHeader.bytes && entryPayload[1] & EntryHeader.continuedFlag != 0
@@ -123,7 +132,8 @@ struct EntryBuffer: ~Copyable {
         header.rawBytes = UInt32(count)
         let bound =
             count >= PageLimits.compressBytesMin ? Int(LZ4_compressBound(Int32(count))) : count
-        return [UInt8](unsafeUninitializedCapacity: EntryHeader.bytes + bound) { output, filled in
+        let payload = [UInt8](unsafeUninitializedCapacity: EntryHeader.bytes + bound) {
+            output, filled in
             guard let base = output.baseAddress else { return }
             let room = UnsafeMutableRawPointer(base)
             let body = room + EntryHeader.bytes
@@ -141,6 +151,9 @@ struct EntryBuffer: ~Copyable {
             if !header.isCompressed { body.copyMemory(from: start, byteCount: count) }
             header.write(to: room)
         }
+        // Entries are counted by their length, so one that compressed well must not keep the larger allocation.
+        guard payload.capacity > 2 * payload.count + 1024 else { return payload }
+        return payload.withUnsafeBytes { Array($0) }
     }
 
     /// Unpacks the body behind a header; nil if it is not what the header says.

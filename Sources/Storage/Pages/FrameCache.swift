@@ -6,7 +6,7 @@ internal import Synchronization
 /// The frames of the cache, in no order.
 struct FrameCache {
     /// How many there may be.
-    let framesMax: Int
+    var framesMax: Int
     private var frames: [Frame] = []
     /// Where the clock stands.
     private var hand = 0

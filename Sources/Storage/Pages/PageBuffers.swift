@@ -25,6 +25,8 @@ struct PageBuffers: ~Copyable {
     /// How many pages of the file there may be.
     var cachedMax: Int { cache.framesMax }
     var retiredCount: Int { retired.count }
+    mutating func resizeCache(to bytes: Int) { cache.framesMax = bytes / PageLimits.pageBytes }
+
     /// Bytes taken from the system.
     var allocatedBytes: Int { pool.allocatedBytes }
     /// Bytes of versions, and of what a reader may still look at.

@@ -10,6 +10,8 @@ public enum PageLimits {
     static let pageShift: UInt64 = 12
     /// The most pages of a database: 1 TiB; the table of them then takes at most 10 GiB, 1 % of it.
     public static let pagesMax = 1 << 28
+    /// What the page table takes in memory for each page.
+    public static let tableBytesPerPage = MemoryLayout<PageSlot>.stride
     /// The most readers, snapshots and checkpoints at one time: 16 for each of 256 event loops.
     ///
     /// Each takes a line of 64 bytes.

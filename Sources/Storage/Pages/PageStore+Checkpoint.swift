@@ -15,7 +15,7 @@ extension PageStore {
     /// - Throws: `busy` while another runs; the failure of an earlier checkpoint.
     public func beginCheckpoint() throws(StorageError) -> Checkpoint? {
         let claimed = try underGate { (shared) throws(StorageError) -> StoreState? in
-            let isPressing = shared.buffers.versionBytes > PageLimits.copiedOverlayBytesMax
+            let isPressing = shared.buffers.versionBytes > options.pinnedBytesMax
             return try shared.file.takeForCheckpoint(isPressing: isPressing)
                 ? shared.file.base : nil
         }
@@ -37,7 +37,7 @@ extension PageStore {
     /// For a snapshot that is to mend the file: one that the file has gone past is of no use. To be
     /// called before the snapshot is asked for, and to be kept up until the process has started anew
     /// with it. Page versions stay in memory meanwhile; if they take more than
-    /// `PageLimits.copiedOverlayBytesMax`, checkpoints go on, and another snapshot is needed.
+    /// `PageStoreOptions.pinnedBytesMax`, checkpoints go on, and another snapshot is needed.
     /// - Returns: false while a checkpoint is still being written; ask again then.
     public func holdCheckpoints() -> Bool {
         #if SIMULATION

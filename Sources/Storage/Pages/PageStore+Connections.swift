@@ -11,11 +11,15 @@ extension PageStore {
     /// One for each term of leadership: after `discard` or `apply` it is refused by the page store,
     /// as its cache no longer holds what the pages are (trap 11). Writing in journal mode OFF has
     /// no undo within a transaction: on any error ROLLBACK the whole batch (trap 1).
-    public func openWriter() throws(StorageError) -> Connection {
+    ///
+    /// - Parameter spills: whether changed pages leave SQLite's cache before COMMIT once it is full, so that a large
+    ///   transaction has one copy of them. Only `discard` undoes such a transaction (trap 2).
+    public func openWriter(spills: Bool = false) throws(StorageError) -> Connection {
         precondition(recovery == nil, "a writer before recovery is complete")
         let connection = try connect(readOnly: false)
         var pragmas = [
-            "temp_store = MEMORY", "cache_spill = 0", "secure_delete = 0", "synchronous = OFF",
+            "temp_store = MEMORY", "cache_spill = \(spills ? "ON" : "OFF")", "secure_delete = 0",
+            "synchronous = OFF",
             "mmap_size = 0", "cache_size = -\(options.writerCacheBytes >> 10)",
             "page_size = \(PageLimits.pageBytes)", "locking_mode = EXCLUSIVE",
             "journal_mode = OFF",

@@ -127,6 +127,17 @@ public final class PageStore: @unchecked Sendable {
     /// Bytes of the pages that the next checkpoint would write; any thread.
     public var dirtyBytes: Int { underGate { $0.dirty.count * PageLimits.pageBytes } }
 
+    /// Page versions above which a reader of an old state has to give it up.
+    public var pinnedBytesMax: Int { options.pinnedBytesMax }
+
+    /// Bytes of the pages that SQLite has written since the last seal; writer's thread.
+    public var pendingBytes: Int { pending.pages.count * PageLimits.pageBytes }
+
+    /// Changes the size of the cache, which shrinks when the next page is read; any thread.
+    public func resizeCache(to bytes: Int) {
+        underGate { $0.buffers.resizeCache(to: bytes) }
+    }
+
     /// Pages on SQLite's free list as of the committed state: header bytes 36 to 39.
     private func freePages() -> UInt32 {
         guard batches.committed.pageCount > 0, recovery == nil else { return 0 }

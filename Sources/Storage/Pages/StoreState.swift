@@ -66,6 +66,9 @@ public struct PageStoreOptions: Equatable, Sendable {
     /// Bytes of SQLite's own cache for the writer; a larger one makes commits slower after page splits (trap 8).
     public var writerCacheBytes: Int
 
+    /// Page versions above which a reader of an old state has to give it up.
+    public var pinnedBytesMax = PageLimits.copiedOverlayBytesMax
+
     /// Creates options; the default cache holds 64 MiB.
     public init(cacheBytes: Int = 64 << 20, writerCacheBytes: Int = 16 << 20) {
         precondition(cacheBytes >= 16 * PageLimits.pageBytes, "cache of \(cacheBytes) bytes")

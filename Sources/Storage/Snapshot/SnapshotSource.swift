@@ -68,8 +68,8 @@ public final class SnapshotSource {
     ///
     /// True once checkpoints have gone past it, so that it is what keeps them, and all versions
     /// take more than `overlayBytesMax`. Drop it then: the receiver resumes with a newer state.
-    public func isTooOld(overlayBytesMax: Int = PageLimits.copiedOverlayBytesMax) -> Bool {
-        store.isTooOld(state, overlayBytesMax: overlayBytesMax)
+    public func isTooOld(overlayBytesMax: Int? = nil) -> Bool {
+        store.isTooOld(state, overlayBytesMax: overlayBytesMax ?? store.pinnedBytesMax)
     }
 
     private static let pagesPerEpoch: UInt32 = 4096

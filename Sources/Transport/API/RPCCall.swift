@@ -31,6 +31,8 @@ public final class RPCCall: @unchecked Sendable {
     public var context: AnyObject?
     /// The last message that a handler wants to remember until the call ends.
     public var lastMessage: [UInt8] = []
+    /// The charge for its request, which lasts as long as anything refers to the call.
+    package var charge: MemoryCharge?
     /// The user that the server found to make the call; nil before that, or where there are no users.
     public var user: String?
     /// When the call's first bytes came, in nanoseconds of the event loop's monotonic clock.
@@ -73,6 +75,9 @@ public final class RPCCall: @unchecked Sendable {
     var messageBegan: Int64 = 0
     var unconsumedBytes = 0
     var partialBytes = 0
+    /// What it is charged for unusually long headers.
+    var headerBytes = 0
+    var progress = ClientProgress()
     // Unchecked as in HTTP2Connection.swift.
     @exclusivity(unchecked) var reader = MessageReader()
     var request: [UInt8]?

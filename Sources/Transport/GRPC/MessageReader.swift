@@ -51,7 +51,11 @@ package struct MessageReader {
         let chunk = UnsafeRawBufferPointer(rebasing: bytes.prefix(taken))
         bytes = UnsafeRawBufferPointer(rebasing: bytes.dropFirst(taken))
         if partial.isEmpty && taken == length { return complete([UInt8](chunk)) }
-        if partial.isEmpty { partial.reserveCapacity(min(length, Limits.messageReserveBytesMax)) }
+        if partial.count + taken > partial.capacity {
+            // It doubles, but not beyond the message, which keeps the allocation.
+            partial.reserveCapacity(
+                min(length, max(2 * (partial.count + taken), Limits.messageReserveBytesMax)))
+        }
         partial.append(contentsOf: chunk)
         guard partial.count == length else { return .needsMore }
         return complete(partial)

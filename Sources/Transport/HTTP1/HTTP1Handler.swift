@@ -39,7 +39,10 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     private var request: HTTPRequest?
     /// The bytes of its body, as the loop counts them.
     private var heldBytes = 0 {
-        didSet { loop.partialBytes += heldBytes - oldValue }
+        didSet {
+            loop.partialBytes += heldBytes - oldValue
+            account.incomingBytes = heldBytes
+        }
     }
     /// Whether the connection goes on behind its answer.
     private var isKept = true
@@ -263,7 +266,9 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         if count > limits.httpBodyBytesMax, let request {
             return refuse(loop.http.refusal(tooLarge: request))
         }
-        guard loop.admitsPartial(bytes: buffer.readableBytes) else {
+        guard loop.admitsPartial(bytes: buffer.readableBytes),
+            loop.admitsIncomplete(bytes: count, from: peer)
+        else {
             return refuse(HTTPResponse(status: 503))
         }
         request?.body.append(contentsOf: buffer.readableBytesView)

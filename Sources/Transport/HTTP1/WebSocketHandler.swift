@@ -20,11 +20,17 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
     private var partial: [UInt8]?
     /// Its bytes, as the loop counts them.
     private var heldBytes = 0 {
-        didSet { loop.partialBytes += heldBytes - oldValue }
+        didSet {
+            loop.partialBytes += heldBytes - oldValue
+            account.incomingBytes = heldBytes + frameBytes
+        }
     }
     /// What the decoder holds of a frame that is not whole, as the loop counts it.
     private var frameBytes = 0 {
-        didSet { loop.partialBytes += frameBytes - oldValue }
+        didSet {
+            loop.partialBytes += frameBytes - oldValue
+            account.incomingBytes = heldBytes + frameBytes
+        }
     }
     /// Runs while a message has begun and not come to its end.
     private var timeout: Scheduled<Void>?
@@ -135,7 +141,8 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
     private func append(_ frame: WebSocketFrame) {
         let data = frame.unmaskedData
         guard heldBytes + data.readableBytes <= limits.httpBodyBytesMax,
-            loop.admitsPartial(bytes: data.readableBytes)
+            loop.admitsPartial(bytes: data.readableBytes),
+            loop.admitsIncomplete(bytes: heldBytes, from: request.peer)
         else {
             return close(.messageTooLarge)
         }
@@ -154,7 +161,11 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         self.frameBytes = frameBytes
         startTimer()
         // Only the end of the connection makes the decoder let go.
-        if !loop.admitsPartial(bytes: 0) { context.channel.closeInNextTask() }
+        guard
+            !loop.admitsPartial(bytes: 0)
+                || !loop.admitsIncomplete(bytes: frameBytes, from: request.peer)
+        else { return }
+        context.channel.closeInNextTask()
     }
 
     private func startTimer() {

@@ -12,6 +12,19 @@ final class WriteAccount: AnswerHolder {
     private(set) var bufferedBytes = 0 {
         didSet { loop.bufferedBytes += bufferedBytes - oldValue }
     }
+    /// Bytes of a request that is still arriving.
+    var incomingBytes = 0 {
+        didSet {
+            progress.movedBytes += max(0, incomingBytes - oldValue)
+            if incomingBytes > ClientMemory.smallBytesMax {
+                loop.register(self)
+                loop.watchClients()
+            } else if oldValue > ClientMemory.smallBytesMax, bufferedBytes == 0 {
+                loop.unregister(self)
+            }
+        }
+    }
+    private var progress = ClientProgress()
     private var isAboveHighWater = false
     private var pace = ReadingPace()
 
@@ -26,6 +39,8 @@ final class WriteAccount: AnswerHolder {
         if bufferedBytes == 0 { loop.register(self) }
         bufferedBytes += count
         pace.gave(count)
+        progress.movedBytes += count
+        if bufferedBytes > ClientMemory.smallBytesMax { loop.watchClients() }
         if bufferedBytes >= Limits.callWaterMarks.high { isAboveHighWater = true }
         if loop.bufferedBytes > loop.limits.outputBytesMax { loop.scheduleTurn() }
     }
@@ -34,7 +49,7 @@ final class WriteAccount: AnswerHolder {
     func remove(_ count: Int) -> Bool {
         bufferedBytes -= count
         if bufferedBytes == 0 {
-            loop.unregister(self)
+            if incomingBytes <= ClientMemory.smallBytesMax { loop.unregister(self) }
             pace.tookAll()
         }
         guard isAboveHighWater, bufferedBytes < Limits.callWaterMarks.low else { return false }
@@ -46,6 +61,16 @@ final class WriteAccount: AnswerHolder {
         guard bufferedBytes > 0 else { return false }
         pace.look(held: channel.unwrittenBytes, at: now)
         return pace.isSlow(at: now)
+    }
+
+    var heldBytes: Int { bufferedBytes + incomingBytes }
+
+    func cancelIfSlow(at now: Int64) -> Bool {
+        guard progress.isSlow(holding: heldBytes, unwritten: channel.unwrittenBytes, at: now) else {
+            return false
+        }
+        channel.close(promise: nil)
+        return true
     }
 
     /// Closes the connection: an answer that has begun can't be taken back.

@@ -1,5 +1,5 @@
 // HTTP2Connection+Limits.swift: what ends calls and connections without anybody asking for it.
-// Belongs here: deadlines, memory, keepalive, floods, drain. Never here: the numbers (Limits.swift,
+// Belongs here: deadlines, keepalive, floods, drain. Never here: the numbers (Limits.swift,
 // PingPolicy.swift). Source: Rules.md G13.
 
 import CNGHTTP2
@@ -63,41 +63,11 @@ extension HTTP2Connection {
     }
 
     /// Answers a request that is incomplete.
-    private func giveUp(_ call: RPCCall, _ status: RPCStatus, httpStatus: Int) {
+    func giveUp(_ call: RPCCall, _ status: RPCStatus, httpStatus: Int) {
         if call.http == nil {
             abandon(call, status)
         } else {
             answerHTTP(call, HTTPResponse(status: httpStatus))
-        }
-    }
-
-    // MARK: Memory
-
-    func isSlow(at now: Int64) -> Bool {
-        guard bufferedBytes > 0, let context else { return false }
-        readingPace.look(held: context.channel.unwrittenBytes, at: now)
-        return readingPace.isSlow(at: now)
-    }
-
-    /// Ends the calls with the most unread bytes, until the loop holds no more than `bytes`.
-    func dropAnswers(until bytes: Int) {
-        for call in calls.sorted(by: { $0.bufferedBytes > $1.bufferedBytes }) {
-            guard loop.bufferedBytes > bytes, call.bufferedBytes > 0 else { return }
-            end(call, .reset)
-            // Go's clients begin a watch anew after Internal, which is what this becomes, but never after
-            // ResourceExhausted.
-            session?.reset(
-                call.streamID,
-                call.kind == .bidi ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_ENHANCE_YOUR_CALM)
-            loop.markDirty(self)
-        }
-    }
-
-    /// Refuses the greatest incomplete requests, until the loop holds no more than `bytes` of them.
-    func refuseIncomplete(until bytes: Int) {
-        for call in calls.sorted(by: { $0.partialBytes > $1.partialBytes }) {
-            guard loop.partialBytes > bytes, call.partialBytes > 0 else { return }
-            giveUp(call, Self.overloaded, httpStatus: 503)
         }
     }
 

@@ -76,6 +76,7 @@ extension HTTP2Connection {
         unconsumedBytes += bytes.count
         guard let call = findCall(streamID), call.phase == .open else { return }
         call.unconsumedBytes += bytes.count
+        call.progress.movedBytes += bytes.count
         if call.http == nil {
             messagesReceived(call, bytes)
         } else {
@@ -137,6 +138,18 @@ extension HTTP2Connection {
             call.phase = .finished
             session?.reset(call.streamID, NGHTTP2_PROTOCOL_ERROR)
             return
+        }
+        if headers.byteCount > Limits.callBytes {
+            guard
+                loop.memory.admits(
+                    lasting: headers.byteCount, isModest: calls.count < Limits.fewCalls)
+            else {
+                call.phase = .finished
+                session?.reset(call.streamID, NGHTTP2_REFUSED_STREAM)
+                return loop.memory.memory.note(.streamRefused, client: peer.address)
+            }
+            call.headerBytes = headers.byteCount
+            loop.memory.chargeLasting(call.headerBytes)
         }
         let isGRPC = headers.contentType == .grpc || headers.contentType == .badGRPC
         guard servesRPC, isGRPC || headers.methodIndex != nil || !servesHTTP else {
@@ -227,6 +240,10 @@ extension HTTP2Connection {
         if partialBytes > limits.partialBytesMax {
             let text = "too many incomplete messages on this connection"
             abandon(call, RPCStatus(.resourceExhausted, text))
+        } else if !loop.admitsIncomplete(
+            bytes: held > 0 && calls.count >= Limits.fewCalls ? partialBytes : held, from: peer)
+        {
+            abandon(call, Self.overloaded)
         }
     }
 

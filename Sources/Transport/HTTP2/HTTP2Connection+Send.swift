@@ -181,6 +181,7 @@ extension HTTP2Connection {
         pingPolicy.sent(bytes: count)
         if heldPing != nil, pingPolicy.sentBytes >= clientWindowBytes { answerHeldPing() }
         bufferedBytes -= count
+        call.progress.movedBytes += count
         if call.isAboveHighWater && call.output.byteCount < Limits.callWaterMarks.low {
             call.isAboveHighWater = false
             drainedCalls.append(call)
@@ -222,12 +223,15 @@ extension HTTP2Connection {
                 loop.counters.sent(
                     bytes: loop.output.readableBytes, messageBytes: messageBytesSent)
                 messageBytesSent = 0
+                uncheckedBytes += loop.output.readableBytes
+                progress.movedBytes += loop.output.readableBytes
                 context.writeAndFlush(
                     wrapOutboundOut(lending.content(of: loop.output, for: context)), promise: nil)
                 lending.wrote(&loop.output)
             }
             if hasMore && context.channel.isWritable { loop.markDirty(self) }
         }
+        if uncheckedBytes > Limits.uncheckedBytesMax { chargeChannel() }
         if bufferedBytes > 0 {
             readingPace.gave(waiting - bufferedBytes)
             readingPace.look(held: context.channel.unwrittenBytes, at: loop.nowNanoseconds)

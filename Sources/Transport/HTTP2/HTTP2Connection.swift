@@ -59,6 +59,14 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
     var missingPartBytes = 0
     var readingPace = ReadingPace()
     var lending = BufferLending()
+    /// What the channel held when it was last asked, and the bytes that it was given since.
+    var channelBytes = 0 {
+        didSet { loop.channelBytes += channelBytes - oldValue }
+    }
+    var uncheckedBytes = 0
+    /// Whether the channel will report when it is empty.
+    var awaitsEmptyChannel = false
+    var progress = ClientProgress()
     var drainedCalls: [RPCCall] = []
 
     // Limits.
@@ -192,6 +200,7 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
         headerStreamID = 0
         lastCall = nil
         drainedCalls = []
+        channelBytes = 0
         heldPing = nil
         context = nil
         if !isInSession { freeSession() }
@@ -210,6 +219,8 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
         call.output.removeAll()
         call.partBytesLeft = 0
         dropPartial(call)
+        if call.headerBytes > 0 { loop.memory.chargeLasting(-call.headerBytes) }
+        call.headerBytes = 0
         if wasOpen && call.isStarted {
             loop.touchRPC()
             loop.rpc.cancelled(call, reason)

@@ -50,6 +50,13 @@ extension HTTP2Connection {
         if partialBytes + bytes.count > limits.partialBytesMax {
             return answerHTTP(call, HTTPResponse(status: 413))
         }
+        guard
+            loop.admitsIncomplete(
+                bytes: calls.count < Limits.fewCalls
+                    ? exchange.body.count + bytes.count : partialBytes, from: peer)
+        else {
+            return answerHTTP(call, HTTPResponse(status: 503))
+        }
         exchange.body.append(contentsOf: bytes)
         call.partialBytes += bytes.count
         partialBytes += bytes.count
@@ -83,6 +90,7 @@ extension HTTP2Connection {
     func answerHTTP(_ call: RPCCall, _ response: HTTPResponse) {
         guard call.phase == .open, session != nil else { return }
         partialBytes -= call.partialBytes
+        call.http?.body = []
         call.partialBytes = 0
         call.phase = .finished
         let isHead = call.http?.method == "HEAD"

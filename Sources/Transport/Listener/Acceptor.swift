@@ -17,19 +17,23 @@ struct Acceptor: Sendable {
     func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
         let counters = registry.counters
         let address = channel.remoteAddress.map { $0.text ?? "unix" } ?? "unknown"
-        guard admit(channel, address) else {
+        let loop = registry.context(of: channel.eventLoop)
+        let bytes = Limits.connectionBytes.plain + (tls == nil ? 0 : Limits.connectionBytes.tls)
+        guard loop.admitsConnection(bytes: bytes, from: address), admit(channel, address) else {
             counters.connectionsRefused.wrappingAdd(1, ordering: .relaxed)
             return channel.eventLoop.makeFailedFuture(ChannelError.connectionLimit)
         }
         counters.connectionsAccepted.wrappingAdd(1, ordering: .relaxed)
         counters.connectionsOpen.wrappingAdd(1, ordering: .relaxed)
+        loop.countConnection(1, bytes: bytes)
         channel.closeFuture.whenComplete { [children, allowance] _ in
+            loop.countConnection(-1, bytes: bytes)
             children.remove(channel)
             allowance.giveBack()
             counters.connectionsOpen.wrappingSubtract(1, ordering: .relaxed)
         }
         return channel.eventLoop.makeCompletedFuture {
-            try configure(channel.pipeline.syncOperations, channel.eventLoop, address: address)
+            try configure(channel.pipeline.syncOperations, loop, address: address)
         }
     }
 
@@ -46,10 +50,8 @@ struct Acceptor: Sendable {
     }
 
     private func configure(
-        _ pipeline: ChannelPipeline.SynchronousOperations, _ eventLoop: any EventLoop,
-        address: String
+        _ pipeline: ChannelPipeline.SynchronousOperations, _ loop: LoopContext, address: String
     ) throws {
-        let loop = registry.context(of: eventLoop)
         let isTLS = tls != nil && !configuration.takesPlainText
         if let tls, isTLS { try pipeline.addHandler(handler(of: tls, loop, address)) }
         let detector = ProtocolDetector(

@@ -12,4 +12,8 @@ protocol AnswerHolder: AnyObject {
     func isSlow(at now: Int64) -> Bool
     /// Lets go of answers until the loop holds no more than `bytes`, or nothing is left.
     func dropAnswers(until bytes: Int)
+    /// Bytes of unread responses and of incomplete requests.
+    var heldBytes: Int { get }
+    /// Checks the client's progress, and cancels what makes too little; returns whether anything was canceled.
+    func cancelIfSlow(at now: Int64) -> Bool
 }

@@ -2,9 +2,9 @@
 // listeners. Belongs here: making them on their loops, and the sums of their counters. Never here:
 // sockets.
 
-public import Calls
-public import NIOCore
-public import NIOPosix
+package import Calls
+package import NIOCore
+package import NIOPosix
 
 /// The per-loop handlers that the connections of one or more listeners call.
 public final class HandlerRegistry: Sendable {
@@ -15,8 +15,9 @@ public final class HandlerRegistry: Sendable {
     let report: @Sendable (TransportEvent) -> Void
 
     /// Makes the handlers of every loop, each on its loop; must not be called on one of them.
-    public init(
+    package init(
         group: MultiThreadedEventLoopGroup, methods: [RPCMethod],
+        memory: ClientMemory = ClientMemory(),
         rpc: @escaping @Sendable (Int, any EventLoop) -> any RPCHandler,
         http: @escaping @Sendable (Int, any EventLoop) -> any HTTPHandler,
         report: @escaping @Sendable (TransportEvent) -> Void
@@ -27,7 +28,7 @@ public final class HandlerRegistry: Sendable {
             loop.submit {
                 LoopContext(
                     eventLoop: loop, index: index, methods: table, rpc: rpc(index, loop),
-                    http: http(index, loop), counters: counters, report: report)
+                    http: http(index, loop), counters: counters, memory: memory, report: report)
             }
         }
         do {

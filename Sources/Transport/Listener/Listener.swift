@@ -33,7 +33,7 @@ public final class Listener: Sendable {
             tls: try configuration.tls.map { (tls) throws(TransportError) in
                 try TLSContextSource(tls, report: registry.report)
             })
-        let bootstrap = ServerBootstrap(group: registry.group)
+        var bootstrap = ServerBootstrap(group: registry.group)
             .serverChannelOption(.backlog, value: Limits.acceptBacklog)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -46,6 +46,16 @@ public final class Listener: Sendable {
                     low: Limits.channelWaterMarks.low, high: Limits.channelWaterMarks.high)
             )
             .childChannelInitializer { acceptor.accept($0) }
+        if configuration.limits.hasSmallBuffers {
+            bootstrap = bootstrap.childChannelOption(
+                .recvAllocator,
+                value: AdaptiveRecvByteBufferAllocator(
+                    minimum: 64, initial: 2048, maximum: 16 << 10))
+            if case .tcp = configuration.address {
+                bootstrap = bootstrap.childChannelOption(
+                    .tcpOption(.unsentBytesMax), value: 64 << 10)
+            }
+        }
         let address = configuration.address
         var socketFile: UnixSocketFile?
         if case .unix(let path) = address { socketFile = try UnixSocketFile(path) }

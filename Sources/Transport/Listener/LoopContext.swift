@@ -4,7 +4,7 @@
 // the turn, `endOfTurn` is called once and each connection with something to say writes once.
 // Owner: its event loop. `register`, `markDirty`, `arm` and `touchRPC` are called on it only.
 
-internal import Calls
+package import Calls
 package import NIOCore
 
 // Guarded by its event loop.
@@ -16,6 +16,7 @@ package final class LoopContext: @unchecked Sendable {
     let methods: MethodTable
     let counters: TransportCounters
     let limits: LoopLimits
+    let memory: MemoryAccount
     let report: @Sendable (TransportEvent) -> Void
 
     /// Frames of the connection that is being flushed.
@@ -25,13 +26,29 @@ package final class LoopContext: @unchecked Sendable {
     let tlsBuffers = TLSBuffers()
     private(set) var connections: [HTTP2Connection] = []
     /// Of the connections over HTTP/1.1 and WebSockets, those whose clients have answers to read.
-    private var accounts: [ObjectIdentifier: any AnswerHolder] = [:]
+    private(set) var accounts: [ObjectIdentifier: any AnswerHolder] = [:]
     /// Calls, unsent bytes of answers, and bytes of incomplete requests of all connections.
-    var callCount = 0
-    var bufferedBytes = 0
-    var partialBytes = 0
+    var callCount = 0 {
+        didSet { memory.chargeLasting((callCount - oldValue) * Limits.callBytes) }
+    }
+    var bufferedBytes = 0 {
+        didSet { memory.charge(bufferedBytes - oldValue) }
+    }
+    var partialBytes = 0 {
+        didSet { memory.charge(partialBytes - oldValue) }
+    }
+    /// Bytes that HTTP/2 connections have written to their channels, and the sockets have not taken.
+    var channelBytes = 0 {
+        didSet { memory.charge(channelBytes - oldValue) }
+    }
+    /// Open connections of any protocol.
+    var connectionCount = 0
+    /// Whether a check for slow clients is scheduled.
+    var isWatchingClients = false
     /// Bytes of requests over HTTP/1.1 that wait for the answers to those before them.
-    var pipelinedBytes = 0
+    var pipelinedBytes = 0 {
+        didSet { memory.charge(pipelinedBytes - oldValue) }
+    }
     /// Answers over HTTP/1.1 that are not given or not written to their end.
     var unansweredCalls = 0
     private var dirty: [HTTP2Connection] = []
@@ -50,6 +67,7 @@ package final class LoopContext: @unchecked Sendable {
     package init(
         eventLoop: any EventLoop, index: Int, methods: MethodTable, rpc: any RPCHandler,
         http: any HTTPHandler, counters: TransportCounters, limits: LoopLimits = LoopLimits(),
+        memory: ClientMemory = ClientMemory(),
         report: @escaping @Sendable (TransportEvent) -> Void
     ) {
         self.eventLoop = eventLoop
@@ -59,6 +77,7 @@ package final class LoopContext: @unchecked Sendable {
         self.methods = methods
         self.counters = counters
         self.limits = limits
+        self.memory = MemoryAccount(memory)
         self.report = report
         self.output = ByteBufferAllocator().buffer(capacity: Limits.outputBufferBytes)
     }
@@ -118,15 +137,26 @@ package final class LoopContext: @unchecked Sendable {
     }
 
     /// Whether so many bytes more may wait for earlier answers over HTTP/1.1.
-    func admitsPipelined(bytes: Int) -> Bool { pipelinedBytes + bytes <= limits.pipelinedBytesMax }
+    func admitsPipelined(bytes: Int) -> Bool {
+        pipelinedBytes + bytes <= limits.pipelinedBytesMax && memory.admitsLarge(bytes)
+    }
 
     /// Whether a client may make one more call.
     ///
     /// Where there are too many only clients with few can: those whose calls are idle keep nobody else out.
     func admitsCall(of connection: HTTP2Connection) -> Bool {
+        let hasFew = connection.calls.count < Limits.fewCalls
+        // A few calls are always admitted, so that an open connection can renew its leases.
+        guard
+            connection.calls.count < Limits.includedCalls
+                || memory.admits(lasting: Limits.callBytes, isModest: hasFew)
+        else {
+            memory.memory.note(.streamRefused, client: connection.peer.address)
+            return false
+        }
         guard callCount >= limits.callsMax else { return true }
         reportCalls()
-        return connection.calls.count < Limits.fewCalls && callCount < 2 * limits.callsMax
+        return hasFew && callCount < 2 * limits.callsMax
     }
 
     private func reportCalls() {
@@ -165,6 +195,7 @@ package final class LoopContext: @unchecked Sendable {
         for connection in flushing { connection.flush() }
         flushing.removeAll(keepingCapacity: true)
         relieve()
+        if bufferedBytes + partialBytes + channelBytes > 0 { watchClients() }
     }
 
     /// Takes from the connections that hold most, once all together hold more than they may: no client can
@@ -192,14 +223,15 @@ package final class LoopContext: @unchecked Sendable {
         }
     }
 
-    private var answerHolders: [any AnswerHolder] {
+    var answerHolders: [any AnswerHolder] {
         (connections as [any AnswerHolder]) + accounts.values
     }
 
     private func dropAnswers(of holders: [any AnswerHolder], until wanted: Int) {
         for holder in holders.sorted(by: { $0.bufferedBytes > $1.bufferedBytes })
-        where bufferedBytes > wanted {
+        where bufferedBytes > wanted && holder.bufferedBytes > 0 {
             reportOverload(holder, "\(holder.bufferedBytes) bytes of responses are unread")
+            memory.memory.note(.slowClient, client: holder.peer.address)
             holder.dropAnswers(until: wanted)
         }
     }

@@ -60,7 +60,7 @@ struct S3Bucket {
     var failsFast = false
 
     /// One request has as much of a file, held in memory meanwhile.
-    static let partBytes = 16 << 20
+    var partBytes = 16 << 20
     /// The protocol's own bound.
     private static let partsMax = 10_000
 
@@ -107,7 +107,7 @@ struct S3Bucket {
     /// Copies a file; the object is there once this returns, and not before.
     func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Fault) {
         let size = Int(try reading { () throws(DiskError) in try file.size() })
-        guard size > Self.partBytes else {
+        guard size > partBytes else {
             return try put(try read(file, 0..<size), as: name, stopping: stopping)
         }
         let begun = try ask("POST", name, [("uploads", "")], stopping: stopping)
@@ -131,7 +131,7 @@ struct S3Bucket {
     private func copyParts(
         of file: any DiskFile, _ size: Int, as name: String, upload: String, _ stopping: StopSignal
     ) throws(S3Fault) {
-        let partBytes = max(Self.partBytes, size / Self.partsMax + 1)
+        let partBytes = max(partBytes, size / Self.partsMax + 1)
         var list = "<CompleteMultipartUpload>"
         var due = MonotonicClock.nanoseconds
         for (index, start) in stride(from: 0, to: size, by: partBytes).enumerated() {

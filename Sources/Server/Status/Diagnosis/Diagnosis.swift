@@ -26,6 +26,8 @@ struct Finding {
         case noCompaction = "no-compaction"
         case busyClient = "busy-client"
         case connectionLimit = "connection-limit"
+        case memoryShortage = "memory-shortage"
+        case memoryLimit = "memory-limit"
         case mixedReleases = "mixed-releases"
         case mixedSettings = "mixed-settings"
         case noFsync = "no-fsync"
@@ -75,7 +77,7 @@ struct Diagnosis {
     init(_ survey: Survey, ignoring ignored: [Finding.Kind] = []) {
         self.survey = survey
         var all = survey.availabilityFindings + survey.certificateFindings
-        all += survey.storageFindings + survey.operationFindings
+        all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.memberFindings
         // An error in the log is news only where nothing else explains it.
         if all.allSatisfy({ $0.impact == .risk }) {

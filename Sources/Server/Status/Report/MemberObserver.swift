@@ -53,13 +53,15 @@ final class MemberObserver: Sendable {
     private let metrics: Metrics
     private let activity: Activity
     private let sink: LogSink
+    private let memory: NodeMemory?
     private let began = MonotonicClock.now
     private let state: Mutex<State>
 
     init(
         _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus,
-        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink
+        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
     ) {
+        self.memory = memory
         (self.configuration, self.identity, self.status) = (configuration, identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
         var first = State(
@@ -127,6 +129,8 @@ final class MemberObserver: Sendable {
         report.time = WallClock.nanosecondsSince1970 / 1_000_000
         report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
         report.recentError = sink.recentError ?? ""
+        report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
+        report.memoryShortages = memory?.shortages.recent.map(\.name) ?? []
         addStatus(to: &report)
         addSettings(to: &report)
         addClients(to: &report)

@@ -65,6 +65,9 @@ struct MemberReport: FieldMessage {
     var busiestClient: UInt64 = 0
     /// The message of an error that was logged in the last minute, without its fields.
     var recentError = ""
+    var memoryLimitBytes: Int64 = 0
+    /// The names of the memory shortages of the last minute.
+    var memoryShortages: [String] = []
     /// Which request of a peer it responds to.
     var round: UInt64 = 0
 
@@ -121,6 +124,8 @@ struct MemberReport: FieldMessage {
         try fields.field(37, &recentError)
         try fields.field(38, &round)
         try fields.field(39, &failoverMilliseconds)
+        try fields.field(40, &memoryLimitBytes)
+        try fields.field(41, &memoryShortages)
     }
 }
 

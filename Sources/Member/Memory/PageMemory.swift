@@ -27,20 +27,17 @@ extension PageStore: PageUsage {
 /// The bounds of that memory, and what follows from them.
 struct PageMemory {
     private let usage: any PageUsage
-    /// Above it no entries are taken, and no batch is begun, if readers are to blame.
+    /// At this size no entry is accepted and no batch is begun.
     private let bytesMax: Int
 
     init(of usage: any PageUsage, bytesMax: Int) { (self.usage, self.bytesMax) = (usage, bytesMax) }
 
-    /// Whether entries of a leader have to wait.
-    var refusesEntries: Bool {
+    /// Whether writes have to wait for a checkpoint, or until the readers of old states are canceled.
+    var isFull: Bool {
         guard usage.overlayBytes >= bytesMax else { return false }
-        // Readers of old states may be gone, and nothing is published that would bring it to light.
+        // Readers of old states may be gone, and only a publication would notice that.
         usage.collect()
-        let bytes = usage.overlayBytes
-        // What a checkpoint has yet to write goes with that, and is no reason before there is twice as much: then the
-        // disk is slower than the writes. Once nothing more comes, the next checkpoint lets go of all of it.
-        return bytes >= 2 * bytesMax || bytes >= bytesMax && usage.servesOldReader
+        return usage.overlayBytes >= bytesMax
     }
 
     /// Whether a reader that does not get on keeps so much from being used again that no batch may be begun.
@@ -48,10 +45,10 @@ struct PageMemory {
     /// The last defence: long reads let go of it with each step (`LoopReader.readRested`), and few steps take seconds:
     /// where a disk hangs, or millions of keys are sorted. If it lasts another member has to lead.
     var isHeldUp: Bool {
-        guard usage.retiredBytes >= bytesMax else { return false }
+        guard usage.retiredBytes >= bytesMax / 2 else { return false }
         // The reader may be gone, and nothing is published that would bring it to light.
         usage.collect()
-        return usage.retiredBytes >= bytesMax
+        return usage.retiredBytes >= bytesMax / 2
     }
 
     /// Whether the next batch has to wait for checkpoints to catch up, or for a reader.
@@ -73,5 +70,5 @@ struct PageMemory {
     }
 
     /// Whether somebody copies an old state, for whom a version of each page that changes is kept.
-    var servesCopy: Bool { usage.overlayBytes > bytesMax / 8 && usage.servesOldReader }
+    var servesCopy: Bool { usage.overlayBytes > bytesMax / 16 && usage.servesOldReader }
 }

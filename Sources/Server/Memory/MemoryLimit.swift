@@ -1,10 +1,18 @@
 // MemoryLimit.swift: how much memory the process may use.
-// Belongs here: reading the limit of its control group. Never here: dividing it (MemoryBudget.swift).
+// Belongs here: reading its cgroup's limit and the machine's size. Never here: dividing it (MemoryBudget.swift).
 // Source: memory.max and memory.high in the kernel's description of cgroup v2; memory.limit_in_bytes in v1.
+
+internal import Settings
+internal import Member
+internal import Glibc
 
 enum MemoryLimit {
     /// The lowest limit of the process's control group and those above it; nil if there is none.
     static let ofControlGroup = bytes(reading: ProcessStatistics.text(of:))
+
+    /// Half of the machine's memory, which other programs and the kernel's file cache need too.
+    static let ofMachine =
+        Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))) / 2
 
     /// - Parameter text: the content of a file; empty if it does not exist.
     static func bytes(reading text: (String) -> String) -> Int? {
@@ -27,4 +35,19 @@ enum MemoryLimit {
         return files.compactMap { Int(text($0).prefix { !$0.isNewline }) }.filter { $0 < 1 << 60 }
             .min()
     }
+}
+
+extension Configuration {
+    /// The budget under the lower of `--martlet-memory-limit` and the cgroup's limit, or else by the machine's memory.
+    var memoryBudget: MemoryBudget {
+        let given = memoryLimitBytes > 0 ? Int(clamping: memoryLimitBytes) : nil
+        let machine = MemoryLimit.ofMachine > 0 ? MemoryLimit.ofMachine : nil
+        // A cgroup may allow more than the machine has.
+        let group = MemoryLimit.ofControlGroup.flatMap { $0 < 2 * MemoryLimit.ofMachine ? $0 : nil }
+        let limit = [given, group].compactMap { $0 }.min() ?? machine
+        return MemoryBudget(limitBytes: limit.map { max($0, MemoryBudget.limitBytesMin) })
+    }
+
+    /// `--max-request-bytes`, or less if the memory limit is too small for it.
+    var requestBytesMax: Int { min(maxRequestBytes, memoryBudget.messageBytes) }
 }

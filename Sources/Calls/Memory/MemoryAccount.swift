@@ -1,0 +1,71 @@
+// MemoryAccount.swift: one event loop's charges to the memory of clients, and its decisions on further ones.
+// Belongs here: which threshold applies to what. Never here: the totals (ClientMemory.swift).
+// Small charges are summed locally, so that a request causes no write to memory that other threads read.
+
+/// Confined to its event loop.
+package final class MemoryAccount {
+    package let memory: ClientMemory
+    private var pending = 0
+    private var pendingLasting = 0
+    private let pendingMax: Int
+
+    package init(_ memory: ClientMemory = ClientMemory()) {
+        self.memory = memory
+        pendingMax = min(64 << 10, memory.capacity / 1024)
+    }
+
+    deinit { flush() }
+
+    /// Charges bytes, or releases them if the number is negative.
+    package func charge(_ bytes: Int) {
+        pending += bytes
+        if abs(pending) > pendingMax { flush() }
+    }
+
+    /// The same for a connection, a stream or a watch, whose client decides how long it lasts.
+    package func chargeLasting(_ bytes: Int) {
+        pendingLasting += bytes
+        pending += bytes
+        if max(abs(pending), abs(pendingLasting)) > pendingMax { flush() }
+    }
+
+    private func flush() {
+        memory.add(pending, lasting: pendingLasting)
+        (pending, pendingLasting) = (0, 0)
+    }
+
+    private var usedBytes: Int { memory.usedBytes + pending }
+
+    private func fits(_ bytes: Int, percent: Int) -> Bool {
+        usedBytes + bytes <= memory.capacity / 100 * percent
+    }
+
+    /// Whether clients that hold memory without making progress have to be canceled.
+    package var isShort: Bool { usedBytes > memory.largeBytesMax - memory.capacity / 5 }
+
+    /// Whether there is memory for large messages, of which so many bytes are not charged yet.
+    package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= memory.largeBytesMax }
+
+    /// Whether a response to a read, or watch events, of this size may be produced now.
+    package func admits(response bytes: Int) -> Bool {
+        bytes > ClientMemory.smallBytesMax ? admitsLarge(bytes) : fits(bytes, percent: 90)
+    }
+
+    /// Whether the response to a write may be sent. It cannot be produced again, so it goes before those of reads.
+    package func admits(result bytes: Int) -> Bool { bytes <= 1 << 10 || fits(bytes, percent: 95) }
+
+    /// Whether a request of this size may begin.
+    ///
+    /// - Parameter isModest: whether its connection has few other requests waiting.
+    package func admits(request bytes: Int, isModest: Bool) -> Bool {
+        bytes > ClientMemory.smallBytesMax || !isModest
+            ? admitsLarge(bytes) : fits(bytes, percent: 100)
+    }
+
+    /// Whether something lasting may be added. Those leave a part of the memory free, which messages always get.
+    ///
+    /// - Parameter isModest: whether its client has few such things, so that it may use a reserve.
+    package func admits(lasting bytes: Int, isModest: Bool) -> Bool {
+        memory.lastingBytes + pendingLasting + bytes <= memory.capacity / 100 * (isModest ? 55 : 45)
+    }
+}

@@ -1,0 +1,54 @@
+// ClusterCapacity.swift: the memory limits and the free disk space that members announce to each other.
+// Belongs here: keeping them, and finding the smallest. Never here: what is limited by them (Replica+Batch.swift).
+// Source: Memory.md, "Members with different limits".
+
+internal import Raft
+
+/// What a member announces; 0 is unknown, as for an older release.
+struct MemberCapacity: Hashable, Sendable {
+    var memoryMebibytes: UInt32 = 0
+    /// One more than is free.
+    var diskMebibytes: UInt32 = 0
+
+    var freeDiskBytes: UInt64? { diskMebibytes == 0 ? nil : UInt64(diskMebibytes - 1) << 20 }
+}
+
+extension MemberCapacity {
+    init(_ budget: MemoryBudget, freeDiskBytes: UInt64?) {
+        self.init(
+            memoryMebibytes: UInt32(budget.limitBytes >> 20),
+            diskMebibytes: freeDiskBytes.map { UInt32(clamping: $0 >> 20 + 1) } ?? 0)
+    }
+}
+
+/// The last announcement of each other member. It outlasts a connection: a member that is down has to catch up later.
+struct ClusterCapacity {
+    private let own: MemoryBudget
+    private var members: [(id: MemberID, capacity: MemberCapacity)] = []
+    /// The smallest budget, within which every member can apply a batch.
+    private(set) var budget: MemoryBudget
+
+    init(_ own: MemoryBudget) { (self.own, budget) = (own, own) }
+
+    /// Notes an announcement, and forgets those of removed members.
+    mutating func note(_ capacity: MemberCapacity, of id: MemberID, among current: [MemberID]) {
+        members.removeAll { $0.id == id }
+        members.append((id, capacity))
+        keep(current)
+    }
+
+    /// Forgets the announcements of all but these members.
+    mutating func keep(_ current: [MemberID]) {
+        members.removeAll { !current.contains($0.id) }
+        var limitBytes = own.limitBytes
+        for (_, capacity) in members where capacity.memoryMebibytes > 0 {
+            limitBytes = min(limitBytes, Int(capacity.memoryMebibytes) << 20)
+        }
+        budget = MemoryBudget(limitBytes: limitBytes)
+    }
+
+    /// Whether a member is known to have less free disk space.
+    func lacks(diskBytes: UInt64, _ id: MemberID) -> Bool {
+        members.first { $0.id == id }?.capacity.freeDiskBytes.map { $0 < diskBytes } ?? false
+    }
+}

@@ -1,0 +1,116 @@
+// Replica+Memory.swift: keeps what a replica receives within its memory budget.
+// Belongs here: a leader's entries on a follower, and responses for event loops. Never here: the limits of a batch
+// (Replica+Batch.swift), the shares (MemoryBudget.swift).
+// Source: Memory.md, "Members with different limits".
+
+internal import Calls
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Replica {
+    /// Whether writes have to wait until page versions take less memory.
+    func waitsForPageMemory() -> Bool {
+        #if SIMULATION
+            if ServerBug.versionsUnbounded.isPlanted { return false }
+        #endif
+        guard pageMemory.isFull else { return false }
+        wantsCheckpoint = true
+        return true
+    }
+
+    /// Whether writes have waited for a checkpoint since the last call.
+    func takeCheckpointWish() -> Bool {
+        defer { wantsCheckpoint = false }
+        return wantsCheckpoint
+    }
+
+    /// Accepts a leader's entries as far as there is memory and disk space; the leader sends the others again.
+    ///
+    /// A few bytes of an entry can change a whole page, so a long message is accepted in slices. The committed entries
+    /// of each slice are applied before the next one is considered.
+    func receive(append message: Message) {
+        guard case .append(var previous, let entries, let commit) = message.body else { return }
+        let sliceBytes = settings.memory.batchBytes
+        var rest = entries[...]
+        repeat {
+            var pageBytes = 0
+            let slice = rest.prefix { entry in
+                defer { pageBytes += entry.pageBytes }
+                return pageBytes < sliceBytes
+            }
+            let part = slice.count == entries.count ? entries : Array(slice)
+            let body = Message.Body.append(previous: previous, entries: part, commit: commit)
+            guard !defersOversized(part, after: previous, commit: commit, in: message),
+                hasRoom(for: body)
+            else { return }
+            guarded { () throws(StorageError) in
+                try perform(
+                    node.step(
+                        .received(
+                            Message(
+                                from: message.from, to: message.to, term: message.term, body: body))
+                    ))
+            }
+            rest = rest.dropFirst(slice.count)
+            previous = slice.last?.id ?? previous
+        } while !rest.isEmpty && previous.index <= node.last.index
+    }
+
+    /// Whether entries belong to a batch that is too large for this member, and must not be accepted now.
+    ///
+    /// Only a leader that did not know this member's limit makes one. If the others commit it, this member catches up
+    /// by a snapshot. If they do not, the quorum needs this member, which then accepts the batch beyond its budget.
+    private func defersOversized(
+        _ entries: [Entry], after previous: EntryID, commit: LogIndex, in message: Message
+    ) -> Bool {
+        guard message.term == node.term, previous.index <= node.last.index,
+            let entry = firstOversized(of: entries, after: previous),
+            entry.index > node.last.index,
+            let since = part.following?.noteOversized(entry, commit: commit, now: now)
+        else { return false }
+        let patience = settings.electionTimeoutMilliseconds
+        if since.isNew { output.report(.batchExceedsBudget(index: entry.index.rawValue)) }
+        guard commit >= entry.index else { return now.since(since.tick) < 3 * patience }
+        // The entry may be one part of a batch, which a snapshot has only once the last part is committed too.
+        if now.since(since.tick) >= patience { output.fetchSnapshot(from: message.from.rawValue) }
+        return true
+    }
+
+    /// The entry with which a batch exceeds twice what this member would propose itself.
+    private func firstOversized(of entries: [Entry], after previous: EntryID) -> EntryID? {
+        guard !entries.isEmpty else { return nil }
+        var (pageBytes, entryBytes, term) = (0, 0, previous.term)
+        var index = previous.index
+        while index > node.applied, index > node.memoryBase.index {
+            let part = node.entry(at: index)
+            guard part.isContinued, part.id.term == term else { break }
+            pageBytes += part.pageBytes
+            entryBytes += part.byteCount
+            index = index.previous
+        }
+        for entry in entries {
+            if entry.id.term != term { (pageBytes, entryBytes, term) = (0, 0, entry.id.term) }
+            pageBytes += entry.pageBytes
+            entryBytes += entry.byteCount
+            guard pageBytes <= 2 * settings.memory.batchPageBytes,
+                entryBytes <= 2 * settings.memory.batchEntryBytes
+            else { return entry.id }
+            if !entry.isContinued { (pageBytes, entryBytes) = (0, 0) }
+        }
+        return nil
+    }
+
+    /// An outcome for an event loop, without its response if that is large and the loop has too many waiting.
+    func fitting(_ outcome: RequestOutcome, on loop: Int) -> RequestOutcome {
+        guard case .message(let bytes) = outcome, bytes.count > ClientMemory.smallBytesMax,
+            output.responseBytesWaiting(on: loop) > settings.memory.queuedResponseBytes
+        else { return outcome }
+        return .failure(EtcdError.responseDropped.status)
+    }
+}
+
+extension Entry {
+    /// Bytes of the page versions that applying it creates.
+    var pageBytes: Int { kind == .normal ? PageStore.changedBytes(entryPayload: payload) : 0 }
+}

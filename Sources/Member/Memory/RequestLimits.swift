@@ -1,0 +1,32 @@
+// RequestLimits.swift: bounds the cost of a request that its own size does not bound.
+// Belongs here: the limits, and their reduction for a retry. Never here: enforcing them (Executor).
+// Source: Compatibility.md, "Limits"; Memory.md, "Retries".
+
+/// What one request may delete and return.
+struct RequestLimits {
+    /// The most keys that it may delete.
+    var deletionsMax: Int
+    /// The most bytes of those keys, each with `rowBytes`.
+    var deletedBytesMax: Int
+    var responseBytesMax: Int
+
+    /// What a row takes beside its key. A deletion writes one row to the key index and one to the history.
+    static let rowBytes = 24
+
+    init(_ budget: MemoryBudget, changesMax: Int) {
+        deletionsMax = min(changesMax, budget.changesPerRequestMax)
+        deletedBytesMax = min(
+            budget.batchPageBytes / 2,
+            ReplicaLimits.deletedKeyBytesMax + Self.rowBytes * deletionsMax)
+        responseBytesMax = budget.messageBytes
+    }
+
+    /// The limits of a request that may have killed the previous leader: about the cost of one large put.
+    var forRetry: RequestLimits {
+        var limits = self
+        limits.deletionsMax = min(deletionsMax, 1000)
+        limits.deletedBytesMax = min(deletedBytesMax, 2 << 20)
+        limits.responseBytesMax = min(responseBytesMax, 2 << 20)
+        return limits
+    }
+}

@@ -1,0 +1,155 @@
+// ListedRows.swift: the rows of a list that is measured before it is sent, in the order of its response.
+// Belongs here: sorting, the limit, and bounding the memory for both. Never here: encoding (RangeOperation.swift).
+// Source: Rules.md R4, R9-R13.
+
+internal import Etcd
+internal import Storage
+
+/// Collects rows in key order, and then hands out their places in the order that the request asks for.
+struct ListedRows {
+    private struct Item {
+        let place: PackedRevision
+        let sortKey: Int64
+        let size: Int32
+        /// Its position in key order, and in `values`.
+        var ordinal: Int32
+    }
+
+    private let request: RangeRequest
+    /// The most rows of the response.
+    var rowsMax: Int
+    /// The most places that are kept of a list in key order.
+    private let placesMax: Int
+    private var items: [Item] = []
+    private var values: [[UInt8]] = []
+    private(set) var valueBytes = 0
+    /// The size at which the rows beyond the limit of a sorted list are dropped.
+    private var pruneBytes = 256 << 10
+
+    private var places: [PackedRevision] = []
+    private var position = 0
+    /// The rows that follow `places`: their first key, and their number. They are listed again when their turn comes.
+    private var unlisted: (key: Bytes, count: Int)?
+    /// The encoded size of all rows.
+    private(set) var byteCount = 0
+    /// Whether the limit has cut rows off.
+    private(set) var isCut = false
+
+    init(_ request: RangeRequest, placesMax: Int) {
+        (self.request, self.placesMax) = (request, placesMax)
+        rowsMax = request.limit > 0 ? Int(request.limit) : .max
+    }
+
+    /// What it takes in memory.
+    var heldBytes: Int {
+        (items.capacity * MemoryLayout<Item>.stride) + places.capacity
+            * MemoryLayout<PackedRevision>.stride
+            + valueBytes + values.count * 64
+    }
+
+    /// Adds the row under a cursor.
+    mutating func add(_ cursor: RangeCursor) throws(StorageError) {
+        let record = cursor.record
+        let valueCount = request.keysOnly ? 0 : cursor.valueCount
+        let empty = UnsafeRawBufferPointer(start: nil, count: 0)
+        let body = KeyValueView(cursor.key, record, empty).bodySize + WireSize.bytes(5, valueCount)
+        let size = WireSize.lengthDelimited(2, body)
+        guard !request.isInKeyOrder else { return addInOrder(cursor, size: size) }
+        if request.sortTarget == .value {
+            values.append(try cursor.withValue { Array($0) })
+            valueBytes += values[values.count - 1].count
+        }
+        items.append(
+            Item(
+                place: record.revision, sortKey: request.sortKey(of: record), size: Int32(size),
+                ordinal: Int32(items.count)))
+        if items.count > rowsMax, sortedBytes > pruneBytes { prune() }
+    }
+
+    private var sortedBytes: Int { items.count * MemoryLayout<Item>.stride + valueBytes }
+
+    private mutating func addInOrder(_ cursor: RangeCursor, size: Int) {
+        guard places.count + (unlisted?.count ?? 0) < rowsMax else {
+            isCut = true
+            return
+        }
+        byteCount += size
+        if places.count < placesMax { return places.append(cursor.record.revision) }
+        if unlisted == nil { unlisted = (Bytes(Array(cursor.key)), 0) }
+        unlisted?.count += 1
+    }
+
+    /// Drops the rows that can no longer be within the limit.
+    private mutating func prune() {
+        sortAndCut()
+        items.sort { $0.ordinal < $1.ordinal }
+        if !values.isEmpty { values = items.map { values[Int($0.ordinal)] } }
+        for index in items.indices { items[index].ordinal = Int32(index) }
+        valueBytes = values.reduce(0) { $0 + $1.count }
+        pruneBytes = max(pruneBytes, sortedBytes / 2 * 3)
+    }
+
+    private mutating func sortAndCut() {
+        let descending = request.sortOrder == .descend
+        switch request.sortTarget {
+        case .key: items.reverse()
+        case .value:
+            let values = values
+            items.sort { left, right in
+                let (a, b) = (values[Int(left.ordinal)], values[Int(right.ordinal)])
+                if a == b { return left.ordinal < right.ordinal }
+                return Bytes(a) < Bytes(b) ? !descending : descending
+            }
+        default:
+            items.sort { left, right in
+                if left.sortKey == right.sortKey { return left.ordinal < right.ordinal }
+                return (left.sortKey < right.sortKey) != descending
+            }
+        }
+        guard items.count > rowsMax else { return }
+        items.removeSubrange(rowsMax...)
+        isCut = true
+    }
+
+    /// All rows are added.
+    mutating func finish() {
+        guard !request.isInKeyOrder else { return }
+        sortAndCut()
+        byteCount = items.reduce(0) { $0 + Int($1.size) }
+        places = items.map(\.place)
+        (items, values, valueBytes) = ([], [], 0)
+    }
+
+    /// Whether rows are left to hand out.
+    var hasMore: Bool { position < places.count || unlisted != nil }
+
+    /// The place of the next row; nil if the revision is compacted and its keys cannot be listed again.
+    mutating func next(
+        on reader: KeyReader, at revision: Int64
+    ) throws(StorageError) -> PackedRevision? {
+        if position == places.count { try listMore(on: reader, at: revision) }
+        guard position < places.count else { return nil }
+        position += 1
+        return places[position - 1]
+    }
+
+    private mutating func listMore(on reader: KeyReader, at revision: Int64) throws(StorageError) {
+        guard let (key, count) = unlisted,
+            try MetaTable(connection: reader.connection).value(.compacted) ?? 0 <= revision
+        else { return }
+        let cursor = try RangeCursor.make(
+            reader: reader, bounds: KeyBounds(start: key, end: request.bounds.end), at: revision,
+            values: .none)
+        defer { cursor.close() }
+        (places, position, unlisted) = ([], 0, nil)
+        while places.count < count, try cursor.next() {
+            guard request.keeps(cursor.record) else { continue }
+            guard places.count < min(placesMax, RangeLimits.rowsPerStep / 5) else {
+                unlisted = (Bytes(Array(cursor.key)), count - places.count)
+                return
+            }
+            places.append(cursor.record.revision)
+        }
+        guard places.count == count else { throw RangeOperation.vanished }
+    }
+}

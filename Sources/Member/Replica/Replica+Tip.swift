@@ -1,0 +1,119 @@
+// Replica+Tip.swift: opens a leader's writer, and creates the tables of a new cluster.
+// Belongs here: what precedes the first batch. Never here: batches (Replica+Batch.swift).
+// Source: Docs.docc/Pages.md, "SQLite's traps", 11.
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Replica {
+    /// Opens a writer on the tip; false if a damaged page is in the way.
+    ///
+    /// Such a member leads without carrying out anything until another takes over, or it is mended.
+    func openTipUnlessDamaged(
+        with memory: Executor.Memory? = nil
+    ) throws(StorageError) -> Bool {
+        do throws(StorageError) {
+            try openTip(with: memory)
+            return true
+        } catch {
+            lookForDamage()
+            guard damage != nil else { throw error }
+            part.leadership?.tip = nil
+            // Without a tip they are published like entries of others: the log shows what becomes of them.
+            inFlight.orphan()
+            return false
+        }
+    }
+
+    /// Opens a writer on the tip.
+    ///
+    /// - Parameter memory: what to go on with, where this member led before.
+    private func openTip(with memory: Executor.Memory?) throws(StorageError) {
+        let connection = try openWriter()
+        if try !isBegun(connection) { try bootstrap(connection) }
+        let executor = try Executor(
+            connection: connection, identity: settings.identity, settings: settings.executor,
+            leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
+            leaseGrace: settings.electionTimeoutMilliseconds, logIndex: pages.tipState.index,
+            showLife: { [unowned self] in showLife() })
+        if let memory { executor.goOn(with: memory) }
+        executor.leases.agreed = status.applied
+        executor.writtenBytes = { [pages] in pages.pendingBytes }
+        executor.clusterView = { [unowned self] in clusterView }
+        executor.isAnyDiskNearlyFull = { [unowned self] in diskRoom.isAnyNearlyFull(of: $0) }
+        executor.leases.use(status.leaseBoard)
+        part.leadership?.tip = Tip(connection: connection, executor: executor)
+        status.alarmKinds = executor.alarmBook.kinds
+        // A disk that was full when this store was last open may have space now.
+        if try executor.alarmBook.isRaisedByDisk() {
+            background.diskChanged(isFull: diskRoom.isFull)
+        }
+        background.leading(isCompacting: try executor.compactor.isPending(), now: now)
+    }
+
+    /// The connection of a new tip: never one from before, whose cache has pages that were cut off or changed since.
+    private func openWriter() throws(StorageError) -> Connection {
+        #if SIMULATION
+            if let kept = keptWriter {
+                keptWriter = nil
+                return kept
+            }
+        #endif
+        let connection = try pages.openWriter(spills: true)
+        #if SIMULATION
+            if settings.isFirstRelease { try Schema.actAsFirstRelease(on: connection) }
+        #endif
+        return connection
+    }
+
+    private func isBegun(_ connection: Connection) throws(StorageError) -> Bool {
+        guard try Schema.isCurrent(on: connection) else { return false }
+        if status.incarnation != 0 { return true }
+        return try MetaTable(connection: connection).value(.incarnation) != nil
+    }
+
+    // The first leader of a new cluster, or of a new release, makes the tables and draws the incarnation: they reach
+    // everybody as pages.
+    private func bootstrap(_ connection: Connection) throws(StorageError) {
+        var header = StateHeader(revision: 1, compactedRevision: -1)
+        try connection.execute("BEGIN IMMEDIATE")
+        if try Schema.exists(on: connection) {
+            try Schema.upgrade(on: connection)
+            header = pages.tipState.header
+        } else {
+            try Schema.create(on: connection)
+            try MetaTable(connection: connection).set(
+                .clusterID, to: Int64(bitPattern: settings.identity.clusterID))
+            let table = MemberTable(connection: connection)
+            for member in settings.initialMembers {
+                try table.set(member.id == settings.member.id ? settings.member : member)
+            }
+            if settings.executor.acceptedFormat > .plain {
+                try FormatTable(connection: connection).beginCluster()
+            }
+        }
+        let meta = MetaTable(connection: connection)
+        if try meta.value(.incarnation) == nil {
+            // Zero stands for none.
+            try meta.set(.incarnation, to: Int64(bitPattern: settings.incarnation | 1))
+            if let clock = settings.wallClock, try meta.value(.revisionFloor) == header.revision {
+                try RevisionTimeWriter(connection: connection).recordRestore(
+                    to: header.revision, at: clock())
+            }
+        }
+        try connection.execute("COMMIT")
+        let payload = try pages.encode(header: header)
+        let effects = node.step(.propose([payload]))
+        guard case .accepted(let first) = effects.proposal else {
+            preconditionFailure("the first proposal was refused: \(effects.proposal as Any)")
+        }
+        pages.seal(index: first.index.rawValue, term: first.term.rawValue)
+        issueReceipts(of: first, answers: [])
+        inFlight.add(
+            ProposedBatch(
+                index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
+                answers: [], events: [], header: header, changesMembers: true))
+        try perform(effects)
+    }
+}

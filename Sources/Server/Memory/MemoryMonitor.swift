@@ -1,0 +1,100 @@
+// MemoryMonitor.swift: measures the process's memory, returns idle memory to the system, and corrects the accounting.
+// Belongs here: the allocator's settings, and the thread that checks. Never here: the shares (MemoryBudget.swift).
+// Source: mallopt(3), proc_pid_statm(5). Charges do not show fragmentation, so the resident size is the last defense.
+
+internal import CMalloc
+internal import Calls
+internal import Glibc
+internal import Logging
+internal import Machine
+internal import Member
+internal import Storage
+
+/// Watches one node's memory on a thread of its own.
+final class MemoryMonitor: @unchecked Sendable {
+    // @unchecked Sendable: `thread` belongs to the owner, and the other vars to the thread.
+    private let budget: MemoryBudget
+    private let clients: ClientMemory
+    private let pages: PageStore
+    private let status: SharedStatus
+    private let stopping = StopSignal()
+    private var thread: SystemThread?
+    /// What the page table and leases take from the memory of clients.
+    private let overflow: MemoryCharge
+    private let tooSmall: RateLimitedWarning
+    private var lastRelease = MonotonicClock.now
+
+    /// Memory that was idle for so long is released.
+    private static let idleMilliseconds: UInt64 = 10_000
+
+    /// Configures the allocator; the first call precedes the first thread.
+    ///
+    /// By default, the allocator moves large blocks to its heaps once it has freed one. Under a burst of values of 1 MiB
+    /// the heaps then grew to four times what was in use. A mapped block costs a few dozen microseconds more.
+    static func configureAllocator(for budget: MemoryBudget = MemoryBudget()) {
+        mallopt(M_MMAP_THRESHOLD, budget.isTight ? 256 << 10 : 1 << 20)
+        mallopt(M_TRIM_THRESHOLD, Int32(budget.allocatorBytes))
+    }
+
+    init(
+        _ budget: MemoryBudget, clients: ClientMemory, pages: PageStore, status: SharedStatus,
+        logger: Logger
+    ) {
+        (self.budget, self.clients, self.pages, self.status) = (budget, clients, pages, status)
+        overflow = MemoryCharge(0, to: clients, isLasting: true)
+        tooSmall = RateLimitedWarning(logger, seconds: 3600)
+    }
+
+    func start() {
+        thread = SystemThread { [self] in
+            while stopping.pause(until: MonotonicClock.nanoseconds + check() * 1_000_000) {}
+        }
+    }
+
+    func stop() {
+        stopping.give()
+        thread?.join()
+    }
+
+    /// Returns the milliseconds until the next check, which comes sooner the less memory is left.
+    private func check() -> UInt64 {
+        chargeDatabase()
+        let (limit, now) = (budget.limitBytes, MonotonicClock.now)
+        var resident = Self.residentBytes()
+        let sinceRelease = now.since(lastRelease)
+        if sinceRelease >= Self.idleMilliseconds || resident > limit / 10 * 7 && sinceRelease >= 100
+        {
+            lastRelease = now
+            pages.releaseIdleMemory()
+            malloc_trim(0)
+            resident = Self.residentBytes()
+        }
+        clients.note(freeBytes: limit / 100 * 85 - resident)
+        // Memory is allocated at about one MiB per millisecond at most, but an idle member should sleep.
+        let isIdle = resident < limit / 2 && clients.usedBytes < clients.capacity / 4
+        return isIdle ? 1000 : UInt64(min(max((limit / 10 * 7 - resident) >> 20, 20), 1000))
+    }
+
+    private func chargeDatabase() {
+        let databaseBytes = Int(status.totalBytes)
+        pages.resizeCache(to: budget.cacheBytes(databaseBytes: databaseBytes))
+        overflow.bytes = budget.overflowBytes(databaseBytes: databaseBytes, leases: status.leases)
+        let needed = MemoryBudget.limitBytes(forDatabaseBytes: databaseBytes)
+        guard needed > budget.limitBytes else { return }
+        tooSmall.log(
+            "the memory limit is too small for this database: raise it, or the member may be killed",
+            [
+                "limit": "\(budget.limitBytes)", "needed": "\(needed)",
+                "database": "\(databaseBytes)",
+            ],
+            at: MonotonicClock.now)
+    }
+
+    /// The resident pages that no file backs; 0 without /proc.
+    private static func residentBytes() -> Int {
+        let fields = ProcessStatistics.text(of: "/proc/self/statm").split(separator: " ").map {
+            Int($0) ?? 0
+        }
+        return fields.count > 2 ? (fields[1] - fields[2]) * Int(getpagesize()) : 0
+    }
+}

@@ -1,0 +1,46 @@
+// Survey+Memory.swift: findings about the memory budget.
+// Belongs here: these rules and their words. Never here: the causes (Server/Memory/ShortageLog.swift).
+
+internal import Calls
+internal import Member
+
+extension Survey {
+    var memoryFindings: [Finding] { [memoryShortage, memoryLimit].compactMap { $0 } }
+
+    private var memoryShortage: Finding? {
+        let evidence = reporting.flatMap { name, report in
+            report.memoryShortages.map { cause in
+                let text =
+                    MemoryShortage.allCases.first { $0.name == cause }?.text
+                    ?? "reports \"\(cause)\""
+                return
+                    "\(name) \(text) in the last minute, with a limit of \(report.memoryLimitBytes >> 20) MiB."
+            }
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .memoryShortage, .risk, "Clients have asked for more than the memory budget allows.",
+            evidence: evidence,
+            fix:
+                "Find the clients with \"journalctl -u martlet -g 'memory budget'\". Make their requests smaller, or "
+                + "raise the memory limit of all members; see Memory.md.")
+    }
+
+    private var memoryLimit: Finding? {
+        let evidence = reporting.compactMap { name, report -> String? in
+            let needed = MemoryBudget.limitBytes(
+                forDatabaseBytes: Int(clamping: report.databaseBytes))
+            guard report.memoryLimitBytes > 0, needed > report.memoryLimitBytes else { return nil }
+            return
+                "\(name) has a limit of \(report.memoryLimitBytes >> 20) MiB, and its database needs "
+                + "\(needed >> 20 + 1) MiB."
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .memoryLimit, .risk, "The memory limit is too small for the database.",
+            evidence: evidence,
+            fix:
+                "Raise the limit of the container, MemoryMax= or --martlet-memory-limit, and restart one member at a "
+                + "time.")
+    }
+}

@@ -1,0 +1,51 @@
+// LoopContext+Memory.swift: charges the requests of clients, and reports what is refused for lack of memory.
+// Belongs here: admission of a request. Never here: the thresholds (MemoryAccount.swift).
+
+internal import Calls
+internal import Etcd
+internal import Member
+
+extension LoopContext {
+    /// A request up to this size is covered by the charge for its call.
+    static let includedRequestBytes = 1 << 10
+
+    /// Charges a request to its call, or refuses it.
+    ///
+    /// - Parameter isLasting: whether the client decides how long the call lasts, as with a lock.
+    func admit(_ call: any ServiceCall, bytes: Int, isLasting: Bool = false) throws(CallFailure) {
+        guard bytes > Self.includedRequestBytes else { return }
+        let isModest = call.load?.isModest ?? true
+        let fits =
+            isLasting
+            ? memory.admits(lasting: bytes, isModest: isModest)
+            : memory.admits(request: bytes, isModest: isModest)
+        guard fits else { throw refusal(.requestRefused, of: call) }
+        if let charge = call.charge {
+            charge.bytes += bytes
+        } else {
+            call.charge = MemoryCharge(bytes, to: memory.memory, isLasting: isLasting)
+        }
+    }
+
+    /// Reports a shortage, and returns the error that etcd's clients know for an overloaded server.
+    func refusal(_ shortage: MemoryShortage, of call: any ServiceCall) -> CallFailure {
+        note(shortage, of: call)
+        return CallFailure(.tooManyRequests)
+    }
+
+    func note(_ shortage: MemoryShortage, of call: any ServiceCall) {
+        memory.memory.note(shortage, client: call.address)
+    }
+}
+
+extension MemoryShortage {
+    /// What a status of the replica stands for; nil if it has nothing to do with memory.
+    init?(_ status: RPCStatus) {
+        switch EtcdError(rawValue: status.message) {
+        case .tooManyRequests: self = .requestRefused
+        case .requestTooLarge, .answerTooLarge: self = .tooLarge
+        case .responseDropped: self = .responseDropped
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,62 @@
+// MemoryQueue.swift: reads that wait until there is memory for their responses.
+// Belongs here: their order and their deadline. Never here: the thresholds (MemoryAccount.swift).
+// Any thread may free memory, so the queue checks again at short intervals while it is not empty.
+
+internal import Calls
+internal import Member
+
+/// Confined to its event loop.
+final class MemoryQueue {
+    private struct Waiter {
+        let call: any ServiceCall
+        let bytes: Int
+        let deadline: Tick
+        let resume: (_ hasMemory: Bool) -> Void
+    }
+
+    private let memory: MemoryAccount
+    private let environment: any LoopEnvironment
+    private let patienceMilliseconds: UInt64
+    private var waiters: [Waiter] = []
+    private var isScheduled = false
+
+    static let intervalMilliseconds: UInt64 = 10
+
+    init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, patienceMilliseconds: UInt64)
+    {
+        (self.memory, self.environment, self.patienceMilliseconds) = (
+            memory, environment, patienceMilliseconds
+        )
+    }
+
+    /// Calls `resume` once a response of this size is admitted, or with false when the call has waited too long.
+    func wait(_ call: any ServiceCall, bytes: Int, resume: @escaping (_ hasMemory: Bool) -> Void) {
+        memory.memory.note(.responseQueued, client: call.address)
+        let deadline = environment.now.advanced(milliseconds: patienceMilliseconds)
+        waiters.append(Waiter(call: call, bytes: bytes, deadline: deadline, resume: resume))
+        schedule()
+    }
+
+    /// Forgets all waiters: the loop has ended.
+    func abandon() { waiters = [] }
+
+    private func schedule() {
+        guard !isScheduled, !waiters.isEmpty else { return }
+        isScheduled = true
+        environment.after(milliseconds: Self.intervalMilliseconds) { [self] in
+            isScheduled = false
+            let now = environment.now
+            var left: [Waiter] = []
+            for waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
+                let hasMemory = memory.admits(response: waiter.bytes)
+                if hasMemory || waiter.deadline <= now {
+                    waiter.resume(hasMemory)
+                } else {
+                    left.append(waiter)
+                }
+            }
+            waiters = left + waiters
+            schedule()
+        }
+    }
+}

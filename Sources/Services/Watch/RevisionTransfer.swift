@@ -1,0 +1,95 @@
+// RevisionTransfer.swift: reads the events of one large revision for one watch, a part at a time.
+// Belongs here: measuring and encoding them. Never here: flow control and failures (WatchHub+Transfer.swift).
+// Source: Rules.md W10, W12. A revision is one gRPC message, whose length comes first, so it is read twice.
+
+internal import Etcd
+internal import Member
+internal import Storage
+
+/// A revision on its way to a watch.
+final class RevisionTransfer {
+    let watcher: Watcher
+    let revision: Int64
+    /// The size of the events that are measured and not yet encoded for sending.
+    private(set) var unsentBytes = 0
+    private(set) var isMeasured = false
+    /// Whether the client has got a part, so that nothing else may be sent before the last.
+    var hasBegun = false
+    var isScheduled = false
+    /// The next change to read; nil after the last.
+    private var place: PackedRevision?
+
+    init(_ watcher: Watcher) {
+        (self.watcher, revision) = (watcher, watcher.nextRevision)
+        place = PackedRevision(main: revision)
+    }
+
+    /// Whether everything was read for sending.
+    var isRead: Bool { place == nil }
+
+    /// Measures the next events.
+    func measure(_ reader: KeyReader) throws(StorageError) {
+        var byteCount = 0
+        try read(reader) { event in
+            byteCount += event.field.count
+            return byteCount < 32 * WatchLimits.partBytes ? .more : .enough
+        }
+        unsentBytes += byteCount
+        guard place == nil else { return }
+        (isMeasured, place) = (true, PackedRevision(main: revision))
+    }
+
+    /// The next events: as many as fit into `bytesMax`, or a single larger one; none if the step found none.
+    func nextEvents(_ reader: KeyReader, bytesMax: Int) throws(StorageError) -> [EncodedEvent] {
+        var events: [EncodedEvent] = []
+        var byteCount = 0
+        try read(reader) { event in
+            guard events.isEmpty || byteCount + event.field.count <= bytesMax else {
+                return .refused
+            }
+            events.append(event)
+            byteCount += event.field.count
+            return byteCount < bytesMax ? .more : .enough
+        }
+        unsentBytes -= byteCount
+        return events
+    }
+
+    private enum Demand { case more, enough, refused }
+
+    /// Passes the watch's events to `take`, for one step at most.
+    private func read(_ reader: KeyReader, _ take: (EncodedEvent) -> Demand) throws(StorageError) {
+        guard let start = place else { return }
+        let bound = reader.stepBound
+        let cursor = try ChangeCursor(reader: reader, from: start)
+        defer { cursor.close() }
+        var (count, demand) = (0, Demand.more)
+        while try cursor.next(), cursor.revision.main == revision {
+            place = cursor.revision
+            let isStepOver =
+                count > 0 && (count >= WatchLimits.catchUpChangesMax || reader.isPast(bound))
+            guard demand == .more, !isStepOver else { return }
+            count += 1
+            let record = cursor.record
+            #if SIMULATION
+                if ServerBug.transferLosesEvent.isPlanted, cursor.revision.sub == 1 { continue }
+            #endif
+            guard watcher.range.contains(cursor.key), watcher.wants(isDelete: !record.isLive) else {
+                continue
+            }
+            demand = take(try encode(cursor, record, reader))
+            if demand == .refused { return }
+        }
+        place = nil
+    }
+
+    private func encode(
+        _ cursor: ChangeCursor, _ record: KeyRecord, _ reader: KeyReader
+    ) throws(StorageError) -> EncodedEvent {
+        let value = try cursor.value()
+        guard watcher.wantsPrevious, CatchUpStep.hasPrevious(cursor, record) else {
+            return .make(key: cursor.key, record: record, value: value, previous: nil)
+        }
+        return try .make(cursor, record, value: value, previousFrom: reader)
+    }
+}

@@ -1,0 +1,81 @@
+// WatchHub+Progress.swift: tells clients up to which revision their watches have seen everything.
+// Belongs here: requested and periodic notifications. Never here: events (WatchHub+Send.swift).
+// Source: Rules.md W14-W16.
+
+internal import Etcd
+internal import Member
+internal import Storage
+
+extension WatchHub {
+    /// Tells the client how far it has seen everything, as soon as all its watches have (W15, W16).
+    ///
+    /// etcd answers at once or never. Here a watch from now on has caught up only once this loop has been
+    /// handed the newest events, and a client that asked before that may not ask again. It may have read the newest
+    /// state just now, and wait for the word that its watches are as far: Kubernetes does before each list.
+    func progress(on stream: WatchStream) throws(StorageError) {
+        let newest = max(try store.state().revision, delivered ?? 0)
+        let isOfFuture = stream.watchers.contains { $0.nextRevision > newest + 1 }
+        guard !stream.watchers.isEmpty, !isOfFuture else { return }
+        if stream.progressAsked == nil { progressAsked.append(stream) }
+        stream.progressAsked = newest
+        answerProgress()
+    }
+
+    /// Answers those who asked for progress and whose watches have all caught up.
+    ///
+    /// Requests of one stream that wait together have one answer.
+    func answerProgress() {
+        progressAsked.removeAll { stream in
+            guard let wanted = stream.progressAsked else { return true }
+            guard let delivered, delivered >= wanted else { return false }
+            var isAnswerable = stream.watchers.allSatisfy {
+                $0.isLive && $0.nextRevision <= delivered + 1
+            }
+            #if SIMULATION
+                if ServerBug.progressOvertakes.isPlanted { isAnswerable = true }
+            #endif
+            guard isAnswerable else { return false }
+            stream.progressAsked = nil
+            send(WatchResponseHead(header: header(delivered), watchID: -1), to: stream)
+            return true
+        }
+    }
+
+    func scheduleProgress() {
+        guard !isProgressScheduled, progressWatchers > 0 else { return }
+        isProgressScheduled = true
+        environment.after(milliseconds: progressMilliseconds) { [self] in
+            isProgressScheduled = false
+            notifyProgress()
+            scheduleProgress()
+        }
+    }
+
+    private func notifyProgress() {
+        #if SIMULATION
+            if ServerBug.progressNeverTold.isPlanted { return }
+        #endif
+        guard let delivered else { return }
+        forEachLiveWatcher { watcher in
+            guard watcher.wantsProgress else { return }
+            defer { watcher.wasSent = false }
+            var hasBegun = watcher.nextRevision <= delivered + 1
+            #if SIMULATION
+                if ServerBug.futureWatchTold.isPlanted { hasBegun = true }
+            #endif
+            guard !watcher.wasSent, hasBegun,
+                !watcher.stream.isCongested
+            else { return }
+            #if SIMULATION
+                if ServerBug.progressTooEarly.isPlanted {
+                    return send(
+                        WatchResponseHead(header: header(delivered + 1), watchID: watcher.id),
+                        to: watcher.stream)
+                }
+            #endif
+            send(
+                WatchResponseHead(header: header(delivered), watchID: watcher.id),
+                to: watcher.stream)
+        }
+    }
+}

@@ -1,0 +1,131 @@
+// WatchHub+Transfer.swift: streams a revision that is too large for memory to a watch, as fast as its client reads.
+// Belongs here: flow control, and what interrupts a transfer. Never here: reading (RevisionTransfer.swift).
+// Source: Rules.md W6, W10, W12.
+//
+// A transfer has its stream to itself: a message cannot be interrupted, and Go's client joins consecutive fragments.
+// The stream's other watches fall behind meanwhile. No state is pinned, so a compaction can overtake a transfer.
+
+internal import Calls
+internal import Etcd
+internal import Member
+internal import Storage
+
+extension WatchHub {
+    /// Begins the transfers whose streams are free.
+    func beginTransfers() {
+        for watcher in behind
+        where watcher.awaitsTransfer && !watcher.isCanceled && watcher.canCatchUp {
+            let transfer = RevisionTransfer(watcher)
+            watcher.stream.transfer = transfer
+            schedule(transfer)
+        }
+    }
+
+    func schedule(_ transfer: RevisionTransfer, afterMilliseconds delay: UInt64? = nil) {
+        guard !transfer.isScheduled else { return }
+        transfer.isScheduled = true
+        let next = { [self] in
+            transfer.isScheduled = false
+            advance(transfer)
+        }
+        if let delay {
+            environment.after(milliseconds: delay, next)
+        } else {
+            environment.step(next)
+        }
+    }
+
+    private func advance(_ transfer: RevisionTransfer) {
+        let watcher = transfer.watcher
+        guard watcher.stream.transfer === transfer else { return }
+        // A watch that its client cancels still gets the rest of a message that has begun.
+        guard watcher.stream.call.isOpen, transfer.hasBegun || !watcher.isCanceled else {
+            return finish(transfer)
+        }
+        if transfer.isMeasured {
+            // `drained` resumes it.
+            guard watcher.stream.call.bufferedBytes < LongReads.partsBufferedMax else { return }
+            guard admits(min(transfer.unsentBytes, WatchLimits.partBytes), for: watcher) else {
+                return schedule(transfer, afterMilliseconds: MemoryQueue.intervalMilliseconds)
+            }
+        }
+        do throws(StorageError) {
+            let isKept = try store.read { (reader, state) throws(StorageError) in
+                guard state.compacted <= transfer.revision else { return false }
+                guard !transfer.isMeasured else { return try sendPart(transfer, reader) }
+                try transfer.measure(reader)
+                return true
+            }
+            guard isKept else { return interrupt(transfer) }
+        } catch {
+            store.report(error)
+            watcher.isUnreadable = true
+            scheduleRetry()
+            return interrupt(transfer)
+        }
+        if transfer.hasBegun, transfer.unsentBytes == 0 {
+            (watcher.nextRevision, watcher.wasSent) = (transfer.revision + 1, true)
+            finish(transfer)
+        } else if !watcher.wantsFragments, transfer.unsentBytes > limits.revisionBytesMax {
+            finish(transfer)
+            cancelTooLarge(watcher)
+        } else {
+            schedule(transfer)
+        }
+    }
+
+    /// Sends the next events; false if they are not those that were measured, because previous values were compacted.
+    private func sendPart(_ transfer: RevisionTransfer, _ reader: KeyReader) throws(StorageError)
+        -> Bool
+    {
+        let (watcher, call) = (transfer.watcher, transfer.watcher.stream.call)
+        var head = WatchResponseHead(header: header(transfer.revision), watchID: watcher.id)
+        let length = head.encodedSize + transfer.unsentBytes
+        let fragmentBytes = fragmentBytesMax - head.encodedSize - Self.fragmentFlagBytes
+        let events = try transfer.nextEvents(
+            reader, bytesMax: watcher.wantsFragments ? min(fragmentBytes, partBytes) : partBytes)
+        guard transfer.unsentBytes >= 0, !transfer.isRead || transfer.unsentBytes == 0 else {
+            return false
+        }
+        guard !events.isEmpty else { return !transfer.isRead }
+        head.fragment = watcher.wantsFragments && transfer.unsentBytes > 0
+        var writer = ProtoWriter(capacity: head.encodedSize + events.byteCount)
+        if watcher.wantsFragments || !transfer.hasBegun { writer.beginWatchResponse(head) }
+        for event in events { writer.appendEvent(event) }
+        if watcher.wantsFragments {
+            call.send(writer.take())
+        } else {
+            if !transfer.hasBegun { call.beginMessage(length: length) }
+            call.sendPart(writer.take())
+        }
+        transfer.hasBegun = true
+        status.counts.eventsSent.add(events.count)
+        return true
+    }
+
+    private var partBytes: Int { min(WatchLimits.partBytes, limits.stepBytesMax) }
+
+    /// Gives up a transfer. Its watch reads the revision again, and so learns whether it is compacted.
+    private func interrupt(_ transfer: RevisionTransfer) {
+        guard transfer.hasBegun else { return finish(transfer) }
+        // A client drops an incomplete revision only with its stream, and then resumes all watches on a new one.
+        let stream = transfer.watcher.stream
+        stream.call.finish(Self.transferInterrupted)
+        stream.call.work = .none
+        close(stream)
+    }
+
+    static let transferInterrupted = RPCStatus(
+        .internal,
+        "a revision was compacted or became unreadable while it was sent: resume the watch")
+
+    private func finish(_ transfer: RevisionTransfer) {
+        let stream = transfer.watcher.stream
+        (stream.transfer, transfer.watcher.awaitsTransfer) = (nil, false)
+        if stream.deferred.count >= WatchLimits.deferredResponsesMax {
+            stream.call.resumeReceiving()
+        }
+        for head in exchange(&stream.deferred, with: []) { send(head, to: stream) }
+        schedulePump()
+    }
+}

@@ -1,0 +1,82 @@
+// HTTP2Connection+Memory.swift: what a connection holds for its client, and how it gives that up.
+// Belongs here: charging the channel, canceling calls. Never here: when memory is short (LoopContext+Memory.swift).
+
+internal import CNGHTTP2
+internal import Calls
+internal import NIOCore
+
+extension HTTP2Connection {
+    var heldBytes: Int { bufferedBytes + partialBytes + channelBytes }
+
+    /// Charges what the socket has not taken, until the channel is empty again.
+    func chargeChannel() {
+        guard let context else { return }
+        let unwritten = context.channel.unwrittenBytes
+        // A buffer stays whole in memory until its last byte is written.
+        channelBytes =
+            unwritten == 0 ? 0 : unwritten + min(uncheckedBytes, Limits.outputBufferBytes) / 2
+        uncheckedBytes = 0
+        guard unwritten > 0, !awaitsEmptyChannel else { return }
+        awaitsEmptyChannel = true
+        let written = loop.eventLoop.makePromise(of: Void.self)
+        written.futureResult.whenComplete { [self] result in
+            awaitsEmptyChannel = false
+            guard case .success = result else { return }
+            // The channel is still inside its write.
+            loop.eventLoop.execute { self.chargeChannel() }
+        }
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: written)
+    }
+
+    func cancelIfSlow(at now: Int64) -> Bool {
+        guard let context else { return false }
+        let unwritten = context.channel.unwrittenBytes
+        if unwritten > 0, progress.isSlow(holding: channelBytes, unwritten: unwritten, at: now) {
+            // No reset would get through either.
+            context.close(promise: nil)
+            return true
+        }
+        var hasCanceled = false
+        for call in calls where loop.memory.isShort {
+            let bytes = call.bufferedBytes + call.partialBytes
+            guard bytes > 0, call.progress.isSlow(holding: bytes, at: now) else { continue }
+            if call.bufferedBytes > 0 {
+                dropAnswers(of: call)
+            } else {
+                giveUp(call, Self.overloaded, httpStatus: 503)
+            }
+            hasCanceled = true
+        }
+        return hasCanceled
+    }
+
+    private func dropAnswers(of call: RPCCall) {
+        end(call, .reset)
+        // Go's clients resume a watch after Internal, which is what this becomes, but never after ResourceExhausted.
+        session?.reset(
+            call.streamID, call.kind == .bidi ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_ENHANCE_YOUR_CALM)
+        loop.markDirty(self)
+    }
+
+    func isSlow(at now: Int64) -> Bool {
+        guard bufferedBytes > 0, let context else { return false }
+        readingPace.look(held: context.channel.unwrittenBytes, at: now)
+        return readingPace.isSlow(at: now)
+    }
+
+    /// Ends the calls with the most unread bytes, until the loop holds no more than `bytes`.
+    func dropAnswers(until bytes: Int) {
+        for call in calls.sorted(by: { $0.bufferedBytes > $1.bufferedBytes }) {
+            guard loop.bufferedBytes > bytes, call.bufferedBytes > 0 else { return }
+            dropAnswers(of: call)
+        }
+    }
+
+    /// Refuses the greatest incomplete requests, until the loop holds no more than `bytes` of them.
+    func refuseIncomplete(until bytes: Int) {
+        for call in calls.sorted(by: { $0.partialBytes > $1.partialBytes }) {
+            guard loop.partialBytes > bytes, call.partialBytes > 0 else { return }
+            giveUp(call, Self.overloaded, httpStatus: 503)
+        }
+    }
+}

@@ -1,0 +1,53 @@
+// LoopContext+Memory.swift: admits connections by the memory that is left, and takes memory back from slow clients.
+// Belongs here: when clients are checked. Never here: what is slow (ClientProgress.swift), thresholds (MemoryAccount).
+// Source: Memory.md, "When memory runs short".
+
+internal import Calls
+internal import NIOCore
+
+extension LoopContext {
+    /// Whether there is memory for another connection.
+    func admitsConnection(bytes: Int, from address: String) -> Bool {
+        if connectionCount < Limits.includedConnections
+            || memory.admits(lasting: bytes, isModest: true)
+        {
+            return true
+        }
+        memory.memory.note(.connectionRefused, client: address)
+        return false
+    }
+
+    func countConnection(_ count: Int, bytes: Int) {
+        connectionCount += count
+        memory.chargeLasting(count * bytes)
+    }
+
+    /// Whether a request, of which so many bytes have arrived and are charged, may go on.
+    func admitsIncomplete(bytes: Int, from peer: PeerInfo) -> Bool {
+        if bytes <= ClientMemory.smallBytesMax || memory.admitsLarge() { return true }
+        memory.memory.note(.requestRefused, client: peer.address)
+        return false
+    }
+
+    /// Checks the clients periodically, for as long as any has unread responses or incomplete requests.
+    func watchClients() {
+        guard !isWatchingClients else { return }
+        isWatchingClients = true
+        eventLoop.scheduleTask(in: .nanoseconds(Limits.progressCheckNanoseconds)) {
+            self.isWatchingClients = false
+            if self.memory.isShort { self.cancelSlowClients() }
+            if self.bufferedBytes + self.partialBytes + self.channelBytes > 0 {
+                self.watchClients()
+            }
+        }
+    }
+
+    private func cancelSlowClients() {
+        let now = nowNanoseconds
+        let holders = answerHolders.filter { $0.heldBytes > ClientMemory.smallBytesMax }
+        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where memory.isShort {
+            guard holder.cancelIfSlow(at: now) else { continue }
+            memory.memory.note(.slowClient, client: holder.peer.address)
+        }
+    }
+}
