@@ -108,7 +108,8 @@ extension Refusal {
 extension RPCStatus {
     /// Whether the request was certainly not carried out.
     var isDefinite: Bool {
-        switch code {
+        guard self != EtcdError.responseDropped.status else { return false }
+        return switch code {
         case .invalidArgument, .notFound, .alreadyExists, .outOfRange, .failedPrecondition,
             .resourceExhausted, .unimplemented, .permissionDenied, .unauthenticated:
             true

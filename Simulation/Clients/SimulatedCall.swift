@@ -16,6 +16,7 @@ final class SimulatedCall: ServiceCall {
     private var processNumber: Int?
     /// What the services keep with the call.
     var work = CallWork.none
+    var charge: MemoryCharge?
     /// What the client proves itself with.
     let credentials: Credentials
     /// The client wants to be told when there is no leader any more (G9).
@@ -184,6 +185,10 @@ final class SimulatedCall: ServiceCall {
     // MARK: ServiceCall, the server's side
 
     func send(_ message: consuming [UInt8]) {
+        if partBytesLeft != 0 {
+            world.fail(
+                "whole message", "n\(place) sent a response to \(method) in the middle of another")
+        }
         let bytes = message
         carry(bytes, isPart: false)
     }
@@ -191,13 +196,21 @@ final class SimulatedCall: ServiceCall {
     private func carry(_ bytes: [UInt8], isPart: Bool) {
         world.trace.mix(bytes)
         sentBytes += bytes.count
+        let memory = loop?.memory
+        memory?.charge(bytes.count)
+        if let process { world.invariants.checkMemory(process) }
+        let length = partsExpected
         var delay = latency()
         if method == .watch, world.chances.strikes(.idleWatcher) {
             delay += world.chances.draw(0...UInt64.seconds(4))
         }
+        if world.setup.unreadMicroseconds > 0, method == .watch || isPart, (owner ?? 0) % 2 == 1 {
+            delay += world.clientDice.within(0...world.setup.unreadMicroseconds)
+        }
         arrive(after: delay) { [self] in
             sentBytes -= bytes.count
-            if isPart { take(part: bytes) } else { client?.onMessage(bytes) }
+            memory?.charge(-bytes.count)
+            if isPart { take(part: bytes, of: length) } else { client?.onMessage(bytes) }
             if sentBytes == 0, isOpen, process != nil {
                 loop?.front.drained(work)
             }
@@ -215,10 +228,10 @@ final class SimulatedCall: ServiceCall {
         carry(part, isPart: true)
     }
 
-    private func take(part: [UInt8]) {
+    private func take(part: [UInt8], of length: Int) {
         guard isListening else { return }
         parts += part
-        guard parts.count == partsExpected else { return }
+        guard parts.count == length else { return }
         let message = parts
         parts = []
         world.marks.reach(.answerInParts)

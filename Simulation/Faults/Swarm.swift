@@ -71,6 +71,7 @@ enum Swarm {
         drawOrganisation(scenario, &setup)
         drawLoops(&setup)
         drawEncoding(&setup)
+        drawMemory(scenario, &setup)
         takeFailoverRules(scenario, &setup)
         return setup
     }
@@ -104,6 +105,21 @@ enum Swarm {
         // A backup is checked by the hash of its pages, which decoding values changes.
         if setup.workloads.contains(where: { $0.kind == .backup && !$0.isArchive }) {
             setup.encodedBytesMin = .max
+        }
+    }
+
+    /// Memory limits, and how soon revisions are streamed and changed pages are spilled.
+    private static func drawMemory(_ scenario: Scenario, _ setup: inout WorldSetup) {
+        var random = RandomStream(seed: setup.seed, .swarm, number: 10)
+        if scenario.memory.upperBound > 0 { setup.memoryLimits = scenario.memory }
+        setup.unreadMicroseconds = random.within(scenario.unread)
+        // Congestion would hold the watches back before memory does.
+        if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
+        if random.chance(percent: 50) {
+            setup.watchLimits.stepBytesMax = Int(random.within(1...300))
+        }
+        if random.chance(percent: 50) {
+            setup.writerCacheBytes = Int(random.within(8 << 10...64 << 10))
         }
     }
 

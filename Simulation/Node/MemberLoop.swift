@@ -2,6 +2,7 @@
 // Belongs here: timers, the mailbox, handing calls in. Never here: what the services do (Services/API).
 // Source: Server/Loops/LoopSet.swift and LoopRuntime.swift.
 
+@testable import Calls
 import Storage
 
 @testable import Etcd
@@ -17,6 +18,7 @@ struct LoopParts {
     let pages: PageStore
     let seed: UInt64
     let auth: AuthSettings
+    let memory: ClientMemory
 }
 
 /// One event loop.
@@ -32,10 +34,13 @@ final class MemberLoop: LoopEnvironment {
     private(set) var eventBytesWaiting = 0
     private var services: RequestRouter?
     private let parts: LoopParts
+    /// What the services, and the connections of clients, charge.
+    let memory: MemoryAccount
 
     init(_ parts: LoopParts, index: Int) {
         self.parts = parts
         self.index = index
+        memory = MemoryAccount(parts.memory)
         world = parts.world
         node = parts.node
         processNumber = parts.node.starts
@@ -53,18 +58,22 @@ final class MemberLoop: LoopEnvironment {
         limits.version = Product.etcdVersion
         limits.auth = parts.auth
         limits.quotaBytes = world.quotaBytes
-        limits.partsGatheredBytesMax = world.setup.partsGatheredBytesMax
+        let budget = world.setup.memoryBudget(at: node.place)
+        limits.keep(to: budget, loops: world.setup.loopCount)
+        limits.partsGatheredBytesMax = min(
+            limits.partsGatheredBytesMax, world.setup.partsGatheredBytesMax)
         if let process {
             limits.electionTimeoutMilliseconds = process.settings.electionTimeoutMilliseconds
         }
         let context = LoopContext(
             identity: parts.identity, limits: limits, status: parts.status, store: store,
-            environment: self, loop: Int32(index), pages: parts.pages)
+            environment: self, loop: Int32(index), pages: parts.pages, memory: memory)
         let hub = WatchHub(
             identity: parts.identity, status: parts.status, store: store, environment: self,
             loop: Int32(index), fragmentBytesMax: world.setup.fragmentBytesMax,
-            progressMilliseconds: world.setup.progressMilliseconds)
+            progressMilliseconds: world.setup.progressMilliseconds, memory: memory)
         hub.limits = world.setup.watchLimits
+        hub.keep(to: budget, loops: world.setup.loopCount)
         let made = RequestRouter(context: context, watches: hub)
         services = made
         return made

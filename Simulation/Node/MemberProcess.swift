@@ -4,6 +4,7 @@
 // RequestRouter).
 // Source: Server/Node/ServerNode.swift and ReplicaLoop.swift, which host a member on threads.
 
+@testable import Calls
 import Raft
 import Storage
 
@@ -43,6 +44,7 @@ final class MemberProcess: MemberHost {
     /// The member's, without a way round.
     let replica: Replica
     let status = SharedStatus()
+    let clientMemory: ClientMemory
     let directory: PeerDirectory
     let output: ProcessOutput
     let loops: [MemberLoop]
@@ -114,9 +116,11 @@ final class MemberProcess: MemberHost {
         }
         var dice = RandomStream(seed: setup.seed, .node, number: UInt64(node.place * 1000 + number))
         let seed = dice.next()
+        let budget = setup.memoryBudget(at: node.place)
+        clientMemory = ClientMemory(capacity: budget.clientBytes)
         store = try OpenedStore(
             directory: owned, disk: node.disk, seed: seed, segmentBytes: setup.segmentBytes,
-            options: PageStoreOptions(cacheBytes: setup.cacheBytes))
+            options: PageStoreOptions(setup, within: budget))
         node.hasTakenPart = !store.isBlank
         var settings = ReplicaSettings(identity: node.identity, member: node.ownRow)
         settings.initialMembers = node.initialMembers
@@ -144,7 +148,7 @@ final class MemberProcess: MemberHost {
         member = try HostedMember(
             settings, on: store, in: owned, preVote: setup.preVote, inbox: inbox,
             checkpoints: CheckpointWork(
-                pages: store.pages, log: store.log, pace: CheckpointPace(setup),
+                pages: store.pages, log: store.log, pace: CheckpointPace(setup, within: budget),
                 retainedBytes: setup.logRetentionBytes, scrubbedPagesMin: setup.scrubbedPages,
                 tell: inbox.add, report: { checkpointHost.process?.note($0) }),
             output: output)
@@ -153,7 +157,7 @@ final class MemberProcess: MemberHost {
         let auth = AuthSettings(bcryptCost: 4, trustsCertificates: true)
         let parts = LoopParts(
             world: world, node: node, identity: node.identity, status: status,
-            pages: store.pages, seed: seed, auth: auth)
+            pages: store.pages, seed: seed, auth: auth, memory: clientMemory)
         loops = (0..<settings.loopCount).map { MemberLoop(parts, index: $0) }
         // If the power was about to go, then during the start.
         node.disk.operationsLeft = nil
@@ -357,6 +361,7 @@ extension ReplicaSettings {
         // All is on one thread, and the world outlives its processes.
         nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
         wallClock = { node.wallClockSeconds(at: world.now) }
+        keep(to: setup.memoryBudget(at: node.place))
         executor.quotaBytes = world.quotaBytes
         heartbeatMilliseconds = setup.heartbeatMilliseconds
         loopCount = setup.loopCount
@@ -377,10 +382,19 @@ extension ReplicaSettings {
 }
 
 extension CheckpointPace {
-    fileprivate init(_ setup: WorldSetup) {
+    fileprivate init(_ setup: WorldSetup, within budget: MemoryBudget) {
         self.init(
             lookMilliseconds: max(1, setup.checkpointLookMicroseconds / 1000),
-            overlayBytesMax: setup.checkpointOverlayBytes,
+            overlayBytesMax: min(
+                setup.checkpointOverlayBytes, budget.checkpointBytes(databaseBytes: 0)),
             logBytesMax: 2 * setup.checkpointOverlayBytes, looksMax: setup.looksPerCheckpoint)
+    }
+}
+
+extension PageStoreOptions {
+    fileprivate init(_ setup: WorldSetup, within budget: MemoryBudget) {
+        self = budget.pageOptions
+        cacheBytes = min(cacheBytes, setup.cacheBytes)
+        writerCacheBytes = min(writerCacheBytes, setup.writerCacheBytes)
     }
 }

@@ -50,6 +50,8 @@ public struct PlantedBug: Sendable {
             ),
             (["quorumOfOldMembers", "learnerCounts"], ["members"]),
             (["changeUnderway"], ["changes"]),
+            (["eventsNotAdmitted", "transferInterleaves", "transferLosesEvent"], ["greedy"]),
+            (["versionsUnbounded"], ["memory"]),
             (
                 [
                     "archivesUncommitted", "archiveResumeSkips", "baseEndsAtItsStart",
@@ -416,6 +418,16 @@ public struct PlantedBug: Sendable {
             ("baseEndsAtItsStart", "A base counts as complete without the log of its copy."),
             ("retentionBreaksChain", "Retention removes log that the oldest base needs."),
             ("replayKeepsAbandonedParts", "A restore applies the parts of an unfinished batch."),
+            (
+                "eventsNotAdmitted",
+                "Watches get their events although the memory for clients is used up."
+            ),
+            ("versionsUnbounded", "Writes go on however much memory page versions take."),
+            (
+                "transferInterleaves",
+                "Another response is sent in the middle of a streamed revision."
+            ),
+            ("transferLosesEvent", "A streamed revision loses an event."),
             ("treeKeyHalved", "An API v2 key expires after half its TTL."),
             (
                 "treeWaitForgetsPast",

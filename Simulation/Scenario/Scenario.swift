@@ -24,6 +24,10 @@ public struct Scenario {
     var quota: ClosedRange<UInt64> = 0...0
     /// How much of the history half of the seeds keep, as leaders compact the rest by themselves; 0 for all.
     var history: ClosedRange<UInt64> = 0...0
+    /// The memory limit, which each member draws for itself; 0 for none.
+    var memory: ClosedRange<UInt64> = 0...0
+    /// For how long clients leave the responses of a watch or a list unread, at most.
+    var unread: ClosedRange<UInt64> = 0...0
     /// How often something unusual happens at points in the code, see `ChancePoint`.
     var chance: ClosedRange<UInt64> = 0...0
     /// How many of the seeds begin on the first release, and go on with this one; it knew no users, and forgot whom it

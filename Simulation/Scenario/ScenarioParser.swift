@@ -87,6 +87,8 @@ public struct ScenarioParser {
         case "log": try settings(rest, [("retention", \.retention, .size)])
         case "store":
             try settings(rest, [("quota", \.quota, .size), ("history", \.history, .time)])
+        case "memory":
+            try settings(rest, [("limit", \.memory, .size), ("unread", \.unread, .time)])
         case "workload": try workload(rest)
         case "fault": try fault(Array(rest))
         case "faults":

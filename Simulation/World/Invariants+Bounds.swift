@@ -3,15 +3,43 @@
 // Source: Architecture.md, "Invariants", 10.
 //
 // Worlds are too small to fill most queues. So what is empty must also count no bytes: a sum that only grows would
-// refuse everything one day. The overlay of the page store has no bound that holds at each moment: it slows writers.
+// refuse everything one day.
+
+@testable import Calls
 
 @testable import Member
 @testable import Storage
 
 extension Invariants {
     func checkBounds(_ process: MemberProcess) {
+        checkMemory(process)
         guard let found = excess(process.replica) ?? excess(process.store) else { return }
         world.fail("bounds", "\(process.node.name) has \(found)")
+    }
+
+    /// Fails if a member holds more than its memory budget allows.
+    func checkMemory(_ process: MemberProcess) {
+        guard let limits = world.setup.memoryLimits else { return }
+        let (budget, clients) = (process.settings.memory, process.clientMemory)
+        // Each loop may have begun one step of its watches and one part of a list when the memory ran out.
+        let excess =
+            process.loops.count
+            * (budget.watchStepBytes(loops: process.loops.count) + RangeLimits.partBytes)
+        if clients.usedBytes > clients.capacity + excess {
+            world.fail(
+                "memory",
+                "\(process.node.name) holds \(clients.usedBytes) bytes for clients, of \(clients.capacity)"
+            )
+        }
+        // A leader may have a batch in flight that it made before it knew this member's limit.
+        let batchBytes = MemoryBudget(limitBytes: Int(limits.upperBound)).batchPageBytes
+        let versionBytes = process.store.pages.overlayBytes
+        if versionBytes > budget.versionBytes + batchBytes / 4 * 5 {
+            world.fail(
+                "memory",
+                "\(process.node.name) holds \(versionBytes) bytes of page versions, of \(budget.versionBytes)"
+            )
+        }
     }
 
     /// What a replica has too much of.

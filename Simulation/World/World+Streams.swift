@@ -3,6 +3,8 @@
 // Source: Rules.md G9, K8. A client that loses its stream without need lists all of its keys anew, as those of
 // Kubernetes do; one that keeps it on a member without a leader hears of no change.
 
+@testable import Services
+
 @testable import Calls
 @testable import Member
 
@@ -17,6 +19,8 @@ extension World {
     /// It may do so if it is about to stop, is a learner, can't rely on its disk, or has no leader for a client that
     /// needs one.
     func judgeEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
+        // A compaction may overtake a revision that is streamed.
+        if status == WatchHub.transferInterrupted, process.status.compactedRevision > 0 { return }
         let isLeaderMissing = needsLeader && process.status.leader == 0
         guard process.takesCalls, !process.status.isLearner, process.node.disk.isSound,
             !isLeaderMissing

@@ -27,6 +27,12 @@ struct WorldSetup {
     /// How often each byte that a client has not taken counts: what holds a server back is reached sooner.
     var bufferWeight = 1
     var watchLimits = WatchLoopLimits()
+    /// The range of the members' memory limits; nil for no limit.
+    var memoryLimits: ClosedRange<UInt64>?
+    /// For how long every other client leaves a response of a watch or a list unread, at most.
+    var unreadMicroseconds: UInt64 = 0
+    /// SQLite's cache for the writer, beyond which it spills changed pages.
+    var writerCacheBytes = 16 << 20
     /// What a loop holds of the answers in parts that it has read, until they are sent; the rest is read twice.
     var partsGatheredBytesMax = RouterLimits().partsGatheredBytesMax
     /// How often each byte of events that an event loop has not taken counts: with much of it the loop is passed
@@ -85,6 +91,13 @@ struct WorldSetup {
 
     /// Whether each sync takes longer than an election timeout, also while a healed quorum has to serve.
     var hasSlowDisks: Bool { disk.syncMicroseconds > .milliseconds(electionMilliseconds) }
+
+    /// The memory budget of the member at a place, in whole MiB as members announce it.
+    func memoryBudget(at place: Int) -> MemoryBudget {
+        var random = RandomStream(seed: seed, .swarm, number: 100 + UInt64(place))
+        return MemoryBudget(
+            limitBytes: memoryLimits.map { max(2, Int(random.within($0) >> 20)) << 20 })
+    }
 
     init(seed: UInt64) {
         self.seed = seed

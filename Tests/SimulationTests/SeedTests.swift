@@ -15,8 +15,9 @@ enum ScenarioFiles {
     static let names = [
         "ahead", "archive", "auth", "automatic-membership", "behind", "bootstrap", "changes",
         "clients",
-        "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "kv",
-        "large", "lease", "members", "network", "processes", "quota", "reelection", "repair",
+        "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "greedy",
+        "kv", "large", "lease", "members", "memory", "network", "processes", "quota", "reelection",
+        "repair",
         "rolling", "single", "slow", "snapshot", "v2", "values", "watch",
     ]
 
