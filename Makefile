@@ -205,6 +205,9 @@ crash: build
 	Tests/Conformance/tools.sh
 	$(PYTHON) Tests/Conformance/crash.py --rounds $(ROUNDS)
 
+# The long fault tests run the shipped default, which the test clusters of `make test` disable.
+soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
+
 # The second pytest run has etcdctl's own performance and data size checks, which take minutes.
 soak: build
 	Tests/Conformance/tools.sh

@@ -16,6 +16,7 @@ A member that ended, and for whose end no test waited, is a failure too.
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 import time
@@ -37,6 +38,8 @@ TOKEN = "cluster-under-test"
 STEADY = ("--election-timeout=5000", "--heartbeat-interval=500")
 # Any explicit timeout disables fast failover, which replaces a leader that a busy machine starves for 250 ms.
 NO_FAST_FAILOVER = "--election-timeout=1000"
+# The long fault tests run serially, so the Makefile gives all their clusters the shipped default.
+ALWAYS_FAST_FAILOVER = os.environ.get("MARTLET_FAST_FAILOVER") == "1"
 # A member that came back is reached at once; one that is gone fails the call at once.
 # Despite its name, grpc.min_reconnect_backoff_ms is the deadline of a connection attempt, with its TLS handshake.
 OPTIONS = CHANNEL_OPTIONS + [
@@ -139,7 +142,7 @@ class Cluster:
                  network: bool = False, flags: tuple[str, ...] = (), shim: Path | None = None,
                  start: bool = True, fast_failover: bool = False) -> None:
         self.certificates, self.flags, self.shim = certificates, flags, shim
-        self.fast_failover = fast_failover
+        self.fast_failover = fast_failover or ALWAYS_FAST_FAILOVER
         self.network = Network() if network else None
         self.metadata: list | None = None  # what the cluster's own clients send, as a token
         self.members: list[Member] = []
