@@ -54,8 +54,8 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
-        recovery fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build sim-figures \
-        sim-ledger sim-twice harness lab deb tarball image try-packages clean
+        recovery greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
+        sim-figures sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
 help:
 	@echo 'Run:'
@@ -77,6 +77,7 @@ help:
 	@echo '  make format          format the Swift sources'
 	@echo '  make crash           kill -9 under load and check that no acknowledged write is lost (ROUNDS=200)'
 	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
+	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
@@ -213,6 +214,10 @@ soak: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && $(PYTEST) -q -s -m soak
 	cd Tests/Conformance && $(PYTEST) -q -m slow test_etcdctl_more.py
+
+greedy: build
+	Tests/Conformance/tools.sh
+	cd Tests/Conformance && ./as_root.sh $(PYTHON) -m greedy --seconds 1800 $(if $(SEED),--seed $(SEED)) $(FLAGS)
 
 statefulset: ROUNDS = 100
 statefulset: build

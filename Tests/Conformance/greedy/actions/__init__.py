@@ -1,0 +1,12 @@
+"""actions: the greedy clients, by name. Each is a function of a Job, and its docstring is its line in --help."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from greedy.actions import connections, deletions, maintenance, reads, watches, web, writes
+from greedy.job import Job
+
+ACTIONS: dict[str, Callable[[Job], None]] = {
+    action.__name__: action
+    for module in (writes, reads, deletions, watches, connections, maintenance, web) for action in module.ACTIONS}

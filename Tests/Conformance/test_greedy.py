@@ -1,0 +1,70 @@
+"""test_greedy.py: a short run of the generator of greedy clients, and checks that it notices what it must.
+
+Belongs here: the run that is part of `make test`; MARTLET_GREEDY_SEED chooses another one. Never here: an action.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import subprocess
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from greedy.actions import ACTIONS
+from greedy.job import WrongResult
+from greedy.keys import KeySet, Shape
+from greedy.report import MASS_DELETION, Report, Span
+from greedy.run import sequence
+from greedy.watchers import Watchers
+from schema import mvcc, pb
+
+pytestmark = pytest.mark.martlet
+
+
+@pytest.mark.cluster
+@pytest.mark.timed
+def test_greedy_clients_harm_no_member_and_no_bystander():
+    seed = os.environ.get("MARTLET_GREEDY_SEED", "1")
+    command = [sys.executable, "-m", "greedy", f"--seed={seed}", "--seconds=60"]
+    assert subprocess.run(command, cwd=Path(__file__).parent).returncode == 0
+
+
+def test_the_seed_fixes_the_sequence_and_each_round_has_every_action():
+    def first_round(seed):
+        return list(itertools.islice(sequence(seed, list(ACTIONS)), len(ACTIONS)))
+
+    assert first_round(1) == first_round(1) != first_round(2)
+    assert {name for name, _ in first_round(1)} == set(ACTIONS)
+
+
+@pytest.mark.parametrize("deletions, passes", [
+    ([], False), ([(10, 15)], True), ([(10, 10.5)], False), ([(10, 12.5), (12.5, 15)], False)])
+def test_only_a_single_mass_deletion_excuses_a_wait(deletions, passes):
+    report = Report()
+    report.spans = [Span(MASS_DELETION, start, end) for start, end in deletions]
+    report.bystander_wait("put", 10, 15)
+    assert report.conclude([], []) == passes
+
+
+def test_an_action_that_never_ran_fails_the_run():
+    assert not Report().conclude(["sql"], [])
+
+
+@pytest.mark.parametrize("revisions", [[2, 4], [2, 2, 4]], ids=["skipped", "repeated"])
+def test_a_watch_with_wrong_events_is_a_finding(revisions):
+    class Replay:
+        def start(self, path, body, on_message, half_close):
+            self.on_message = on_message
+            return SimpleNamespace(is_done=False, error=None)
+
+        def pump(self, until):
+            for revision in revisions:
+                event = mvcc.Event(kv=mvcc.KeyValue(mod_revision=revision))
+                self.on_message(memoryview(pb.WatchResponse(watch_id=1, events=[event]).SerializeToString()))
+
+    with pytest.raises(WrongResult):
+        Watchers(None, Replay(), KeySet(b"/k/", Shape(1, 1))).follow(revision=4, events=3)
