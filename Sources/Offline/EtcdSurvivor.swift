@@ -56,7 +56,8 @@ struct EtcdSurvivor {
         (state.image, state.founded) = (image, image.digest)
         try storing(in: path) { () throws(StorageError) in try files.save(state) }
         var generator = SystemRandomNumberGenerator()
-        try files.install(image, identity: member.identity, seed: generator.next())
+        try files.install(
+            image, identity: member.identity, termMin: member.term, seed: generator.next())
         let command = try onFiles(of: path) { () throws(DiskError) in
             try etcd.putAside(on: directory.disk)
         }

@@ -18,8 +18,9 @@ final class StoreBuilder: TableTarget {
     private var pages: PageStore?
     private var writer: Connection?
     private var index: UInt64 = 0
+    private var term = StoreBuilder.term
 
-    /// The term of everything that a new store begins with.
+    /// The term of everything that a new store begins with, unless it continues another log.
     static let term: UInt64 = 1
     /// Page versions in memory above which they are written to the file.
     private static let overlayBytesMax = 32 << 20
@@ -57,10 +58,10 @@ final class StoreBuilder: TableTarget {
     }
 
     /// Copies a database that was checked.
-    func adopt(_ image: MartletImage) throws(OfflineError) {
+    func adopt(_ image: MartletImage, at start: LogStart = .first) throws(OfflineError) {
         let progress = Progress(
             "copying pages", total: image.file.byteCount, isQuiet: isQuiet)
-        try adopt(pageCount: image.pageCount, header: try image.header()) {
+        try adopt(pageCount: image.pageCount, header: try image.header(), at: start) {
             (buffer, offset) throws(StorageError) in
             do throws(BoltError) {
                 try image.file.read(into: buffer, at: offset)
@@ -76,13 +77,15 @@ final class StoreBuilder: TableTarget {
     ///
     /// - Parameter read: fills the buffer from an offset of the database.
     func adopt(
-        pageCount: UInt32, header: StateHeader,
+        pageCount: UInt32, header: StateHeader, at start: LogStart = .first,
         read: (UnsafeMutableRawBufferPointer, UInt64) throws(StorageError) -> Void
     ) throws(OfflineError) {
         try storing(in: path) { () throws(StorageError) in
             try PageStore.create(
-                disk: disk, directory: path, pageCount: pageCount, header: header, read: read)
+                disk: disk, directory: path, pageCount: pageCount, header: header,
+                index: start.index, term: start.term, read: read)
         }
+        term = start.term
     }
 
     /// The connection that writes; opened at the first use.
@@ -117,8 +120,8 @@ final class StoreBuilder: TableTarget {
             try connection.execute("COMMIT")
             _ = try pages.encode(header: header)
             index += 1
-            pages.seal(index: index, term: Self.term)
-            pages.publish(through: index, term: Self.term)
+            pages.seal(index: index, term: term)
+            pages.publish(through: index, term: term)
             if pages.overlayBytes > Self.overlayBytesMax { try pages.foldEverything() }
         }
     }
@@ -142,14 +145,23 @@ final class StoreBuilder: TableTarget {
 
     /// Makes the directory a member's, durably.
     ///
-    /// - Parameter seed: for the new log's salt.
-    func finish(_ identity: StoredIdentity, seed: UInt64) throws(OfflineError) {
+    /// - Parameters:
+    ///   - seed: for the new log's salt.
+    ///   - termMin: the member's current term is at least this; unlike the log's start, it may differ between members.
+    func finish(
+        _ identity: StoredIdentity, seed: UInt64, termMin: UInt64 = 0
+    ) throws(OfflineError) {
         try closeDatabase()
         try storing(in: path) { () throws(StorageError) in
             let (log, _) = try LogStore.open(
                 disk: disk, directory: directory.logPath,
                 options: LogOptions(salt: seed, segmentBytes: segmentBytes))
-            try log.alignAfterSnapshot(index: index, term: Self.term)
+            try log.alignAfterSnapshot(index: index, term: term)
+            if termMin > term {
+                _ = try log.append(
+                    [], hardState: LogHardState(term: termMin, vote: 0, commit: index))
+                while try log.flush() != nil {}
+            }
             try directory.found(identity)
             try directory.finished()
         }

@@ -18,6 +18,7 @@ from history import Load
 from layout import served, write
 from migration import martlet
 from server import Server, binary
+from test_takeover import cluster_of_etcd
 
 pytestmark = [pytest.mark.martlet, pytest.mark.slow]
 
@@ -88,3 +89,26 @@ def test_the_older_release_refuses_the_new_layout(old, has_wal_dir, kill):
         server.start(wait=False)
         assert server.wait_exit() == 1
         assert served(server) == b"v"
+
+
+@pytest.mark.parametrize("old_count", [1, 2])
+@pytest.mark.parametrize("is_old_ahead", [False, True])
+def test_members_of_two_releases_migrate_from_etcd_together(old: Path, old_count: int, is_old_ahead: bool) -> None:
+    """Releases up to 0.9.1 start the log at index 1 and later ones continue etcd's: a cluster must not have both."""
+    with cluster_of_etcd() as cluster:
+        olds, news = cluster.members[:old_count], cluster.members[old_count:]
+        for number in range(100):
+            cluster.client(0).put(b"k", b"%d" % number)
+        cluster.check_same()
+        for member in news + olds if is_old_ahead else olds + news:
+            member.kill()
+            if len(cluster.running) == 2:
+                cluster.client(cluster.leader()).put(b"k", b"last")
+        for member in cluster.members:
+            member.executable = old if member in olds else binary()
+            member.start(wait=False)
+        for member in cluster.members:
+            member.wait_ready()
+            assert cluster.client(member).get(b"k").value == b"last"
+            cluster.client(member).put(member.name.encode(), b"v")
+        cluster.check_same()

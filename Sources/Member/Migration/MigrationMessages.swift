@@ -12,7 +12,10 @@ package struct MigrationRequest: FieldMessage, Hashable {
         /// Vote for me.
         case vote = 1
         /// I was elected: hold the pages that I name; none while they are being made.
-        case hold = 2
+        ///
+        /// Earlier releases send 2 and reject this number. They must not hold pages made by this release: they would
+        /// start their log at index 1, while the other members continue etcd's log (`LogStart`).
+        case hold = 4
         /// The cluster runs on the pages that I name.
         case founded = 3
     }
@@ -37,7 +40,10 @@ package struct MigrationRequest: FieldMessage, Hashable {
 
     static var empty: Self { Self() }
 
-    package var kind: Kind? { Kind(rawValue: kindNumber) }
+    /// What earlier releases send for `hold`.
+    private static let earlierHold: Int32 = 2
+
+    package var kind: Kind? { kindNumber == Self.earlierHold ? .hold : Kind(rawValue: kindNumber) }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, &clusterID)

@@ -65,6 +65,8 @@ struct EtcdLog {
     private(set) var owner: Identity?
     /// The entry at which etcd last saved or received a snapshot; 0 if it never did.
     private(set) var snapshotIndex: UInt64 = 0
+    /// The member's current term, which an election may have raised above that of its last entry.
+    private(set) var currentTerm: UInt64 = 0
     /// A record at the very end that a crash cut off.
     private(set) var hasTornEnd = false
     private let after: UInt64
@@ -248,7 +250,8 @@ struct EtcdLog {
             entryBytes += entry.data.count
             entries.append(entry)
         case EtcdLogRecord.stateType:
-            outline.committed = try EtcdHardState(decoding: data.array).commit
+            let state = try EtcdHardState(decoding: data.array)
+            (currentTerm, outline.committed) = (state.term, state.commit)
         case EtcdLogRecord.ownerType:
             let owner = try EtcdLogOwner(decoding: data.array)
             self.owner = Identity(clusterID: owner.clusterID, memberID: owner.memberID)
@@ -320,8 +323,9 @@ struct EtcdLogRecord: WireDecodable {
     }
 }
 
-/// raftpb.HardState, of which only the commit index counts here.
+/// raftpb.HardState, without the vote.
 struct EtcdHardState: WireDecodable {
+    var term: UInt64 = 0
     var commit: UInt64 = 0
 
     static var empty: Self { Self() }
@@ -329,6 +333,7 @@ struct EtcdHardState: WireDecodable {
     mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
+            case 1: term = try reader.uint64(field)
             case 3: commit = try reader.uint64(field)
             default: try reader.skip(field)
             }

@@ -17,6 +17,10 @@ package final class EtcdMember {
     package private(set) var oldKeys = EtcdV2Outcome.taken(keys: 0)
     /// Whether the database has applied entries that the WAL does not have.
     let isAheadOfLog: Bool
+    /// The highest Raft term that the member has persisted.
+    package var term: UInt64 { start.term }
+    /// Where a cluster that adopts this member's data continues its log.
+    private let start: LogStart
     private let store: EtcdStore
     private let replay: EtcdReplay
     private let oldContent: EtcdV2Content
@@ -62,6 +66,15 @@ package final class EtcdMember {
         if outline.lastTerm == 1, log.snapshotIndex > 0 {
             outline.restoredRevision = UInt64(max(1, try store.lastRevision()))
         }
+        // After a snapshot from the leader, the database is ahead of the last entry in the WAL.
+        start = LogStart(
+            index: max(1, outline.last, log.snapshotIndex, store.consistentIndex),
+            term: max(1, outline.lastTerm, log.currentTerm))
+        guard max(start.index, start.term) <= LogStart.numberMax else {
+            throw .damaged(
+                file: directory.logFolder,
+                reason: "index \(start.index) or term \(start.term) is out of range")
+        }
         (self.store, identity, self.members, self.outline) = (store, owner, members, outline)
         replay = try directory.replay(log, on: store)
         byteCount = store.file.byteCount
@@ -76,6 +89,7 @@ package final class EtcdMember {
         try builder.write { (connection) throws(StorageError) in
             let table = RemovedMemberTable(connection: connection)
             for id in members.removed { try table.add(id) }
+            try start.write(on: connection)
         }
         oldKeys = try oldContent.copy(into: builder)
     }

@@ -170,13 +170,19 @@ package struct MigrationFiles: Sendable {
     // MARK: the end
 
     /// Makes a store of the pages, and the directory this member's.
+    ///
+    /// - Parameter termMin: this member's own term under etcd; Raft raises the other members to it.
     package func install(
-        _ image: MigrationImage, identity: Identity, seed: UInt64
+        _ image: MigrationImage, identity: Identity, termMin: UInt64, seed: UInt64
     ) throws(OfflineError) {
         let database = try MartletImage(try InputFile(imagePath(image)))
         let builder = try StoreBuilder(in: directory)
-        try builder.adopt(database)
-        try builder.finish(StoredIdentity(identity, peers: members(in: database)), seed: seed)
+        let start = try storing(in: path) { () throws(StorageError) in
+            try LogStart(storedOn: database.connection)
+        }
+        try builder.adopt(database, at: start)
+        try builder.finish(
+            StoredIdentity(identity, peers: members(in: database)), seed: seed, termMin: termMin)
     }
 
     /// Who belongs to the cluster by pages that this member holds.

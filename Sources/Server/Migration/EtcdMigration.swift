@@ -95,7 +95,7 @@ struct EtcdMigration {
             ])
         let took = try agreement.run(
             member.identity, members: member.members.rows,
-            from: stored ?? MigrationState(member.outline)
+            from: stored ?? MigrationState(member.outline), termMin: member.term
         ) { () throws(OfflineError) in
             let image = try files.makeImage(of: member)
             try report(member.oldKeys)

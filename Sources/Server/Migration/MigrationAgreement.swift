@@ -53,17 +53,18 @@ struct MigrationAgreement {
     ///
     /// - Parameters:
     ///   - state: what this member has promised already.
+    ///   - termMin: the Raft term that this member had reached under the old server.
     ///   - make: makes the pages of a new store out of this member's data.
     ///   - founded: called once the cluster is founded, while the directory is nobody's yet.
     /// - Returns: how long it took, for the log.
     func run(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
-        make: () throws(OfflineError) -> MigrationImage,
+        termMin: UInt64 = 0, make: () throws(OfflineError) -> MigrationImage,
         founded: () throws(OfflineError) -> Void = {}
     ) throws(OfflineError) -> String {
         let agreed = try reach(identity, members: members, from: state, make: make)
         try founded()
-        try carryOut(agreed, for: identity, members: members)
+        try carryOut(agreed, for: identity, members: members, termMin: termMin)
         return "\((MonotonicClock.nanoseconds - began) / 1_000_000)ms"
     }
 
@@ -108,13 +109,15 @@ struct MigrationAgreement {
 
     /// Makes the directory that of a member of the cluster that was founded.
     private func carryOut(
-        _ state: MigrationState, for identity: Identity, members: [MemberRow]
+        _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: UInt64
     ) throws(OfflineError) {
         var generator = SystemRandomNumberGenerator()
         if let image = state.image, image.digest == state.founded {
-            try files.install(image, identity: identity, seed: generator.next())
+            try files.install(image, identity: identity, termMin: termMin, seed: generator.next())
         } else {
-            // The others went on without this member, and with everything that it had agreed to.
+            // The others went on without this member, and with everything that it had agreed to. Its term is not
+            // persisted: a log with a term would let it vote and campaign without data. etcd reports only the terms of
+            // applied entries to clients, and the cluster has those.
             try files.join(identity, members: members)
         }
     }

@@ -28,6 +28,10 @@ public struct MetaTable {
         /// A number that the first leader drew, as a bit pattern: it tells this cluster from another that the same
         /// flags began; absent until there was a leader.
         case incarnation
+        /// The Raft index at which an in-place migration continued etcd's log; absent in other clusters.
+        case migratedIndex = "migrated_index"
+        /// The Raft term at that index.
+        case migratedTerm = "migrated_term"
         /// The timeline from which a restore or a recovery made this cluster, as a bit pattern.
         case parentTimeline = "parent_timeline"
         /// The revision at which it left that timeline.

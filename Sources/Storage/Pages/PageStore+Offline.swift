@@ -6,15 +6,17 @@
 extension PageStore {
     /// Makes the files of a store out of a database, in a directory that has none of them yet.
     ///
-    /// The store stands at index 1 of term 1 afterwards.
     /// - Parameters:
     ///   - disk: where the files are.
     ///   - directory: gets `db`, `db.pages` and `db.meta`; all are durable afterwards.
     ///   - pageCount: pages of the database.
     ///   - header: what its tables say.
+    ///   - index: of the log entry that the store stands at afterwards.
+    ///   - term: of that entry.
     ///   - read: fills the buffer from an offset of the database.
     public static func create(
         disk: any Disk, directory: String, pageCount: UInt32, header: StateHeader,
+        index: UInt64 = 1, term: UInt64 = 1,
         read: (UnsafeMutableRawBufferPointer, UInt64) throws(StorageError) -> Void
     ) throws(StorageError) {
         precondition(pageCount <= PageLimits.pagesMax, "\(pageCount) pages")
@@ -23,7 +25,7 @@ extension PageStore {
         }
         try files.meta.store(.empty)
         var state = StoreState(
-            index: 1, term: 1, pageCount: pageCount, databaseHash: 0, header: header)
+            index: index, term: term, pageCount: pageCount, databaseHash: 0, header: header)
         let room = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
         defer { room.deallocate() }

@@ -1,0 +1,36 @@
+// LogStart.swift: the Raft index and term at which the log of a new store starts.
+// Belongs here: the value, and its rows in the table `meta`. Never here: reading etcd's log (EtcdMember.swift).
+// Clients remember the highest term per cluster ID: Patroni rejects every member that reports a lower one. So a store
+// that keeps etcd's cluster ID continues etcd's log. A restore, an import and a recovery change the ID instead.
+
+internal import Storage
+
+/// The log entry that a new store's database stands at.
+///
+/// All members that install the same database must use the same entry, so a migration records it in the database.
+struct LogStart: Equatable {
+    var index: UInt64
+    var term: UInt64
+
+    /// The start of a cluster with a new ID.
+    static let first = LogStart(index: 1, term: 1)
+    /// A larger index or term is corruption, and could overflow.
+    static let numberMax: UInt64 = 1 << 62
+}
+
+extension LogStart {
+    /// What a migration recorded; `first` for k8s-dqlite's data, and for a database that an earlier release made.
+    init(storedOn connection: Connection) throws(StorageError) {
+        let meta = MetaTable(connection: connection)
+        self.init(
+            index: UInt64(max(1, try meta.value(.migratedIndex) ?? 1)),
+            term: UInt64(max(1, try meta.value(.migratedTerm) ?? 1)))
+    }
+
+    /// Records it, inside the caller's transaction.
+    func write(on connection: Connection) throws(StorageError) {
+        let meta = MetaTable(connection: connection)
+        try meta.set(.migratedIndex, to: Int64(index))
+        try meta.set(.migratedTerm, to: Int64(term))
+    }
+}
