@@ -82,7 +82,7 @@ help:
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
-	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both from Debian)'
+	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both, from Debian and PyPI)'
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
 	@echo '  make testbed-seeds   check that the testbed accuses no correct client in 50 seeds (FLAGS=--help)'
@@ -237,6 +237,7 @@ recovery: build
 
 # Without as_root.sh: under root, PostgreSQL runs as the user `postgres`, which a user namespace does not have.
 patroni: build
+	Tests/Conformance/tools.sh --etcd
 	Tests/Conformance/tools.sh --patroni
 	cd Tests/Conformance && $(PYTHON) -m pytest -q -m slow test_patroni.py
 

@@ -2,7 +2,7 @@
 
 Belongs here: configuration, starting, killing and asking them. Never here: what must hold of them
 (test_patroni.py). PostgreSQL refuses to run as root: root starts it as `postgres`, others as
-themselves. Source: Debian's packages patroni and postgresql.
+themselves. Source: Debian's packages patroni and postgresql, and PyPI's patroni.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ from pathlib import Path
 
 from certs import Pair
 from cluster import Cluster, wait_until
+from etcdctl import TOOLS
 from server import HOST, free_port
 
+PATRONIS = ("debian", "pypi")
 SCOPE = "demo"
 NAMESPACE = "/service/"
 TTL = 20  # the least that Patroni takes, seconds
@@ -47,6 +49,16 @@ def identity() -> dict[str, object]:
     return {"user": "postgres", "group": "postgres", "extra_groups": []} if not os.getuid() else {}
 
 
+def patroni_environment(source: str, folder: Path) -> dict[str, str]:
+    """The variables that select one of PATRONIS; PyPI's is copied to `folder`, where postgres can read it."""
+    environment = {**os.environ, "HOME": str(folder)}
+    if source == "pypi":
+        assert (TOOLS / "patroni-pypi").exists(), "no Patroni from PyPI: run `make patroni`"
+        copy = shutil.copytree(TOOLS / "patroni-pypi", folder / "pypi")
+        environment |= {"PYTHONPATH": str(copy), "PATH": f"{copy}/bin:{os.environ['PATH']}"}
+    return environment
+
+
 def _processes(postmaster: int) -> list[int]:
     children = Path(f"/proc/{postmaster}/task/{postmaster}/children")
     return [postmaster, *map(int, children.read_text().split())] if children.exists() else []
@@ -55,9 +67,9 @@ def _processes(postmaster: int) -> list[int]:
 class Instance:
     """Patroni and the PostgreSQL that it runs; `name` is its name in the cluster."""
 
-    def __init__(self, name: str, folder: Path, etcd3: dict[str, object],
+    def __init__(self, name: str, folder: Path, etcd3: dict[str, object], environment: dict[str, str],
                  taken: tuple[int, ...] = ()) -> None:
-        self.name, self.folder = name, folder
+        self.name, self.folder, self.environment = name, folder, environment
         self.data, self.log_path = folder / name, folder / f"{name}.log"
         self.config_path = folder / f"{name}.yml"
         self.port = free_port(taken)
@@ -94,7 +106,7 @@ class Instance:
             self.process = subprocess.Popen(
                 ["patroni", str(self.config_path)], stdin=subprocess.DEVNULL, stdout=log,
                 stderr=log, cwd=self.folder, start_new_session=True,
-                env={**os.environ, "HOME": str(self.folder)}, **identity())
+                env=self.environment, **identity())
 
     @property
     def running(self) -> bool:
@@ -150,10 +162,11 @@ class Instances:
     """Several instances, one of them the primary, guarded by a cluster of etcd's API."""
 
     def __init__(self, cluster: Cluster, pair: Pair, user: str, password: str,
-                 names: tuple[str, ...] = ("one", "two")) -> None:
+                 names: tuple[str, ...] = ("one", "two"), patroni: str = "debian") -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="patroni-"))
         self.all: list[Instance] = []
         try:
+            self.environment = patroni_environment(patroni, self.folder)
             files = [shutil.copy(path, self.folder)
                      for path in (cluster.certificates.ca, pair.cert, pair.key)]
             etcd3 = {"hosts": [member.endpoint for member in cluster.members],
@@ -161,7 +174,7 @@ class Instances:
                      "username": user, "password": password, "use_proxies": True}
             for name in names:
                 taken = tuple(port for i in self.all for port in (i.port, i.api_port))
-                self.all.append(Instance(name, self.folder, etcd3, taken))
+                self.all.append(Instance(name, self.folder, etcd3, self.environment, taken))
             if not os.getuid():
                 owner = pwd.getpwnam("postgres").pw_uid, grp.getgrnam("postgres").gr_gid
                 for path in (self.folder, *self.folder.iterdir()):
@@ -212,7 +225,7 @@ class Instances:
         """The output of patronictl, which reads the first instance's configuration."""
         done = subprocess.run(
             ["patronictl", "-c", str(self.all[0].config_path), *arguments], cwd=self.folder,
-            env={**os.environ, "HOME": str(self.folder), "LC_ALL": "C.UTF-8"},
+            env={**self.environment, "LC_ALL": "C.UTF-8"},
             capture_output=True, text=True, timeout=STATE_SECONDS, **identity())
         assert done.returncode == 0, f"patronictl {arguments}: {done.stdout}{done.stderr}"
         return done.stdout

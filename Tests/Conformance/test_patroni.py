@@ -2,6 +2,7 @@
 
 Belongs here: two PostgreSQL instances guarded by three members with TLS and auth, what each failure
 does to them and what it must not do. Never here: running PostgreSQL (postgres.py).
+Every test runs with Debian's Patroni and with the newest from PyPI.
 Patroni 3.0 asks for the list of members before it logs in, which etcd's newest releases refuse;
 with `use_proxies` it takes the members from its configuration.
 """
@@ -24,9 +25,11 @@ import pytest
 from auth import READWRITE, ROOT_PASSWORD, Auth
 from certs import make_cluster_certificates
 from cluster import Cluster, wait_until
-from postgres import NAMESPACE, SCOPE, TTL, Instances
+from migration import tool
+from postgres import NAMESPACE, PATRONIS, SCOPE, TTL, Instances
 from server import HOST, is_etcd
 from test_auth_cluster import GuardedCluster, settled
+from test_takeover import become_martlet
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 USER, PASSWORD = "patroni", "patroni-secret"
@@ -38,12 +41,12 @@ FLAGS = ("--bcrypt-cost=4", *(("--client-cert-auth=false",) if is_etcd() else ()
 class Guarded:
     """The members, and the instances that they guard."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, patroni: str) -> None:
         self.cluster = cluster
         self.users = GuardedCluster(cluster)
         self.users.auth().make(
             USER, PASSWORD, (READWRITE, NAMESPACE.encode(), NAMESPACE.encode()[:-1] + b"0"))
-        self.postgres = Instances(cluster, cluster.certificates.client, USER, PASSWORD)
+        self.postgres = Instances(cluster, cluster.certificates.client, USER, PASSWORD, patroni=patroni)
         self.postgres.wait_healthy().sql("CREATE TABLE rows (number int PRIMARY KEY)")
         self._last = 0
 
@@ -83,11 +86,11 @@ class Guarded:
         self.users.close()
 
 
-@pytest.fixture(scope="module")
-def module(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
+@pytest.fixture(scope="module", params=PATRONIS)
+def module(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
     certificates = make_cluster_certificates(tmp_path_factory.mktemp("certs"), [HOST, "localhost"])
     with Cluster(3, certificates=certificates, flags=FLAGS) as cluster:
-        made = Guarded(cluster)
+        made = Guarded(cluster, request.param)
         try:
             yield made
             assert len(cluster.running) == 3
@@ -219,3 +222,40 @@ def test_a_dead_primary_is_replaced(guarded: Guarded) -> None:
     assert wait_until(lambda: postgres.healthy(), "the old primary follows", 180) is replica
     guarded.insert()
     guarded.check_rows()
+
+
+@pytest.mark.martlet
+@pytest.mark.parametrize("patroni", PATRONIS)
+def test_an_in_place_migration_is_no_failover(patroni: str, tmp_path) -> None:
+    """Since 4.0.6, Patroni rejects a member whose Raft term is below one that it has seen with the same cluster ID."""
+    certificates = make_cluster_certificates(tmp_path, [HOST, "localhost"])
+    flags = ("--bcrypt-cost=4", "--client-cert-auth=false")
+    with Cluster(3, certificates=certificates, flags=flags, start=False) as cluster, ExitStack() as stack:
+        for member in cluster.members:
+            member.executable = tool("etcd-3.5")
+            member.start(wait=False)
+        for _ in range(6):
+            cluster.hand_over(cluster.members[cluster.follower()])
+        guarded = Guarded(cluster, patroni)
+        stack.callback(guarded.close)
+        postgres = guarded.postgres
+        primary, held = postgres.wait_healthy(), guarded.leader_key()
+        before = primary.state()
+        version = tuple(int(part) for part in before["patroni"]["version"].split("."))
+        assert patroni == "debian" or version >= (4, 0, 6)
+        guarded.insert()
+        for member in cluster.members:
+            member.kill()
+        become_martlet(*cluster.members)
+        migrated = time.time()
+        # For longer than the leader key lives without a keepalive.
+        while not all(instance.state().get("dcs_last_seen", 0) > migrated + TTL + 5 for instance in postgres.all):
+            assert guarded.leader_key() == held
+            assert time.time() < migrated + 120, "Patroni does not accept the members"
+            time.sleep(0.5)
+        assert postgres.wait_healthy() is primary
+        after = primary.state()
+        assert (after["timeline"], after["postmaster_start_time"]) == (
+            before["timeline"], before["postmaster_start_time"])
+        guarded.insert()
+        guarded.check_rows()
