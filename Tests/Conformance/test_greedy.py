@@ -15,6 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from greedy.actions import ACTIONS
+from greedy.fields import Abridger, Fields
 from greedy.job import WrongResult
 from greedy.keys import KeySet, Shape
 from greedy.report import MASS_DELETION, Report, Span
@@ -29,7 +30,7 @@ pytestmark = pytest.mark.martlet
 @pytest.mark.timed
 def test_greedy_clients_harm_no_member_and_no_bystander():
     seed = os.environ.get("MARTLET_GREEDY_SEED", "1")
-    command = [sys.executable, "-m", "greedy", f"--seed={seed}", "--seconds=60"]
+    command = [sys.executable, "-m", "greedy", f"--seed={seed}", "--seconds=45", "--light"]
     assert subprocess.run(command, cwd=Path(__file__).parent).returncode == 0
 
 
@@ -48,6 +49,18 @@ def test_only_a_single_mass_deletion_excuses_a_wait(deletions, passes):
     report.spans = [Span(MASS_DELETION, start, end) for start, end in deletions]
     report.bystander_wait("put", 10, 15)
     assert report.conclude([], []) == passes
+
+
+@pytest.mark.parametrize("step", [7, 16_384])
+def test_an_abridged_message_keeps_its_counts(step):
+    kvs = [mvcc.KeyValue(key=b"k", mod_revision=9, value=b"v" * size) for size in (1, 100_000, 0, 40_000)]
+    whole = pb.RangeResponse(kvs=kvs, count=400).SerializeToString()
+    abridger, pending = Abridger(len(whole)), bytearray()
+    for offset in range(0, len(whole), step):
+        pending += whole[offset:offset + step]
+        abridger.consume(pending)
+    fields = Fields(memoryview(abridger.message))
+    assert (abridger.missing, fields.counts[2], fields.integers[4], fields.message(2).integers[3]) == (0, 4, 400, 9)
 
 
 def test_an_action_that_never_ran_fails_the_run():

@@ -7,6 +7,7 @@ by sleeping: with a small window the server runs out of flow control credit, and
 
 from __future__ import annotations
 
+import socket
 import struct
 import time
 from collections.abc import Callable
@@ -15,11 +16,13 @@ from urllib.parse import unquote
 
 import grpc
 
+from greedy.fields import Abridger
 from raw_http2 import ACK, DATA, END_STREAM, GOAWAY, HEADERS, PING, RST_STREAM, SETTINGS, Connection
 
 HANG_SECONDS = 60.0
 WINDOW_UPDATE, INITIAL_WINDOW_SIZE = 8, 4
 DEFAULT_WINDOW, FRAME_BYTES_MAX = 65_535, 16_384
+WHOLE_MESSAGE_BYTES_MAX = 32 << 20  # larger ones are abridged
 CODES = {code.value[0]: code.name for code in grpc.StatusCode}
 # How gRPC clients report RST_STREAM; the other codes become INTERNAL.
 RESET_CODES = {7: "UNAVAILABLE", 8: "CANCELLED", 11: "RESOURCE_EXHAUSTED"}
@@ -46,6 +49,7 @@ class Call:
     outgoing: memoryview
     half_close: bool
     incoming: bytearray = field(default_factory=bytearray)
+    abridger: Abridger | None = None
     unacknowledged: int = 0
     is_done: bool = False
     error: CallError | None = None
@@ -61,6 +65,7 @@ class Channel(Connection):
     def __init__(self, host: str, port: int, window: int = 4 << 20) -> None:
         try:
             super().__init__(host, port, HANG_SECONDS)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.send(SETTINGS, payload=struct.pack(">HI", INITIAL_WINDOW_SIZE, window))
             self.send(WINDOW_UPDATE, payload=struct.pack(">I", (1 << 30) - DEFAULT_WINDOW))
         except OSError as error:
@@ -110,11 +115,15 @@ class Channel(Connection):
 
     def _flush(self) -> None:
         for call in list(self._sending.values()):
+            frames: list[bytes | memoryview] = []
             while (size := min(len(call.outgoing), call.send_window, self._send_window, FRAME_BYTES_MAX)) > 0:
                 part, call.outgoing = call.outgoing[:size], call.outgoing[size:]
-                self.send(DATA, END_STREAM if call.half_close and not call.outgoing else 0, call.stream, bytes(part))
+                flags = END_STREAM if call.half_close and not call.outgoing else 0
+                frames += struct.pack(">IBI", size << 8 | DATA, flags, call.stream), part
                 call.send_window -= size
                 self._send_window -= size
+            if frames:
+                self.socket.sendall(b"".join(frames))
                 self._progress = time.monotonic()
             if not call.outgoing:
                 del self._sending[call.stream]
@@ -124,7 +133,7 @@ class Channel(Connection):
     def _receive(self, seconds: float) -> None:
         self.socket.settimeout(seconds)
         try:
-            data = self.socket.recv(FRAME_BYTES_MAX if self.rate else 1 << 16)
+            data = self.socket.recv(FRAME_BYTES_MAX if self.rate else 1 << 18)
         except TimeoutError:
             return
         finally:
@@ -188,9 +197,24 @@ class Channel(Connection):
     @staticmethod
     def _deliver(call: Call, payload: bytearray) -> None:
         call.incoming += payload
-        while len(call.incoming) >= 5 and len(call.incoming) >= (end := 5 + int.from_bytes(call.incoming[1:5], "big")):
-            whole, call.incoming = call.incoming, call.incoming[end:]
-            call.on_message(memoryview(whole)[5:end])
+        while True:
+            if abridger := call.abridger:
+                abridger.consume(call.incoming)
+                if abridger.missing:
+                    return
+                call.abridger = None
+                call.on_message(memoryview(abridger.message))
+            if len(call.incoming) < 5:
+                return
+            length = int.from_bytes(call.incoming[1:5], "big")
+            if length > WHOLE_MESSAGE_BYTES_MAX:
+                call.abridger = Abridger(length)
+                del call.incoming[:5]
+            elif len(call.incoming) >= 5 + length:
+                whole, call.incoming = call.incoming, call.incoming[5 + length:]
+                call.on_message(memoryview(whole)[5:5 + length])
+            else:
+                return
 
     def _finish(self, call: Call, error: CallError | None) -> None:
         call.is_done, call.error = True, error

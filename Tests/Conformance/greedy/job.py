@@ -53,13 +53,17 @@ def path(method: str) -> str:
 class Workspace:
     """What all jobs share."""
 
-    def __init__(self, members: list[Member], report: Report, hold_seconds_max: float) -> None:
+    def __init__(self, members: list[Member], report: Report, hold_seconds_max: float, is_light: bool) -> None:
         self.members, self.report, self.hold_seconds_max = members, report, hold_seconds_max
+        self.is_light = is_light
         self.deletion_lock = threading.Lock()
         self.compaction_lock = threading.Lock()
         self.load_locks = {name: threading.Lock() for name in SHARED}
         self.loaded: set[str] = set()
         self.garbage: list[KeySet] = []
+
+    def key_set(self, prefix: str, shape: Shape) -> KeySet:
+        return KeySet(prefix.encode(), shape.lightened() if self.is_light else shape)
 
 
 class Job:
@@ -111,7 +115,7 @@ class Job:
             except CallError as error:
                 self.count(error, " (setup)")
                 is_safe = is_idempotent or any(text in error.text for text in NOT_APPLIED)
-                if not is_safe or time.monotonic() > deadline:
+                if not is_safe or error.code == "INVALID_ARGUMENT" or time.monotonic() > deadline:
                     raise SetupFailed from error
                 time.sleep(0.25)
 
@@ -173,7 +177,7 @@ class Job:
 
     def keys(self, shape: Shape) -> KeySet:
         """Keys that no other job uses. They are not written yet, and are removed when the job ends."""
-        self._key_sets.append(KeySet(f"/jobs/{self.number}-{len(self._key_sets)}/".encode(), shape))
+        self._key_sets.append(self.workspace.key_set(f"/jobs/{self.number}-{len(self._key_sets)}/", shape))
         return self._key_sets[-1]
 
     def write(self, keys: KeySet, lease: int = 0, is_idempotent: bool = False) -> int:
@@ -188,12 +192,13 @@ class Job:
     def shared(self, *names: str) -> KeySet:
         """One of the named shared key sets, or of all."""
         name = self.pick(*(names or SHARED))
+        keys = self.workspace.key_set(f"/shared/{name}/", SHARED[name])
         with self.workspace.load_locks[name]:
             if name not in self.workspace.loaded:
                 with self.workspace.report.span(f"loading {name} keys"):
-                    self.write(SHARED[name], is_idempotent=True)
+                    self.write(keys, is_idempotent=True)
                 self.workspace.loaded.add(name)
-        return SHARED[name]
+        return keys
 
     def revision(self) -> int:
         return self.retry("KV/Range", pb.RangeRequest(key=b"/none"), is_idempotent=True).revision

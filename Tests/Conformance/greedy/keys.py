@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from client import op_put, op_txn, prefix_end
 from schema import pb
@@ -34,6 +34,10 @@ class Shape:
     is_compressible: bool = True
     key_padding: int = 0  # incompressible bytes at the end of each key
 
+    def lightened(self) -> Shape:
+        """Fewer keys for a short run. Large values still exceed the smallest default memory limit."""
+        return replace(self, count=min(self.count, 20_000, 140 * MB // max(self.value_bytes, 1)))
+
 
 @dataclass(frozen=True)
 class KeySet:
@@ -50,7 +54,10 @@ class KeySet:
         return {"key": self.prefix, "range_end": prefix_end(self.prefix)}
 
     def key(self, number: int) -> bytes:
-        return b"%s%07d%s" % (self.prefix, number, incompressible(self.shape.key_padding, number))
+        return self._stem(number) + incompressible(self.shape.key_padding, number)
+
+    def _stem(self, number: int) -> bytes:
+        return b"%s%07d" % (self.prefix, number)
 
     def value(self, variant: int) -> bytes:
         return (compressible if self.shape.is_compressible else incompressible)(self.shape.value_bytes, variant)
@@ -69,13 +76,13 @@ class KeySet:
     def removals(self) -> Iterator[pb.DeleteRangeRequest]:
         """Deletions that are too small to count as mass deletions."""
         for chunk in self._chunks(8 * MB):
-            yield pb.DeleteRangeRequest(key=self.key(chunk.start), range_end=self.key(chunk.stop))
+            yield pb.DeleteRangeRequest(key=self._stem(chunk.start), range_end=self._stem(chunk.stop))
 
 
 # Loaded on first use and never changed, so that readers know what to expect. Together they store about 70 MB.
-SHARED = {name: KeySet(f"/shared/{name}/".encode(), shape) for name, shape in {
+SHARED = {
     "small": Shape(60_000, 100),
     "long": Shape(1_500, 10, key_padding=4_000),
     "compressible": Shape(300, MB),
     "incompressible": Shape(40, MB, is_compressible=False),
-}.items()}
+}

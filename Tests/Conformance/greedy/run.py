@@ -43,6 +43,7 @@ class Options:
     limits: list[int]
     concurrency: int
     hold: float
+    light: bool
     restart: bool
     keep: Path | None
     directory: Path | None
@@ -124,7 +125,7 @@ def run(options: Options) -> bool:
         cluster.launch()
         # Every member gets to lead, even in a run of a minute.
         leadership = Leadership(cluster, report, options.seed % 3, min(max(options.seconds / 4, 5), 45))
-        workspace = Workspace(cluster.members, report, options.hold)
+        workspace = Workspace(cluster.members, report, options.hold, options.light)
         _load(options, cluster, leadership, workspace)
         peaks = [f"peak anonymous memory of {guard.name}: {guard.peak / MIB:.0f} MiB" for guard in cluster.guards]
         return report.conclude(options.only, [

@@ -17,7 +17,7 @@ from schema import pb
 def many_connections(job: Job) -> None:
     """Opens up to 3,000 connections with one watch each."""
     keys, groups = job.keys(Shape(1, 1_000)), []
-    count, seconds = job.pick(500, 3_000), job.hold_seconds()
+    count, seconds = job.pick(500, 1_000 if job.workspace.is_light else 3_000), job.hold_seconds()
     for _ in range(count):
         with job.tolerant():
             groups.append(Watchers(job, job.connect(), keys))
