@@ -166,7 +166,7 @@ extension Replica {
         if status.readsLocally, !pages.hasPendingChanges { return nil }
         try executor.checkPageMemory()
         // To compare and pack what many changes have left takes long, too.
-        if executor.workInBatch >= ReplicaLimits.changesPerBatchMax { executor.showLife() }
+        if executor.workInBatch >= ReplicaLimits.changesPerHeartbeat { executor.showLife() }
         let header = executor.stateHeader
         let maySplit =
             min(header.format, pages.tipState.header.format) > .plain && !executor.roll.hasChanged

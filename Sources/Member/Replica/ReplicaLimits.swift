@@ -14,11 +14,13 @@ package enum ReplicaLimits {
     /// Changes of keys after which a batch takes no further request, and the replica's turn no further batch; what is
     /// read counts too, as below.
     ///
-    /// At about 6 us each they hold the loop, and a leader's heartbeats, for 60 ms. Where one request makes more, signs
-    /// of life go out after as many.
+    /// At about 6 us each they hold the loop for 60 ms.
     ///
     /// The leader's own work in a batch has the same share once more; a step of compaction removes no more than that.
     package static let changesPerBatchMax = 10_000
+    /// Work after which a leader sends heartbeats in the middle of a batch: 6 ms, and far below the failure detector's
+    /// timeout on a host that greedy clients overload.
+    static let changesPerHeartbeat = 1000
     /// Steps of `KeyReader.work`, and bytes of answers, that take as long as a change.
     static let readStepsPerChange = 128
     static let answerBytesPerChange = 1024

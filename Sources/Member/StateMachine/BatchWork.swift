@@ -30,7 +30,7 @@ struct BatchWork {
     mutating func begin(at reading: Reading) {
         before = reading
         (changeCount, answerBytes) = (0, 0)
-        nextSignOfLife = ReplicaLimits.changesPerBatchMax
+        nextSignOfLife = ReplicaLimits.changesPerHeartbeat
     }
 
     /// Counts changes of keys.
@@ -51,7 +51,7 @@ struct BatchWork {
     mutating func takeSignOfLife(at reading: Reading) -> Bool {
         let total = total(at: reading)
         guard total >= nextSignOfLife else { return false }
-        nextSignOfLife = total + ReplicaLimits.changesPerBatchMax
+        nextSignOfLife = total + ReplicaLimits.changesPerHeartbeat
         return true
     }
 

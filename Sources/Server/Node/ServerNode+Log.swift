@@ -56,6 +56,9 @@ extension ServerNode {
                     "member": "\(member.idText)", "acknowledged": "\(acknowledged)",
                     "last entry": "\(last)",
                 ])
+        case .requestFailed(.tooLarge(let what)):
+            logger.warning(
+                "a request was too large and had no effect", metadata: ["cause": "\(what)"])
         case .requestFailed(let error):
             logger.error(
                 "requests failed with a storage error", metadata: ["error": "\(error)"])

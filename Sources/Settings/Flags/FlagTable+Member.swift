@@ -72,8 +72,8 @@ extension FlagTable {
             "martlet-memory-limit", default: "0", .member,
             .integer(\.memoryLimitBytes, in: 0...Int64.max),
             """
-            Memory in bytes to which caches and buffers are sized, at least 64 MiB. The cgroup's limit applies if it \
-            is lower, or if this is 0.
+            Memory in bytes that the member stays within, at least 64 MiB. The cgroup's limit applies if it is lower, \
+            or if this is 0. Without either, the limit is half of the machine's memory.
             """),
         Flag(
             "martlet-plain-values", default: "false", .member, .boolean(\.keepsPlainValues),

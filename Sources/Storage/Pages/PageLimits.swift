@@ -20,8 +20,10 @@ public enum PageLimits {
     public static let entryBytesMax = 1 << 26
     /// The most pages of one entry: 256 MiB of buffers, whatever its bytes claim.
     public static let entryPagesMax = 1 << 16
-    /// The most pages in one part of a split batch, and between two calls of `PageStore.whileLoading`: about 20 ms.
+    /// The most pages in one part of a split batch: about 20 ms.
     static let pagesPerPart = 4096
+    /// Pages that are written or encoded between two calls of `PageStore.whileLoading`.
+    static let writesPerCall = 512
     /// Below this many bytes LZ4 costs more than it saves.
     static let compressBytesMin = 512
     /// Page buffers that are allocated together: a little over 1 MiB.

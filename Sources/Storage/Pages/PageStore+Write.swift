@@ -16,7 +16,7 @@ extension PageStore {
         // Where SQLite notes its own version, and never looks: members with different ones need the same pages.
         if page == 1 { frame.bytes.storeBytes(of: 0, toByteOffset: 96, as: UInt32.self) }
         pending.wrote(page)
-        if pending.pages.count % PageLimits.pagesPerPart == 0 { whileLoading() }
+        if pending.pages.count % PageLimits.writesPerCall == 0 { whileLoading() }
     }
 
     /// The version that is being written of a page, made if there is none.
@@ -130,6 +130,7 @@ extension PageStore {
                 throw .tooLarge(what: "a batch this large")
             }
             pages.append(page)
+            if pages.count % PageLimits.writesPerCall == 0 { whileLoading() }
         }
         return (pages, used)
     }

@@ -75,7 +75,7 @@ class KeySet:
 
     def removals(self) -> Iterator[pb.DeleteRangeRequest]:
         """Deletions that are too small to count as mass deletions."""
-        for chunk in self._chunks(8 * MB):
+        for chunk in self._chunks(2 * MB):
             yield pb.DeleteRangeRequest(key=self._stem(chunk.start), range_end=self._stem(chunk.stop))
 
 

@@ -90,7 +90,7 @@ import Testing
         "work of a batch: the other members hear of their leader each time that it was so much more"
     )
     func signsOfLife() {
-        let share = ReplicaLimits.changesPerBatchMax
+        let share = ReplicaLimits.changesPerHeartbeat
         var work = BatchWork(pageLoads: 0)
         work.begin(at: Self.reading(0))
         var signs: [Int] = []
