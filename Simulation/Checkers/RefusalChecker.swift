@@ -11,6 +11,8 @@ package struct Shortage: Hashable, Sendable {
     package var ofSpace: UInt64?
     /// A log on a full disk got no more room: then all that has to be written down is refused.
     package var ofLog: UInt64?
+    /// Members have small memory limits, so a response that cannot be streamed may be too large.
+    package var ofMemory = false
 
     package init(ofSpace: UInt64? = nil, ofLog: UInt64? = nil) {
         self.ofSpace = ofSpace
@@ -95,6 +97,7 @@ package struct RefusalChecker {
             return since.map { $0 <= time } ?? false
         // The logs of worlds have so small segments that one change of many pages may not fit.
         case .requestTooLarge: return request.isLogged
+        case .answerTooLarge: return shortage.ofMemory
         case .emptyKey, .valueProvided, .leaseProvided, .duplicateKey, .tooManyOperations,
             .leaseTTLTooLarge:
             return request.isMalformed

@@ -25,7 +25,10 @@ final class SimulatedCall: ServiceCall {
     /// What the client has not taken yet.
     private var sentBytes = 0
     /// The server's end can still answer.
-    private(set) var isOpen = true
+    private(set) var isOpen = true {
+        // Its client keeps it longer than a connection would.
+        didSet { charge = nil }
+    }
     /// The client still listens.
     var isListening: Bool { client != nil }
     /// The request has reached the member: whatever happens then, it may have been carried out.

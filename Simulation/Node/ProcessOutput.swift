@@ -133,7 +133,7 @@ final class ProcessOutput: ReplicaOutput {
         case .mended(startsAnew: true): process.ending = .reinstall
         case .leaderChanged, .handingOver, .requestFailed, .compacted, .damaged, .mended,
             .logDamaged, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
-            .format:
+            .format, .batchRepeated, .batchExceedsBudget:
             break
         }
     }

@@ -62,7 +62,8 @@ public final class Marks {
         case .damaged: reach(.damageFound)
         case .mended: reach(.pagesMended)
         case .leaderChanged, .readable, .requestFailed, .stopped, .diskFull, .logDamaged,
-            .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format:
+            .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
+            .batchRepeated, .batchExceedsBudget:
             break
         }
     }

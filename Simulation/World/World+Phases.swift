@@ -33,6 +33,7 @@ extension World {
     /// Runs all of it; `failure` says what came out.
     func runAll() {
         defer { release() }
+        shortage.ofMemory = setup.memoryLimits != nil
         clients.begin()
         plan.begin()
         run(until: now.after(microseconds: setup.safetyMicroseconds))

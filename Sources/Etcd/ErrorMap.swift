@@ -26,7 +26,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case answerTooLarge = "grpc: trying to send message larger than max: ask for fewer keys"
     /// There was no memory for the response to a write.
     case responseDropped =
-        "etcdserver: the request was applied, but its response was dropped for lack of memory"
+        "etcdserver: the request was executed, but its response was dropped for lack of memory"
     case rangeStreamSortOrder = "RangeStream does not support custom sort orders"
     case rangeStreamFilter = "RangeStream does not support revision filters"
 

@@ -47,7 +47,7 @@ public struct ConnectionLimits: Sendable {
     /// Connections open at once per listener; `ConnectionAllowance` bounds those of several together.
     public var connectionsMax = 20_000
 
-    /// Whether read buffers, and unsent data in the kernel, are kept small; the kernel's memory counts for a cgroup too.
+    /// Whether read buffers, and unsent data in the kernel, are kept small: a cgroup counts both.
     public var hasSmallBuffers = false
 
     /// Makes the default limits.
@@ -102,6 +102,8 @@ enum Limits {
     /// Calls of a connection, and connections of an event loop, that are admitted however little memory is left.
     static let includedCalls = 4
     static let includedConnections = 16
+    /// A connection without calls may be closed for a new one after it has sent nothing for so long.
+    static let idleNanoseconds: Int64 = 1_000_000_000
     /// The interval in which clients that hold memory are checked for progress while memory is short.
     static let progressCheckNanoseconds: Int64 = 250_000_000
     /// Bytes written to a channel after which it is asked how many of them the socket has taken.

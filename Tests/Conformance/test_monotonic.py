@@ -2,7 +2,7 @@
 
 Belongs here: these numbers across migrations, imports, restores, recoveries and the return to etcd.
 Never here: whether the data arrives (test_takeover.py, test_migrate.py, test_restore.py).
-Source: Patroni's `StaleEtcdNodeGuard` (patroni/dcs/etcd.py), which keeps the highest term per cluster ID.
+Source: Patroni's `StaleEtcdNodeGuard` (module `patroni.dcs.etcd`), which keeps the highest term per cluster ID.
 """
 
 from __future__ import annotations

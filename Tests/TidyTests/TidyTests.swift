@@ -33,6 +33,7 @@ import Testing
         "Sources/Server/Backup/ArchiveThread.swift",
         "Sources/Server/Backup/BackupScheduler.swift",
         "Sources/Server/Bootstrap/InitialMemberCheck.swift",
+        "Sources/Server/Memory/MemoryMonitor.swift",
         "Sources/Server/K8sDqlite/ClusterFiles.swift",
         "Sources/Server/Logging/LineWriter.swift",
         "Sources/Server/Loops/ClientPorts.swift",

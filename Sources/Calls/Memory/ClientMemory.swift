@@ -63,7 +63,8 @@ package final class ClientMemory: Sendable {
 /// Why something was canceled, refused or queued.
 package enum MemoryShortage: Int, CaseIterable, Sendable {
     case slowClient, oldState, responseQueued, responseDropped, requestRefused, tooLarge
-    case connectionRefused, streamRefused, watchRefused, snapshotRefused, queryRefused
+    case idleConnection, connectionRefused, streamRefused, watchRefused, snapshotRefused,
+        queryRefused
 }
 
 /// Memory that stays charged for as long as this object lives; one thread at a time may use it.

@@ -47,8 +47,13 @@ package final class MemoryAccount {
     package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= memory.largeBytesMax }
 
     /// Whether a response to a read, or watch events, of this size may be produced now.
-    package func admits(response bytes: Int) -> Bool {
-        bytes > ClientMemory.smallBytesMax ? admitsLarge(bytes) : fits(bytes, percent: 90)
+    ///
+    /// One that exceeds the limits of today's requests counts as a fifth of the memory, or it would wait forever.
+    ///
+    /// - Parameter charged: what its caller has charged for it already.
+    package func admits(response bytes: Int, charged: Int = 0) -> Bool {
+        guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
+        return admitsLarge(min(bytes, memory.capacity / 5) - charged)
     }
 
     /// Whether the response to a write may be sent. It cannot be produced again, so it goes before those of reads.
@@ -67,5 +72,10 @@ package final class MemoryAccount {
     /// - Parameter isModest: whether its client has few such things, so that it may use a reserve.
     package func admits(lasting bytes: Int, isModest: Bool) -> Bool {
         memory.lastingBytes + pendingLasting + bytes <= memory.capacity / 100 * (isModest ? 55 : 45)
+    }
+
+    /// Whether a connection may be added. Connections leave a reserve for the streams of those that are open.
+    package func admits(connection bytes: Int) -> Bool {
+        admits(lasting: bytes + memory.capacity / 20, isModest: true)
     }
 }

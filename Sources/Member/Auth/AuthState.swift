@@ -24,6 +24,12 @@ package final class AuthState {
     private let rolePlaces: [[UInt8]: Int]
     // What users may do, once somebody asked; at most one for each user.
     private var grants: [[UInt8]: Grant] = [:]
+    private var grantBytes = 0
+    /// What the users, roles and permissions take in memory.
+    let byteCount: Int
+
+    /// What a row takes beside its names and keys.
+    static let rowBytes = 128
 
     /// What a user may do.
     package final class Grant {
@@ -51,6 +57,15 @@ package final class AuthState {
         self.revision = revision
         self.users = users
         self.roles = roles
+        let userBytes = users.lazy.map { user in
+            user.roles.reduce(Self.rowBytes + user.name.count + user.hash.count) {
+                $0 + Self.rowBytes + $1.count
+            }
+        }
+        let roleBytes = roles.lazy.map { role in
+            role.permissions.reduce(Self.rowBytes + role.name.count) { $0 + $1.byteCount }
+        }
+        byteCount = userBytes.reduce(0, +) + roleBytes.reduce(0, +)
         userPlaces = Dictionary(uniqueKeysWithValues: zip(users.map(\.name), users.indices))
         rolePlaces = Dictionary(uniqueKeysWithValues: zip(roles.map(\.name), roles.indices))
     }
@@ -81,6 +96,9 @@ package final class AuthState {
         guard let user = user(name) else { return nil }
         let permissions = user.roles.flatMap { role($0)?.permissions ?? [] }
         let made = Grant(isRoot: user.roles.contains(Self.root), permissions: permissions)
+        // Many users may share one large role, and each grant has a copy of its ranges.
+        if grantBytes > max(2 * byteCount, 1 << 20) { (grants, grantBytes) = ([:], 0) }
+        grantBytes += permissions.reduce(0) { $0 + $1.byteCount }
         grants[name] = made
         return made
     }
@@ -154,4 +172,9 @@ package struct AuthMark: Equatable, Sendable {
     func spare(alarmKinds: UInt8) -> Int64 {
         Int64(bitPattern: rawValue << UInt64(Self.headerShift)) | Int64(alarmKinds)
     }
+}
+
+extension AuthPermissionRow {
+    /// What it takes in memory.
+    var byteCount: Int { AuthState.rowBytes + key.count + rangeEnd.count }
 }

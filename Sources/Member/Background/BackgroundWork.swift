@@ -73,8 +73,7 @@ struct BackgroundWork {
     private let checkpointTTLMin: Int64
     private let checkpointMilliseconds: UInt64
     private var isLeading = false
-    /// An expiry was too large for the log, the disk or memory: until none is left, each revision has so many changes at most.
-    private var expiryStepMax: Int?
+    private var expiry = ExpiryBackoff()
     private var diskAlarm: Bool?
     private var corruptAlarm = CorruptAlarm.none
     /// Nothing is due before this.
@@ -217,10 +216,7 @@ struct BackgroundWork {
         let isLate = !lateWaiters.isEmpty
         if nextLeaseCheck <= now, isLate || executor.leases.nextDeadline.map({ $0 <= now }) == true
         {
-            if !isCorrupt {
-                due.expired = executor.leases.expired(
-                    now: now, limit: ReplicaLimits.expiredLeasesPerBatchMax)
-            }
+            if !isCorrupt { due.expired = expiry.takeExpired(now: now, from: &executor.leases) }
             swap(&due.late, &lateWaiters)
             nextLeaseCheck = now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds)
         }
@@ -274,7 +270,7 @@ struct BackgroundWork {
     }
 
     /// A batch with this work came to nothing: it is due again, but not at once, for it may fail again.
-    mutating func failed(_ due: DueWork, now: Tick) {
+    mutating func failed(_ due: DueWork, isTooLarge: Bool = false, now: Tick) {
         guard !due.isEmpty else { return }
         putBack(due)
         // Who waited for it is told that it failed.
@@ -282,11 +278,7 @@ struct BackgroundWork {
         if !due.late.isEmpty { lateWaiters = [] }
         pausedUntil = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         nextLeaseCheck = max(nextLeaseCheck, pausedUntil)
-        if !due.expired.isEmpty {
-            expiryStepMax =
-                expiryStepMax.map { max(ReplicaLimits.changesPerExpiryMax / 16, $0 / 4) }
-                ?? ReplicaLimits.changesPerExpiryMax
-        }
+        expiry.failed(due.expired, isTooLarge: isTooLarge, now: now)
         if due.rewritesValues { rewriting.failed(now: now) }
         guard due.compacts else { return }
         let least = min(stepLimit, ReplicaLimits.revisionsPerReducedStepMin)
@@ -358,15 +350,12 @@ struct BackgroundWork {
         while let id = rest.first, executor.workInBatch < limit,
             rest.count == expired.count
                 || executor.writtenBytes() < executor.batch.budget.batchPageBytes / 4,
-            try executor.expire(id, stepMax: expiryStepMax)
+            try executor.expire(id, stepMax: expiry.stepMax)
         {
             rest = rest.dropFirst()
         }
         output.note(.expiredLeases(expired.count - rest.count))
-        guard !rest.isEmpty else {
-            expiryStepMax = nil
-            return
-        }
+        guard !rest.isEmpty else { return expiry.succeeded() }
         executor.leases.retry(Array(rest), at: executor.now)
         nextLeaseCheck = executor.now
     }

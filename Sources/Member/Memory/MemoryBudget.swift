@@ -124,6 +124,12 @@ package struct MemoryBudget: Equatable, Sendable {
     var leasesMax: Int { share(2048) }
     private static let bytesPerLease = 160
 
+    /// Users, roles and permissions. The leader and each event loop keep a copy.
+    var authBytes: Int { share(128) }
+
+    /// The most logins, which the leader keeps in memory.
+    var loginsMax: Int { share(4096, atMost: AuthLimits.loginsMax) }
+
     // MARK: the rest
 
     /// Free memory that the allocator keeps at the end of a heap.

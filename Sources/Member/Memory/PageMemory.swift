@@ -45,6 +45,7 @@ struct PageMemory {
     /// The last defence: long reads let go of it with each step (`LoopReader.readRested`), and few steps take seconds:
     /// where a disk hangs, or millions of keys are sorted. If it lasts another member has to lead.
     var isHeldUp: Bool {
+        if usage.overlayBytes >= bytesMax, usage.servesOldReader, isFull { return true }
         guard usage.retiredBytes >= bytesMax / 2 else { return false }
         // The reader may be gone, and nothing is published that would bring it to light.
         usage.collect()

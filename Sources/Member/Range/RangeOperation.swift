@@ -263,8 +263,10 @@ package final class RangeOperation {
 
     /// Up to where a direct answer goes on in the same message, or in the same part of it.
     private var partBytesMax: Int {
-        encoded.isEmpty ? RangeLimits.singleMessageBytesMax : RangeLimits.partBytes
+        encoded.isEmpty ? singleMessageBytesMax : RangeLimits.partBytes
     }
+
+    private var singleMessageBytesMax: Int { min(RangeLimits.singleMessageBytesMax, heldBytesMax) }
 
     /// Room for a part with the row that fills it, if that is not a long one.
     private static var partWriter: ProtoWriter {
@@ -334,7 +336,7 @@ package final class RangeOperation {
         size.end(more: rows.isCut, count: count)
         let total = size.bytes + encoded.byteCount + rows.byteCount
         phase = .gathered
-        let isWhole = hasMemory && encoded.isEmpty && total <= RangeLimits.singleMessageBytesMax
+        let isWhole = hasMemory && encoded.isEmpty && total <= singleMessageBytesMax
         if streams || splits && !isWhole { return parts(totalBytes: total) }
         guard total <= wholeBytesMax else { return .tooLarge }
         writer = ProtoWriter(capacity: total)
@@ -416,6 +418,9 @@ package final class RangeOperation {
 
     /// All that it takes in memory.
     package var chargedBytes: Int { heldBytes + encoded.heldBytes + writer.bytes.capacity }
+
+    /// Whether the next part is in memory already.
+    package var hasEncodedPart: Bool { !encoded.isEmpty }
 
     static let vanished = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row of the key index has no change")

@@ -318,7 +318,8 @@ extension Replica {
             requests = requests.prefix(begun)
             if begun > 1 || !due.isEmpty { return try separate(requests, due) }
         }
-        background.failed(due, now: now)
+        let isTooLarge = if case .tooLarge = error { true } else { false }
+        background.failed(due, isTooLarge: isTooLarge, now: now)
         if !mayFitAlone, !due.isEmpty {
             if due.packs { background.giveUpPacking() }
             // That may have met what none of them needs. The first is next, and without it, however long this took.

@@ -62,6 +62,7 @@ extension Executor {
         let row = AuthUserRow(
             name: name, hash: hasNoPassword ? [] : request.hashedPassword.utf8Bytes,
             hasNoPassword: hasNoPassword)
+        try admitAuth(AuthState.rowBytes + name.count + row.hash.count)
         try writeAuth { (table) throws(StorageError) in try table.setUser(row) }
     }
 
@@ -76,7 +77,9 @@ extension Executor {
         _ request: AuthUserChangePasswordRequest
     ) throws(RequestFailure) {
         var row = try user(request.name.utf8Bytes)
+        let oldBytes = row.hash.count
         if !row.hasNoPassword { row.hash = request.hashedPassword.utf8Bytes }
+        try admitAuth(row.hash.count - oldBytes)
         try storing { () throws(StorageError) in try logins.endAll(of: row.name) }
         try writeAuth { (table) throws(StorageError) in try table.setUser(row) }
     }
@@ -89,6 +92,7 @@ extension Executor {
         guard row.roles.count < AuthLimits.rolesPerUserMax else {
             throw .refused(.tooManyRequests)
         }
+        try admitAuth(AuthState.rowBytes + role.count)
         try writeAuth { (table) throws(StorageError) in try table.grant(role, to: name) }
     }
 
@@ -106,6 +110,7 @@ extension Executor {
         guard !name.isEmpty else { throw .refused(.roleNameEmpty) }
         guard auth.role(name) == nil else { throw .refused(.roleExists) }
         guard auth.roles.count < AuthLimits.rolesMax else { throw .refused(.tooManyRequests) }
+        try admitAuth(AuthState.rowBytes + name.count)
         try writeAuth { (table) throws(StorageError) in try table.addRole(name) }
     }
 
@@ -133,6 +138,7 @@ extension Executor {
         guard !isNew || row.permissions.count < AuthLimits.permissionsPerRoleMax else {
             throw .refused(.tooManyRequests)
         }
+        if isNew { try admitAuth(permission.byteCount) }
         try writeAuth { (table) throws(StorageError) in
             try table.setPermission(permission, of: row.name)
         }
@@ -161,7 +167,9 @@ extension Executor {
             request.digest.count == AuthLimits.digestBytes
         else { throw .refused(.authenticationFailed) }
         let login = AuthTokenRow(digest: request.digest.array, user: name, index: batch.logIndex)
-        try storing { () throws(StorageError) in try logins.add(login, now: now) }
+        try storing { () throws(StorageError) in
+            try logins.add(login, now: now, countMax: batch.budget.loginsMax)
+        }
         var writer = ProtoWriter()
         writer.authenticateResponse(header(revision: keys.revision), token: "\(batch.logIndex)")
         return writer.take()
@@ -173,6 +181,12 @@ extension Executor {
     }
 
     // MARK: reading and writing
+
+    /// Refuses a change that adds more than the smallest member has memory for.
+    private func admitAuth(_ addedBytes: Int) throws(RequestFailure) {
+        guard addedBytes > 0, auth.byteCount + addedBytes > batch.budget.authBytes else { return }
+        throw .refused(.tooManyRequests)
+    }
 
     private func user(_ name: [UInt8]) throws(RequestFailure) -> AuthUserRow {
         guard let row = auth.user(name) else { throw .refused(.userNotFound) }

@@ -33,8 +33,10 @@ struct LoginRegistry {
     /// Adds a login; if there are too many, the one that was unused for longest ends.
     ///
     /// Clients of Go log in for each stream: refused, they would lose it. Whose login ended logs in again.
-    mutating func add(_ row: AuthTokenRow, now: Tick) throws(StorageError) {
-        if let displaced = clock.displaced(by: row.user) { try end([displaced]) }
+    mutating func add(_ row: AuthTokenRow, now: Tick, countMax: Int = AuthLimits.loginsMax)
+        throws(StorageError)
+    {
+        if let displaced = clock.displaced(by: row.user, max: countMax) { try end([displaced]) }
         try table.add(row)
         clock.add(row.digest, of: row.user, now: now)
     }

@@ -213,9 +213,8 @@ package struct OpenedStore {
         configuration.limits.inflightBytesMax = settings.memory.replicationWindowBytes
         configuration.limits.retainedBytesMax = settings.memory.retainedEntryBytes
         configuration.limits.uncommittedBytesMax = ReplicaLimits.logQueueBytesMax
-        configuration.limits.unappliedBytesMax = min(
-            ReplicaLimits.logQueueBytesMax,
-            3 * settings.memory.batchEntryBytes + settings.memory.replicationWindowBytes)
+        // The parts of a batch stay unapplied until the last one arrives, so a lower bound could stop the cluster.
+        configuration.limits.unappliedBytesMax = ReplicaLimits.logQueueBytesMax
         return RaftNode(configuration: configuration, restoring: restored)
     }
 

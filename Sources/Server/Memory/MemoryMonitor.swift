@@ -29,19 +29,16 @@ final class MemoryMonitor: @unchecked Sendable {
 
     /// Configures the allocator; the first call precedes the first thread.
     ///
-    /// By default, the allocator moves large blocks to its heaps once it has freed one. Under a burst of values of 1 MiB
+    /// By default, the allocator moves large blocks to its heaps once it has freed one. Under a burst of 1 MiB values
     /// the heaps then grew to four times what was in use. A mapped block costs a few dozen microseconds more.
     static func configureAllocator(for budget: MemoryBudget = MemoryBudget()) {
         mallopt(M_MMAP_THRESHOLD, budget.isTight ? 256 << 10 : 1 << 20)
         mallopt(M_TRIM_THRESHOLD, Int32(budget.allocatorBytes))
     }
 
-    init(
-        _ budget: MemoryBudget, clients: ClientMemory, pages: PageStore, status: SharedStatus,
-        logger: Logger
-    ) {
-        (self.budget, self.clients, self.pages, self.status) = (budget, clients, pages, status)
-        overflow = MemoryCharge(0, to: clients, isLasting: true)
+    init(_ memory: NodeMemory, pages: PageStore, status: SharedStatus, logger: Logger) {
+        (budget, clients, self.pages, self.status) = (memory.budget, memory.clients, pages, status)
+        overflow = MemoryCharge(0, to: memory.clients, isLasting: true)
         tooSmall = RateLimitedWarning(logger, seconds: 3600)
     }
 

@@ -38,24 +38,9 @@ extension ServerNode {
                 "the database is corrupt: repairing it from another member, if there is one",
                 metadata: ["error": "\(error)"])
         case .mended: logger.info("repaired the database")
-        case .otherIncarnation(let member):
-            logger.error(
-                """
-                a member has the same cluster ID, but data of another cluster incarnation: one of the two clusters \
-                was bootstrapped again. Stop all members, then copy all data directories, and see "Split brain" in \
-                Operations.md
-                """, metadata: ["member": "\(member.idText)"])
+        case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)
         case .logWentBackwards(let member, let acknowledged, let last):
-            logger.error(
-                """
-                a member's log went backwards: it has lost entries that it acknowledged. Check whether its disk \
-                was lost or restored from an older image. If it keeps running, it receives the entries again, and \
-                does not vote for a member that lacks them. See "Disk images" in Operations.md
-                """,
-                metadata: [
-                    "member": "\(member.idText)", "acknowledged": "\(acknowledged)",
-                    "last entry": "\(last)",
-                ])
+            logRegression(of: member, from: "\(acknowledged)", to: "\(last)", logger)
         case .requestFailed(.tooLarge(let what)):
             logger.warning(
                 "a request was too large and had no effect", metadata: ["cause": "\(what)"])
@@ -94,6 +79,30 @@ extension ServerNode {
         case .quotaReached(false): logger.info("the database is below the quota again")
         case .format(let format, let isAccepted): log(format, isAccepted: isAccepted, logger)
         }
+    }
+
+    private static func log(otherIncarnationOf member: UInt64, _ logger: Logger) {
+        logger.error(
+            """
+            a member has the same cluster ID, but data of another cluster incarnation: one of the two clusters \
+            was bootstrapped again. Stop all members, then copy all data directories, and see "Split brain" in \
+            Operations.md
+            """, metadata: ["member": "\(member.idText)"])
+    }
+
+    private static func logRegression(
+        of member: UInt64, from acknowledged: String, to last: String, _ logger: Logger
+    ) {
+        logger.error(
+            """
+            a member's log went backwards: it has lost entries that it acknowledged. Check whether its disk \
+            was lost or restored from an older image. If it keeps running, it receives the entries again, and \
+            does not vote for a member that lacks them. See "Disk images" in Operations.md
+            """,
+            metadata: [
+                "member": "\(member.idText)", "acknowledged": "\(acknowledged)",
+                "last entry": "\(last)",
+            ])
     }
 
     private static func log(_ format: StoreFormat, isAccepted: Bool, _ logger: Logger) {

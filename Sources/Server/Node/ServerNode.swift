@@ -84,8 +84,7 @@ final class ServerNode {
         ended: @escaping @Sendable (NodeEnd) -> Void
     ) throws(NodeError) {
         (self.configuration, self.logger, self.audit) = (configuration, logger, audit)
-        self.ended = ended
-        inbox = ReplicaInbox(status: status)
+        (self.ended, inbox) = (ended, ReplicaInbox(status: status))
         memory = NodeMemory(configuration, logger: logger)
         authSettings = try ServerNode.auth(configuration, logger)
         (group, loops) = (made.group, made.set)
@@ -105,8 +104,7 @@ final class ServerNode {
         let settings = ServerNode.settings(configuration, stored, group)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         (pages, log) = (opened.pages, opened.log)
-        memoryMonitor = MemoryMonitor(
-            memory.budget, clients: memory.clients, pages: pages, status: status, logger: logger)
+        memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
         backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
         let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
@@ -122,8 +120,7 @@ final class ServerNode {
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
             metrics: metrics.peers, budget: memory.budget, callers: configuration.callersOfMembers,
             evidence: PeerEvidence(directory, opening, logger, ended), observer: observer,
-            logger: logger,
-            removed: ServerNode.removalHandler(membership, ended))
+            logger: logger, removed: ServerNode.removalHandler(membership, ended))
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
             logger: logger)

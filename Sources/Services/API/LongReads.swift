@@ -327,7 +327,13 @@ package final class LongReads {
     ) throws(StorageError) {
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
         let bytes = min(read.unsentBytes, Self.partsBufferedMax)
-        guard context.memory.admits(response: bytes) else {
+        // A list holds memory while it waits for more, so lists could wait for each other. Sending an encoded part
+        // takes none, and one part for a client that has read everything may use a reserve.
+        let reserve = read.call.bufferedBytes == 0 ? context.memory.memory.capacity / 20 : 0
+        guard
+            operation.hasEncodedPart || context.memory.admits(response: bytes)
+                || context.memory.admitsLarge(bytes - reserve)
+        else {
             return waitForMemory(read, bytes: bytes)
         }
         let next = { (reader: KeyReader) throws(StorageError) in

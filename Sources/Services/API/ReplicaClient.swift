@@ -119,9 +119,8 @@ package final class ReplicaClient {
     }
 
     private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {
-        guard
-            context.memory.admits(
-                request: Self.waitingCallBytes, isModest: call.load?.isModest ?? true)
+        // The calls of a connection with few are bounded by the transport, and by the replica's queue.
+        guard call.load?.isModest ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
         else {
             throw context.refusal(.requestRefused, of: call)
         }

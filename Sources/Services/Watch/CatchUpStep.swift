@@ -171,7 +171,7 @@ final class CatchUpStep {
         }
         guard !takers.isEmpty else { return }
         if heldBytes > bytesMax, matched == revision {
-            // This revision alone fills the step. Watches that have a part of it stream it; the others get another step.
+            // This revision alone fills the step. Watches that have a part of it stream it; others get another step.
             for watcher in takers {
                 if !watcher.pending.isEmpty {
                     (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)

@@ -131,7 +131,8 @@ extension WatchHub {
                 continue
             }
             let events = places.map { step.events[Int($0)] }
-            guard places.isEmpty || admits(events.byteCount, for: watcher) else {
+            guard places.isEmpty || admits(events.byteCount, charged: step.eventBytes, for: watcher)
+            else {
                 isWaitingForMemory = true
                 waiting.append(watcher)
                 continue

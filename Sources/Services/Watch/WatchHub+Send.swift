@@ -70,8 +70,8 @@ extension WatchHub {
     }
 
     /// Whether there is memory for events; a watch that does not get them reads them from the store later.
-    func admits(_ byteCount: Int, for watcher: Watcher) -> Bool {
-        var isAdmitted = memory.admits(response: byteCount)
+    func admits(_ byteCount: Int, charged: Int = 0, for watcher: Watcher) -> Bool {
+        var isAdmitted = memory.admits(response: byteCount, charged: charged)
         #if SIMULATION
             if ServerBug.eventsNotAdmitted.isPlanted { isAdmitted = true }
         #endif

@@ -48,9 +48,9 @@ extension PageStore {
     ///
     /// Call after COMMIT, on the writer's thread. A batch without changes is an entry too: it
     /// carries the header.
-    /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read, `tooLarge` if the batch is larger than an entry may be, `changedInMemory` if it may succeed when it is
-    ///   executed again. The caller then discards what is pending:
-    ///   `discard(after: tipState.index)`.
+    /// - Throws: `disk` or `corruptPage` if the previous version of a page cannot be read, `tooLarge` if the batch is
+    ///   larger than an entry may be, `changedInMemory` if it may succeed when it is executed again. The caller then
+    ///   discards what is pending: `discard(after: tipState.index)`.
     public func encode(header: StateHeader) throws(StorageError) -> [UInt8] {
         try encode(header: header, split: nil)[0]
     }

@@ -50,6 +50,23 @@ extension HTTP2Connection {
         return hasCanceled
     }
 
+    /// Closes a connection without calls. GOAWAY tells its client that a call on its way had no effect.
+    func closeIdle() {
+        (isDraining, drainBegan) = (true, loop.nowNanoseconds)
+        drainPingAnswered()
+    }
+
+    /// Whether there is memory for a call that may last forever.
+    var admitsEndlessCall: Bool {
+        calls.count <= Limits.includedCalls || loop.memory.admits(lasting: 0, isModest: true)
+    }
+
+    func refuseForMemory(_ call: RPCCall) {
+        call.phase = .finished
+        session?.reset(call.streamID, NGHTTP2_REFUSED_STREAM)
+        loop.memory.memory.note(.streamRefused, client: peer.address)
+    }
+
     private func dropAnswers(of call: RPCCall) {
         end(call, .reset)
         // Go's clients resume a watch after Internal, which is what this becomes, but never after ResourceExhausted.

@@ -143,11 +143,7 @@ extension HTTP2Connection {
             guard
                 loop.memory.admits(
                     lasting: headers.byteCount, isModest: calls.count < Limits.fewCalls)
-            else {
-                call.phase = .finished
-                session?.reset(call.streamID, NGHTTP2_REFUSED_STREAM)
-                return loop.memory.memory.note(.streamRefused, client: peer.address)
-            }
+            else { return refuseForMemory(call) }
             call.headerBytes = headers.byteCount
             loop.memory.chargeLasting(call.headerBytes)
         }
@@ -178,6 +174,7 @@ extension HTTP2Connection {
             finish(call, status)
             return
         }
+        if methods.areEndless[methodIndex], !admitsEndlessCall { return refuseForMemory(call) }
         if let encoding = headers.rareOrNil?.unsupportedEncoding {
             let text = "grpc: Decompressor is not installed for grpc-encoding \"\(encoding)\""
             finish(call, RPCStatus(.unimplemented, text))

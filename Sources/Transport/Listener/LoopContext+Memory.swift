@@ -6,15 +6,25 @@ internal import Calls
 internal import NIOCore
 
 extension LoopContext {
-    /// Whether there is memory for another connection.
+    /// Whether there is memory for another connection, if necessary in place of the one that was idle longest.
     func admitsConnection(bytes: Int, from address: String) -> Bool {
-        if connectionCount < Limits.includedConnections
-            || memory.admits(lasting: bytes, isModest: true)
-        {
+        if connectionCount < Limits.includedConnections || memory.admits(connection: bytes) {
             return true
         }
-        memory.memory.note(.connectionRefused, client: address)
-        return false
+        let idle = connections.lazy.filter {
+            $0.calls.isEmpty && !$0.isDraining && $0.lastReadNanoseconds > 0
+        }.min {
+            $0.lastReadNanoseconds < $1.lastReadNanoseconds
+        }
+        guard let idle, nowNanoseconds - idle.lastReadNanoseconds >= Limits.idleNanoseconds,
+            memory.admitsLarge(bytes)
+        else {
+            memory.memory.note(.connectionRefused, client: address)
+            return false
+        }
+        memory.memory.note(.idleConnection, client: idle.peer.address)
+        idle.closeIdle()
+        return true
     }
 
     func countConnection(_ count: Int, bytes: Int) {

@@ -149,7 +149,9 @@ package final class LoopContext: @unchecked Sendable {
         // A few calls are always admitted, so that an open connection can renew its leases.
         guard
             connection.calls.count < Limits.includedCalls
-                || memory.admits(lasting: Limits.callBytes, isModest: hasFew)
+                || (hasFew
+                    ? memory.admits(request: Limits.callBytes, isModest: true)
+                    : memory.admits(lasting: Limits.callBytes, isModest: false))
         else {
             memory.memory.note(.streamRefused, client: connection.peer.address)
             return false

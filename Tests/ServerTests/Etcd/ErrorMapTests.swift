@@ -47,6 +47,10 @@ struct ErrorMapTests {
             .answerTooLarge, 8,
             "grpc: trying to send message larger than max: ask for fewer keys"
         ),
+        (
+            .responseDropped, 8,
+            "etcdserver: the request was executed, but its response was dropped for lack of memory"
+        ),
         (.tooManyRequests, 2, "etcdserver: too many requests"),
         (.rootUserNotFound, 9, "etcdserver: root user does not exist"),
         (.rootRoleNotGranted, 9, "etcdserver: root user does not have root role"),

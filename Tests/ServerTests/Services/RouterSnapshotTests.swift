@@ -40,18 +40,17 @@ import Transport
         rig.loop.forget()
     }
 
-    @Test("snapshots: few run at once, and one that waits gets the place of a client that is stuck")
+    @Test("snapshots: one too many is refused at once, or gets the place of a client that is stuck")
     func bounded() throws {
         let rig = try RouterRig()
         let calls = (0..<LongReadQueue.snapshotsMax).map { _ in stalled(rig) }
         #expect(calls.allSatisfy(isRunning))
+        #expect(stalled(rig).status == LongReads.tooManySnapshots)
         for _ in 0..<40 { rig.loop.pass(milliseconds: 1000) }
         // Nobody wants their places.
         #expect(calls.allSatisfy(isRunning))
 
         let next = stalled(rig)
-        #expect(next.isOpen && !isRunning(next))
-        rig.loop.pass(milliseconds: 1000)
         rig.settle()
 
         #expect(isRunning(next))

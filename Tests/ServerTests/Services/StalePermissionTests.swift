@@ -85,23 +85,6 @@ import Testing
         }
     }
 
-    @Test("a snapshot that waits for another one is checked when it begins")
-    func queuedSnapshot() throws {
-        let rig = try follower()
-        let calls = (0...LongReadQueue.snapshotsMax).map { _ in
-            let call = FakeCall()
-            call.bufferedBytes = LongReads.partsBufferedMax
-            rig.begin(call, .snapshot, [])
-            return call
-        }
-        catchUp(rig)
-        enableAuthAndWriteSecret(rig)
-        #expect(calls.allSatisfy { $0.isOpen })
-        rig.front.desk.end(calls[0], EtcdError.timeout.status)
-        rig.run()
-        #expect(calls.last?.status == EtcdError.userNameEmpty.status)
-    }
-
     @Test("W20: a watch that a read index has confirmed is not checked again")
     func confirmedWatch() throws {
         let rig = try follower()

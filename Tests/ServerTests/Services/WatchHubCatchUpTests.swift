@@ -244,13 +244,16 @@ import TestSupport
     // Without this, the watch ends without them, also if the two are too much only together.
     @Test(
         "catch-up: what comes before a large revision is sent, also if that one is too large",
-        arguments: [(9_500, [2, 3, 4]), (10_000, [2, 3])] as [(Int, [Int64])])
-    func beforeLargeRevision(byteCount: Int, sent: [Int64]) throws {
+        arguments: [(20_000, [2, 3, 4, 4, 4, 4, 4]), (10_000, [2, 3])] as [(Int, [Int64])])
+    func beforeLargeRevision(bytesMax: Int, sent: [Int64]) throws {
         let world = try WatchWorld()
-        world.hub.limits.revisionBytesMax = 10_000
-        for count in [500, 500, byteCount] { world.put("k", String(repeating: "v", count: count)) }
+        (world.hub.limits.stepBytesMax, world.hub.limits.revisionBytesMax) = (10_000, bytesMax)
+        for _ in 0..<2 { world.put("k", String(repeating: "v", count: 500)) }
+        let value = Bytes(String(repeating: "v", count: 3_000))
+        let puts = (0..<5).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"), value: value)) }
+        _ = world.rig.ask(.txn(TxnRequest(success: puts)))
         let stream = world.stream()
-        try world.create(stream, from: 2)
+        try world.create(stream, end: "l", from: 2)
         world.settle()
         #expect(try stream.revisions() == sent)
         let responses = try stream.responses()

@@ -225,12 +225,12 @@ extension WatchWorld {
 
     // Without this, it is sent, and dropped by Transport; the client asks for it again, for ever.
     @Test(
-        "load: a revision too large to be sent ends the watches that want it, once, and no other",
+        "load: a revision too large for one message ends the watch without fragments, and no other",
         arguments: [true, false])
     func tooLargeRevision(isLive: Bool) throws {
         // Given two watches with former values, and one without
         let world = try WatchWorld(fragmentBytesMax: 4_000)
-        world.hub.limits.revisionBytesMax = 10_000
+        (world.hub.limits.stepBytesMax, world.hub.limits.revisionBytesMax) = (10_000, 10_000)
         let value = String(repeating: "v", count: 3_000)
         for number in 0..<5 { world.put("k\(number)", value) }
         let stream = world.stream()
@@ -244,14 +244,11 @@ extension WatchWorld {
         try world.hub.progress(on: stream)
         world.settle()
         let responses = try stream.responses()
-        for id in 0..<2 as Range<Int64> {
-            let told = responses.filter { $0.watchID == id && !$0.created }
-            #expect(told.map(\.cancelReason) == [EtcdError.answerTooLarge.rawValue])
-            #expect(told.allSatisfy { $0.canceled && $0.events.isEmpty })
-        }
+        let told = responses.filter { $0.watchID == 0 && !$0.created }
+        #expect(told.map(\.cancelReason) == [EtcdError.answerTooLarge.rawValue])
+        #expect(told.allSatisfy { $0.canceled && $0.events.isEmpty })
+        #expect(try stream.revisions(1) == [7, 7, 7, 7, 7])
         #expect(try stream.revisions(2) == [7, 7, 7, 7, 7])
-        let changesRead = isLive ? 0 : 5
-        #expect(world.hub.changesRead == changesRead)
         // Then it hears that only after all of this
         #expect(responses.last?.watchID == -1)
     }

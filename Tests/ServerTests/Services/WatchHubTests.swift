@@ -7,6 +7,7 @@ import Testing
 import TestSupport
 import Transport
 
+@testable import Calls
 @testable import EtcdResponses
 @testable import Etcd
 @testable import Member
@@ -22,7 +23,7 @@ final class WatchWorld {
     /// Begins on a member that runs; on a new one if none is given.
     init(
         on member: ReplicaRig? = nil, fragmentBytesMax: Int = 1 << 20,
-        progressMilliseconds: UInt64 = 1000,
+        progressMilliseconds: UInt64 = 1000, memory: ClientMemory = ClientMemory(),
         report: @escaping (StorageError) -> Void = { Issue.record("\($0)") }
     ) throws {
         rig = try member ?? ReplicaRig.started()
@@ -31,7 +32,8 @@ final class WatchWorld {
             identity: ReplicaRig.identity, status: rig.status,
             store: LoopStore(pages: rig.pages, report: report), environment: loop,
             loop: 0,
-            fragmentBytesMax: fragmentBytesMax, progressMilliseconds: progressMilliseconds)
+            fragmentBytesMax: fragmentBytesMax, progressMilliseconds: progressMilliseconds,
+            memory: MemoryAccount(memory))
     }
 
     /// A world whose member has just started, and has none of its history in memory.

@@ -5,6 +5,7 @@ import Storage
 import Testing
 import Transport
 
+@testable import Calls
 @testable import Etcd
 @testable import Member
 @testable import Services
@@ -16,18 +17,22 @@ final class RouterRig {
     let front: RequestRouter
 
     convenience init(
-        limits: RouterLimits = RouterLimits(), _ adjust: (inout ReplicaSettings) -> Void = { _ in }
+        limits: RouterLimits = RouterLimits(), memory: ClientMemory = ClientMemory(),
+        _ adjust: (inout ReplicaSettings) -> Void = { _ in }
     ) throws {
-        self.init(beside: try ReplicaRig.started(adjust), limits: limits)
+        self.init(beside: try ReplicaRig.started(adjust), limits: limits, memory: memory)
     }
 
     /// Another loop's, or that of a member that the test has started.
-    init(beside rig: ReplicaRig, limits: RouterLimits = RouterLimits()) {
+    init(
+        beside rig: ReplicaRig, limits: RouterLimits = RouterLimits(),
+        memory: ClientMemory = ClientMemory()
+    ) {
         self.rig = rig
         let store = LoopStore(pages: rig.pages) { Issue.record("\($0)") }
         let context = LoopContext(
             identity: ReplicaRig.identity, limits: limits, status: rig.status, store: store,
-            environment: loop, loop: 0, pages: rig.pages)
+            environment: loop, loop: 0, pages: rig.pages, memory: MemoryAccount(memory))
         front = RequestRouter(
             context: context,
             watches: WatchHub(

@@ -101,7 +101,9 @@ struct ClusterPoll {
         if case .refused = error { return "\(url): \(text)" }
         guard let served = target.servedCertificate() else {
             let isPlain = target.tls != nil && fault != .certificate
-            return isPlain ? "\(url) does not speak TLS" : "\(url) does not speak gRPC, or: \(text)"
+            return isPlain
+                ? "\(url) does not speak TLS, or refuses connections"
+                : "\(url) does not speak gRPC, or: \(text)"
         }
         guard target.tls != nil else { return "\(url) speaks TLS: use https" }
         let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])

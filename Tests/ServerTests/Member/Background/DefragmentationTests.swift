@@ -76,7 +76,7 @@ import Transport
         let rig = try Self.started()
         let count = Self.fillAndThin(rig)
         let hash = try rig.hashKV().hash
-        Self.wait(rig)
+        for _ in 0..<2 { Self.wait(rig) }
         #expect(rig.status.alarmKinds == 0)
         #expect(rig.status.bytesInUse * 10 < Self.quota * 7)
         // And nothing else has changed
@@ -152,7 +152,7 @@ import Transport
     @Test("quota: under its alarm pages are filled anew even while somebody copies the database")
     func copied() throws {
         // Given a copy that keeps more versions of pages than packing would add to otherwise
-        let overlayBytesMax = 4 << 20
+        let overlayBytesMax = 16 << 20
         let rig = try ReplicaRig.started(segmentBytes: 8 << 20) {
             $0.executor.quotaBytes = Self.quota
             $0.overlayBytesMax = overlayBytesMax
@@ -161,11 +161,11 @@ import Transport
         #expect(Self.isTaken(rig.ask(.put("k", "v"))))
         while try !rig.checkpointStep(pages: 4096) { rig.settle() }
         let count = Self.fillAndThin(rig)
-        #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 8))
+        #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
         Self.wait(rig)
         #expect(rig.status.alarmKinds == 0)
         #expect(Self.put(rig, from: count))
-        #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 8))
+        #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
     }
 
     @Test("quota: a leader after the one that filled pages anew does so from the beginning")

@@ -112,9 +112,14 @@ import Transport
         let puts = (0..<most).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"), value: "v")) }
         for _ in 0..<3 { _ = rig.ask(.txn(TxnRequest(success: puts))) }
         _ = rig.ask(.compact(CompactionRequest(revision: 4)))
-        #expect(try Self.rows(rig) > most)
-        for _ in 0..<3 { rig.settle(after: 10) }
-        #expect(try Self.rows(rig) == most)
+        var rows = [3 * most, try Self.rows(rig)]
+        for _ in 0..<20 {
+            rig.settle(after: 10)
+            rows.append(try Self.rows(rig))
+        }
+        #expect(zip(rows, rows.dropFirst()).allSatisfy { $0 - $1 <= most })
+        // A new leader begins in small steps.
+        #expect(rows[3] > 3 * most - 1000 && rows.last == most)
     }
 
     // Without this, it is tried again with the same length for ever, and what is due with it comes to nothing too.

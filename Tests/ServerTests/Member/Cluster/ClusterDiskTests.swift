@@ -96,7 +96,7 @@ import TestSupport
     // Without this, it keeps leadership, and no write goes on until somebody restarts it.
     @Test("slow disk: a leader with a read that does not get on hands over")
     func readThatHangs() throws {
-        let cluster = try ClusterWorld(3) { $0.overlayBytesMax = 64 << 10 }
+        let cluster = try ClusterWorld(3) { $0.overlayBytesMax = 256 << 10 }
         let leader = try #require(cluster.awaitLeader())
         let store = LoopStore(pages: cluster[leader].pages) { _ in }
         _ = cluster.ask(leader, .put("k", "v"))
@@ -104,7 +104,9 @@ import TestSupport
         var rounds = 0
         while cluster[leader].replica.part.leadership?.heldUpSince == nil, rounds < 100 {
             _ = cluster.ask(leader, .put("k", "v"), within: 500)
-            while try !cluster[leader].checkpointStep(pages: 1024) { cluster.settle() }
+            for place in 0..<3 {
+                while try !cluster[place].checkpointStep(pages: 1024) { cluster.settle() }
+            }
             rounds += 1
         }
         let next = try #require(cluster.awaitLeader(not: leader))

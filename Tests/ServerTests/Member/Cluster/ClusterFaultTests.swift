@@ -429,7 +429,7 @@ import Transport
         "G12: where too many answers wait already, a large one gives way to a word, a small one stays"
     )
     func shortened() {
-        let sizes = [ForwardFrames.smallAnswerBytesMax, ForwardFrames.smallAnswerBytesMax + 1]
+        let sizes = [ClientMemory.smallBytesMax, ClientMemory.smallBytesMax + 1]
         let answers = sizes.map { size in
             ForwardedAnswer(
                 sequence: 7, index: 3, content: .message([UInt8](repeating: 1, count: size)))
@@ -439,7 +439,7 @@ import Transport
             Issue.record("a large answer was kept")
             return
         }
-        #expect(status.message.contains("was applied"))
+        #expect(status == EtcdError.responseDropped.status)
         #expect(answers[1].sequence == 7 && answers[1].index == 3)
     }
 

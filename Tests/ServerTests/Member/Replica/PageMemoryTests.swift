@@ -25,26 +25,22 @@ private final class FakeUsage: PageUsage {
     private let usage = FakeUsage()
     private var memory: PageMemory { PageMemory(of: usage, bytesMax: 100) }
 
-    @Test("memory: a follower takes no entries while a reader keeps too much, or the disk lags")
+    @Test("memory: writes wait while page versions fill their share")
     func entries() {
-        usage.overlayBytes = 100
-        #expect(!memory.refusesEntries)
-        usage.servesOldReader = true
-        #expect(memory.refusesEntries)
         usage.overlayBytes = 99
-        #expect(!memory.refusesEntries)
-        (usage.overlayBytes, usage.servesOldReader) = (200, false)
-        #expect(memory.refusesEntries)
+        #expect(!memory.isFull)
+        usage.overlayBytes = 100
+        #expect(memory.isFull)
         // The reader was gone already
-        (usage.servesOldReader, usage.collectable) = (true, 150)
-        #expect(!memory.refusesEntries)
+        usage.collectable = 1
+        #expect(!memory.isFull)
     }
 
     @Test("memory: no batch is begun while a reader keeps too much from being used again")
     func heldUp() {
-        (usage.overlayBytes, usage.retiredBytes) = (100, 99)
+        (usage.overlayBytes, usage.retiredBytes) = (100, 49)
         #expect(!memory.isHeldUp)
-        usage.retiredBytes = 100
+        usage.retiredBytes = 50
         #expect(memory.isHeldUp)
         usage.collectable = 1
         #expect(!memory.isHeldUp)
@@ -67,9 +63,9 @@ private final class FakeUsage: PageUsage {
 
     @Test("memory: packing spares a copy of an old state once that keeps some")
     func copies() {
-        (usage.overlayBytes, usage.servesOldReader) = (12, true)
+        (usage.overlayBytes, usage.servesOldReader) = (6, true)
         #expect(!memory.servesCopy)
-        usage.overlayBytes = 13
+        usage.overlayBytes = 7
         #expect(memory.servesCopy)
         usage.servesOldReader = false
         #expect(!memory.servesCopy)

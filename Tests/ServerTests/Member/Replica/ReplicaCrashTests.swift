@@ -265,7 +265,7 @@ import TestSupport
 extension ReplicaEvent {
     fileprivate var isFailure: Bool {
         switch self {
-        case .requestFailed, .stopped, .diskFull: true
+        case .requestFailed, .stopped, .diskFull, .batchRepeated, .batchExceedsBudget: true
         case .becameLeader, .leaderChanged, .membersChanged, .damaged, .mended, .logDamaged,
             .otherIncarnation, .logWentBackwards, .removed,
             .handingOver, .readable, .compacted, .quotaNear, .quotaReached, .format:

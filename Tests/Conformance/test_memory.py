@@ -1,0 +1,111 @@
+"""test_memory.py: what clients and operators see of a member whose memory runs short.
+
+Belongs here: one member with `--martlet-memory-limit`. Never here: cgroups and mixed loads (greedy).
+Source: Memory.md.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+from client import Client, prefix_end, rejected
+from cluster import wait_until
+from greedy.channel import CallError, Channel, framed
+from schema import pb
+from server import Server
+from status import finding
+from test_metrics import Scrape
+
+pytestmark = pytest.mark.martlet
+
+LIMIT = 128 << 20
+
+
+@pytest.fixture
+def limited():
+    with Server([f"--martlet-memory-limit={LIMIT}"]) as server, Client(server.endpoint, seconds=60) as client:
+        yield server, client
+        status = Path(f"/proc/{server.pid}/status").read_text()
+        peak, mapped = (int(re.search(rf"{name}:\s+(\d+)", status)[1]) << 10 for name in ("VmHWM", "RssFile"))
+        assert peak - mapped < LIMIT
+
+
+def shortages(server, cause):
+    return Scrape(server)[f'martlet_memory_shortages_total{{cause="{cause}"}}']
+
+
+def stalled(stack, server, path, message):
+    """Begins a call whose client reads nothing."""
+    channel = Channel(server.host, server.port, window=16_384)
+    stack.callback(channel.socket.close)
+    call = channel.start(path, framed(message), half_close=path.endswith("Snapshot"))
+    channel.pump(seconds=0.01)
+    return channel, call
+
+
+def test_a_watch_gets_more_previous_values_than_the_member_has_memory(limited):
+    _, client = limited
+    for number in range(200):
+        client.put(b"/big/%03d" % number, b"%03d" % number * 333_333)
+    with client.watch() as watch:
+        watch.create(b"/big/", prefix_end(b"/big/"), prev_kv=True, fragment=True)
+        assert client.delete(b"/big/", prefix_end(b"/big/")).deleted == 200
+        events = watch.events(200)
+    assert [event.prev_kv.value == b"%03d" % number * 333_333 for number, event in enumerate(events)] == [True] * 200
+
+
+def test_stalled_watches_are_canceled_and_reported(limited):
+    server, client = limited
+    request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k")).SerializeToString()
+    with ExitStack() as stack, client.watch() as watch:
+        for _ in range(200):
+            stalled(stack, server, "/etcdserverpb.Watch/Watch", request)
+        watch.create(b"k")
+        revisions = [client.put(b"k", os.urandom(10_000)).header.revision for _ in range(100)]
+        wait_until(lambda: shortages(server, "slow-client") > 0, "a slow client is canceled")
+        assert [event.kv.mod_revision for event in watch.events(100)] == revisions
+        finding("memory-shortage", f"--endpoints={server.endpoint}", saying="slow client")
+        assert re.search(r"memory budget: canceled calls of a slow client.*127\.0\.0\.1:\d+", server.log())
+    wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "all charges are released")
+
+
+def test_one_snapshot_too_many_is_refused_at_once(limited):
+    server, client = limited
+    for number in range(10):
+        client.put(b"k%d" % number, os.urandom(1_000_000))
+    with ExitStack() as stack:
+        for _ in range(4):
+            stalled(stack, server, "/etcdserverpb.Maintenance/Snapshot", b"")
+        with rejected("RESOURCE_EXHAUSTED", "too many snapshots are being downloaded from this member: retry later, "
+                      "or use another member"):
+            list(client.snapshot())
+        assert shortages(server, "snapshot-refused") > 0
+    wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "the downloads have ended")
+    assert sum(len(part.blob) for part in client.snapshot()) > 10_000_000
+
+
+def test_idle_connections_keep_nobody_out(limited):
+    server, client = limited
+    with ExitStack() as stack:
+        for _ in range(10):
+            stack.enter_context(client.watch()).create(b"k")
+        for _ in range(800):
+            with suppress(CallError):
+                stack.callback(Channel(server.host, server.port).socket.close)
+        wait_until(lambda: "memory budget" in server.log(), "connections have filled their share")
+        client.put(b"k", b"through an open connection")
+        with Client(server.endpoint) as newcomer:
+            newcomer.wait_ready(20)
+            newcomer.put(b"k", b"through a new one")
+        assert "closed an idle connection" in server.log()
+
+
+def test_a_request_limit_that_the_memory_limit_lowers_is_logged():
+    with Server([f"--martlet-memory-limit={LIMIT}", f"--max-request-bytes={10 << 20}"]) as server:
+        assert "the memory limit is too small for --max-request-bytes" in server.log()
+        assert Scrape(server)["martlet_memory_limit_bytes"] == LIMIT

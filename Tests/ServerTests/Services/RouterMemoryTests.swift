@@ -1,0 +1,82 @@
+// RouterMemoryTests.swift: requests and lists on an event loop whose memory is short.
+// Belongs here: what waits, what is refused, and what is released. Never here: sockets (test_memory.py).
+
+import Testing
+
+@testable import Calls
+@testable import Etcd
+@testable import EtcdResponses
+@testable import Member
+@testable import Services
+
+@Suite struct RouterMemoryTests {
+    private static let large = String(repeating: "v", count: 50_000)
+    private let memory = ClientMemory(capacity: 10 << 20)
+
+    private func put(_ rig: RouterRig, _ value: String) -> FakeCall {
+        defer { rig.settle() }
+        return rig.call(.put, PutRequest(key: Bytes("k"), value: Bytes(value)).encoded())
+    }
+
+    @Test("a large write is refused while memory is short, and a small one is served")
+    func writes() throws {
+        let rig = try RouterRig(memory: memory)
+        let held = MemoryCharge(11 << 20, to: memory)
+        #expect(put(rig, Self.large).status == EtcdError.tooManyRequests.status)
+        #expect(put(rig, "small").status == .ok)
+        #expect(memory.count(of: .requestRefused) == 1)
+        held.bytes = 0
+        #expect(put(rig, Self.large).status == .ok)
+        #expect(memory.usedBytes == 0)
+        rig.loop.forget()
+    }
+
+    @Test("a large response waits for memory until its deadline", arguments: [true, false])
+    func reads(isFreed: Bool) throws {
+        let rig = try RouterRig(memory: memory)
+        #expect(put(rig, Self.large).status == .ok)
+        let held = MemoryCharge(8_500 << 10, to: memory)
+        let call = rig.call(.range, RangeRequest(key: Bytes("k")).encoded())
+        rig.settle()
+        #expect(call.isOpen && memory.count(of: .responseQueued) == 1)
+        if isFreed { held.bytes = 0 }
+        rig.loop.pass(milliseconds: isFreed ? 10 : 60_000)
+        rig.settle()
+        #expect(call.status == (isFreed ? .ok : EtcdError.tooManyRequests.status))
+        withExtendedLifetime(held) { rig.loop.forget() }
+    }
+
+    @Test("lists that hold the memory do not wait for each other")
+    func holdAndWait() throws {
+        let rig = try RouterRig(memory: memory)
+        for number in 0..<40 { _ = rig.rig.ask(.put("k\(number)", Self.large)) }
+        let held = MemoryCharge(5 << 20, to: memory)
+        let request = RangeRequest(key: Bytes("k"), rangeEnd: Bytes("l")).encoded()
+        let calls = (0..<4).map { _ in rig.call(.range, request) }
+        rig.settle()
+        for _ in 0..<3 {
+            rig.loop.pass(milliseconds: 10)
+            rig.settle()
+        }
+        #expect(calls.allSatisfy { $0.status == .ok })
+        withExtendedLifetime(held) { rig.loop.forget() }
+    }
+
+    @Test("a sorted list holds only the rows within its limit", arguments: [0, 3])
+    func sorted(limit: Int64) throws {
+        var limits = RouterLimits()
+        limits.listBytesMax = 1 << 20
+        let rig = try RouterRig(limits: limits)
+        for number in 10..<70 { _ = rig.rig.ask(.put("k\(number)", "\(99 - number)" + Self.large)) }
+        let request = RangeRequest(
+            key: Bytes("k"), rangeEnd: Bytes("l"), limit: limit, sortOrder: .ascend,
+            sortTarget: .value)
+        let call = rig.call(.range, request.encoded())
+        rig.settle()
+        defer { rig.loop.forget() }
+        guard limit > 0 else { return #expect(call.status?.code == .resourceExhausted) }
+        let response = try DecodedRange(decoding: try #require(call.messages.first))
+        #expect(response.kvs.map(\.key) == ["k69", "k68", "k67"].map { Bytes($0) })
+        #expect(response.more && response.count == 60)
+    }
+}
