@@ -12,6 +12,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
+import requests
 
 from client import Client, prefix_end, rejected
 from cluster import wait_until
@@ -103,6 +104,19 @@ def test_idle_connections_keep_nobody_out(limited):
             newcomer.wait_ready(20)
             newcomer.put(b"k", b"through a new one")
         assert "closed an idle connection" in server.log()
+
+
+def test_v2_counts_the_size_as_json():
+    with Server([f"--martlet-memory-limit={LIMIT}", "--enable-v2"]) as server:
+        def put(path, **body):
+            return requests.put(f"{server.url}/v2/{path}", timeout=20, **body)
+
+        assert put("keys/k", data={"value": "v" * 900_000}).status_code == 201
+        assert "too large" in put("keys/k", data={"value": "\x01" * 900_000}).text
+        for name in "abcdefghij":
+            role = {"role": name, "permissions": {"kv": {"read": ["/" + name * 500_000], "write": []}}}
+            assert put(f"auth/roles/{name}", json=role).status_code == 201
+        assert "too large" in requests.get(f"{server.url}/v2/auth/roles", timeout=20).text
 
 
 def test_a_request_limit_that_the_memory_limit_lowers_is_logged():

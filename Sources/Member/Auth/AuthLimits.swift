@@ -15,6 +15,9 @@ package enum AuthLimits {
     static let loginsMax = 200_000
     /// The same of one user, so that nobody ends those of all others; clients of Go log in for each stream.
     static let loginsPerUserMax = 10_000
+    /// The same of a user whose name is longer than `shortNameBytesMax`: each login has a copy of the name.
+    static let loginsPerLongNameMax = 8
+    static let shortNameBytesMax = 256
     /// Logins ended in one batch, a row each.
     static let expiredLoginsPerBatchMax = 500
     /// SHA-256.

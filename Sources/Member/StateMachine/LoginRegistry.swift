@@ -36,7 +36,11 @@ struct LoginRegistry {
     mutating func add(_ row: AuthTokenRow, now: Tick, countMax: Int = AuthLimits.loginsMax)
         throws(StorageError)
     {
-        if let displaced = clock.displaced(by: row.user, max: countMax) { try end([displaced]) }
+        let isShort = row.user.count <= AuthLimits.shortNameBytesMax
+        let userMax = isShort ? AuthLimits.loginsPerUserMax : AuthLimits.loginsPerLongNameMax
+        if let displaced = clock.displaced(by: row.user, userMax: userMax, max: countMax) {
+            try end([displaced])
+        }
         try table.add(row)
         clock.add(row.digest, of: row.user, now: now)
     }

@@ -240,3 +240,12 @@ package struct V2Answer: WireMessage, Hashable {
         writer.uint64(5, refusalStatus)
     }
 }
+
+extension V2Command {
+    /// What its texts take as JSON, in its response and its event: up to six times their own size.
+    package var escapedByteCount: Int {
+        let count = path.count + value.count + previousValue.count
+        guard count > 1 << 10 else { return count }
+        return [path, value, previousValue].reduce(0) { $0 + V2JSON.escapedCount($1.array) }
+    }
+}

@@ -54,6 +54,17 @@ struct V2JSON {
         bytes.append(UInt8(ascii: "\""))
     }
 
+    /// The size of a text once it is escaped.
+    static func escapedCount(_ text: [UInt8]) -> Int {
+        text.withUnsafeBufferPointer { text in
+            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: escapedAtOnce) { room in
+                var (rest, count) = (text[...], 0)
+                while !rest.isEmpty { count += escape(&rest, into: room) }
+                return count
+            }
+        }
+    }
+
     private static let escapedAtOnce = 1024
     /// No character, and no byte that is part of none, takes more.
     private static let escapeBytesMax = 6

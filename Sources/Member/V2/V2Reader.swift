@@ -44,7 +44,7 @@ package struct V2Reader {
     let tables: TreeTables
 
     /// The maximum size of a list.
-    private let listBytesMax: Int
+    let listBytesMax: Int
 
     package init(_ tables: TreeTables, listBytesMax: Int = V2Limits.answerBytesMax) {
         self.listBytesMax = listBytesMax

@@ -142,8 +142,12 @@ extension V2Reader {
         case .checks: json = Array("{\"enabled\":\(try checksUsers())}".utf8)
         case .roles:
             var roles: [V2Role] = [V2Role(name: V2User.root, .everything)]
+            var byteCount = 0
             for name in try names(in: .roles) {
-                if let role = try role(name) { roles.append(role) }
+                guard let role = try role(name) else { continue }
+                roles.append(role)
+                byteCount += role.json.count
+                try checkList(bytes: byteCount)
             }
             roles.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
             json = Self.object("roles", roles.map(\.json))
@@ -153,9 +157,12 @@ extension V2Reader {
         case .users:
             var users: [[UInt8]] = []
             var roles = ShownRoles()
+            var byteCount = 0
             for name in try names(in: .users) {
                 guard let user = try user(name) else { continue }
                 users.append(try shown(user, needsRoles: false, &roles))
+                byteCount += users[users.count - 1].count
+                try checkList(bytes: byteCount)
             }
             json = users.isEmpty ? Array("{\"users\":null}".utf8) : Self.object("users", users)
         case .user(let name):
@@ -167,6 +174,12 @@ extension V2Reader {
         var answer = try indexAnswer()
         answer.body = Bytes(json)
         return answer
+    }
+
+    fileprivate func checkList(bytes: Int) throws(V2Failure) {
+        guard bytes > listBytesMax else { return }
+        throw .account(
+            V2AccountRefusal(500, "the list is too large: read users and roles one by one"))
     }
 
     /// A user with what its roles are.
@@ -208,10 +221,7 @@ private struct ShownRoles {
         let json = if let known = found[key] { known } else { try reader.role(name)?.json ?? [] }
         found[key] = json
         byteCount += json.count
-        guard byteCount <= V2Limits.answerBytesMax else {
-            throw .account(
-                V2AccountRefusal(500, "the list is too large: read users and roles one by one"))
-        }
+        try reader.checkList(bytes: byteCount)
         return json
     }
 }

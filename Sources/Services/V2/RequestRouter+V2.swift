@@ -107,7 +107,11 @@ extension RequestRouter {
         command.login = client.login
         command.isByToken = client.token != nil
         guard !context.status.hasMemberWithoutV2 else { throw CallFailure(Self.unknownToMember) }
-        let byteCount = command.path.count + command.value.count + command.previousValue.count
+        let byteCount = command.escapedByteCount
+        guard byteCount <= context.limits.responseBytesMax else {
+            context.note(.tooLarge, of: call)
+            throw CallFailure(.requestTooLarge)
+        }
         try context.admit(call, bytes: byteCount)
         try desk.submit(call, .v2(command), byteCount)
     }
