@@ -115,7 +115,9 @@ enum Swarm {
         setup.unreadMicroseconds = random.within(scenario.unread)
         // Congestion would hold the watches back before memory does.
         if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
-        if random.chance(percent: 50) {
+        // A loop that is low on room for unread events pauses after each step, so tiny steps would take minutes.
+        let pauses = setup.watchLimits.untakenBytesMax < WatchLoopLimits().untakenBytesMax
+        if random.chance(percent: 50), !pauses {
             setup.watchLimits.stepBytesMax = Int(random.within(1...300))
         }
         if random.chance(percent: 50) {

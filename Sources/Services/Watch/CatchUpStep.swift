@@ -103,7 +103,11 @@ final class CatchUpStep {
             }
             changesRead += 1
             if heldBytes > bytesMax, matched == current, revisions > 1 {
-                return endBeforeCurrentRevision()
+                if watchers.contains(where: { $0.nextRevision < current }) {
+                    return endBeforeCurrentRevision()
+                }
+                // The earlier revisions were for watches that are left out, so ending here would advance nobody.
+                revisions = 1
             }
             try offer(cursor, reader)
         }

@@ -101,6 +101,11 @@ package final class WatchStream {
     /// wait for.
     var isCongested: Bool {
         if call.bufferedBytes > WatchLimits.streamBufferedBytesMax { wasFull = true }
+        #if SIMULATION
+            if ServerBug.transferInterleaves.isPlanted, transfer?.hasBegun == true {
+                return wasFull
+            }
+        #endif
         return wasFull || transfer != nil
     }
 

@@ -86,6 +86,26 @@ import Testing
         #expect((stream.call as? FakeCall)?.status == WatchHub.transferInterrupted)
     }
 
+    @Test("a step that leaves out the only watch of its first revision still advances another")
+    func leftOut() throws {
+        let world = try WatchWorld()
+        (world.hub.limits.stepBytesMax, world.hub.limits.catchUpPlacesMax) = (5_000, 2)
+        world.put("a", "v")
+        let puts = ["b", "a", "b1", "b2", "b3"].map {
+            RequestOp.put(PutRequest(key: Bytes($0), value: Bytes(Self.value)))
+        }
+        _ = world.rig.ask(.txn(TxnRequest(success: puts)))
+        let (early, late) = (world.stream(), world.stream())
+        try world.create(early, key: "a", from: 2)
+        try world.create(late, key: "b", end: "c", from: 3)
+        for _ in 0..<200 {
+            world.forward()
+            while world.relay() {}
+            _ = world.loop.runTurn()
+        }
+        #expect(try early.revisions() == [2, 3] && late.revisions() == [3, 3, 3, 3])
+    }
+
     @Test("an event that takes most of the memory is sent")
     func hugeEvent() throws {
         let world = try WatchWorld(memory: ClientMemory(capacity: 100_000))
