@@ -22,12 +22,16 @@ final class SnapshotTransfer {
     private var reply: SnapshotReply?
     private var isSending = false
 
-    init(from source: MemberProcess, to target: MemberProcess, damage: Corruption?) {
+    init(
+        from source: MemberProcess, to target: MemberProcess, damage: Corruption?,
+        reaching index: UInt64
+    ) {
         self.source = source
         self.target = target
         fetch = SnapshotFetch(
             damage, of: target.store.pages, target.store.log, disk: target.node.disk,
             directory: MemberProcess.directoryPath, tell: target.add)
+        fetch.indexMin = index
     }
 
     private var isPossible: Bool {
@@ -163,7 +167,8 @@ extension MemberProcess {
     ///
     /// - Parameter damage: what of the own database must not be relied on.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, damage: Corruption?) -> Bool {
+    func fetchSnapshot(from member: UInt64, damage: Corruption?, reaching index: UInt64 = 0) -> Bool
+    {
         guard fetchPlan.begin(now: tick) else { return false }
         // One that is down is dialled in vain.
         guard let source = world.place(of: member).flatMap({ world.nodes[$0].process }) else {
@@ -172,16 +177,20 @@ extension MemberProcess {
         }
         let delay = world.network.latency(from: node.place, to: source.node.place)
         let doubted = fetchPlan.doubting(damage)
-        after(microseconds: delay) { $0.receiveSnapshot(from: source, damage: doubted) }
+        after(microseconds: delay) {
+            $0.receiveSnapshot(from: source, damage: doubted, reaching: index)
+        }
         return true
     }
 
-    private func receiveSnapshot(from source: MemberProcess, damage: Corruption?) {
+    private func receiveSnapshot(
+        from source: MemberProcess, damage: Corruption?, reaching index: UInt64
+    ) {
         guard damage == nil || store.pages.holdCheckpoints() else {
             return after(microseconds: .milliseconds(10)) {
-                $0.receiveSnapshot(from: source, damage: damage)
+                $0.receiveSnapshot(from: source, damage: damage, reaching: index)
             }
         }
-        SnapshotTransfer(from: source, to: self, damage: damage).begin()
+        SnapshotTransfer(from: source, to: self, damage: damage, reaching: index).begin()
     }
 }

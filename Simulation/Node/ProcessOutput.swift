@@ -57,6 +57,10 @@ final class ProcessOutput: ReplicaOutput {
         process?.answer(content, toNewcomer: number)
     }
 
+    func fetchSnapshot(from member: UInt64, reaching index: UInt64) {
+        process?.fetchSnapshot(from: member, damage: nil, reaching: index)
+    }
+
     func fetchSnapshot(from member: UInt64) {
         process?.fetchSnapshot(from: member, damage: nil)
     }

@@ -58,23 +58,21 @@ extension Replica {
     }
 
     /// Whether entries belong to a batch that is too large for this member, and must not be accepted now.
-    ///
-    /// Only a leader that did not know this member's limit makes one. If the others commit it, this member catches up
-    /// by a snapshot. If they do not, the quorum needs this member, which then accepts the batch beyond its budget.
     private func defersOversized(
         _ entries: [Entry], after previous: EntryID, commit: LogIndex, in message: Message
     ) -> Bool {
         guard message.term == node.term, previous.index <= node.last.index,
-            let entry = firstOversized(of: entries, after: previous),
-            entry.index > node.last.index,
-            let since = part.following?.noteOversized(entry, commit: commit, now: now)
+            let entry = firstOversized(of: entries, after: previous), entry.index > node.applied,
+            entry.index > node.last.index || node.entry(at: entry.index).id != entry,
+            let isNew = part.following?.noteOversized(entry, commit: commit, now: now)
         else { return false }
+        if isNew { output.report(.batchExceedsBudget(index: entry.index.rawValue)) }
         let patience = settings.electionTimeoutMilliseconds
-        if since.isNew { output.report(.batchExceedsBudget(index: entry.index.rawValue)) }
-        guard commit >= entry.index else { return now.since(since.tick) < 3 * patience }
-        // The entry may be one part of a batch, which a snapshot has only once the last part is committed too.
-        if now.since(since.tick) >= patience { output.fetchSnapshot(from: message.from.rawValue) }
-        return true
+        let decision = part.following?.oversized?.decide(now: now, patience: patience)
+        if decision == .fetchSnapshot {
+            output.fetchSnapshot(from: message.from.rawValue, reaching: entry.index.rawValue)
+        }
+        return decision != .accept
     }
 
     /// The entry with which a batch exceeds twice what this member would propose itself.

@@ -10,8 +10,8 @@ struct FollowerState {
     private var refusedBytes = 0
     /// The last entry known to be committed, by what the leader sent then.
     private var committed = LogIndex.zero
-    /// The last entry of a batch that exceeds this member's memory budget, and when that batch first came.
-    private var oversized: (entry: EntryID, since: Tick)?
+    /// A batch that exceeds this member's memory budget.
+    var oversized: OversizedBatch?
 
     /// A leader sends entries: the room that they need, which counts as refused until `taken`.
     ///
@@ -25,21 +25,13 @@ struct FollowerState {
         return bytes
     }
 
-    /// Notes an entry whose batch exceeds this member's memory budget; returns when that batch first came.
-    mutating func noteOversized(
-        _ entry: EntryID, commit: LogIndex, now: Tick
-    ) -> (tick: Tick, isNew: Bool) {
+    /// Notes an entry whose batch exceeds this member's memory budget; returns whether that batch is new.
+    mutating func noteOversized(_ entry: EntryID, commit: LogIndex, now: Tick) -> Bool {
         refusedBytes = max(1, refusedBytes)
         committed = max(committed, commit)
-        // The later parts of an accepted batch follow at once, without another wait.
-        if let oversized, oversized.entry.term == entry.term,
-            entry.index <= oversized.entry.index.next
-        {
-            self.oversized = (entry, oversized.since)
-            return (oversized.since, false)
-        }
-        oversized = (entry, now)
-        return (now, true)
+        if oversized?.continues(with: entry, commit: commit) == true { return false }
+        oversized = OversizedBatch(entry, commit: commit, now: now)
+        return true
     }
 
     /// The room that entries need.

@@ -39,6 +39,8 @@ package protocol ReplicaOutput: AnyObject {
     func repair(_ damage: Corruption, from member: UInt64) -> Bool
     /// Begins to fetch a snapshot from a member, unless one is being fetched.
     func fetchSnapshot(from member: UInt64)
+    /// The same, if that snapshot has an entry; otherwise `snapshotUseless` follows.
+    func fetchSnapshot(from member: UInt64, reaching index: UInt64)
     /// Says something an operator should read.
     func report(_ event: ReplicaEvent)
     /// Says what it does, for whoever measures it.

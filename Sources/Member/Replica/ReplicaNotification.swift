@@ -33,6 +33,8 @@ package enum ReplicaNotification: Sendable {
     case mended(Set<UInt32>, left: [UInt32])
     /// The process is about to stop: somebody else should lead.
     case leave
+    /// A snapshot did not reach the entry for which it was wanted, and was not fetched.
+    case snapshotUseless
 }
 
 extension Replica {
@@ -56,6 +58,7 @@ extension Replica {
             if let damage = Corruption(error) { found(damage, because: error) }
         case .mended(let pages, let left): mended(pages, left: left)
         case .confirmed: confirmed()
+        case .snapshotUseless: part.following?.oversized?.noteUselessSnapshot()
         case .leave: handOverToBest(reason: "this member is about to stop")
         }
     }

@@ -37,6 +37,8 @@ package final class SnapshotFetch {
     /// Pages that the other member's copies have made whole.
     package private(set) var mendedCount = 0
     private var phase = Phase.idle
+    /// The entry without which a snapshot is of no use.
+    package var indexMin: UInt64 = 0
 
     /// - Parameters:
     ///   - directory: the store's.
@@ -84,7 +86,12 @@ package final class SnapshotFetch {
         switch (phase, piece) {
         case (.mending(let repair), .copies(let bytes)): try repair.take(bytes)
         case (.mending(let repair), .copiesEnd): return try mend(repair)
-        case (.staging(let staging), .state(let state)): try staging.begin(state)
+        case (.staging(let staging), .state(let state)):
+            guard state.index >= indexMin else {
+                tell(.snapshotUseless)
+                throw .busy(what: "the snapshot ends before entry \(indexMin)")
+            }
+            try staging.begin(state)
         case (.staging(let staging), .pages(let bytes)): try staging.add(bytes)
         case (.staging(let staging), .end): return .complete(try staging.finish())
         default: return .outOfPlace

@@ -163,6 +163,10 @@ final class LoopDispatcher: ReplicaOutput {
         peers.answer(content, toNewcomer: number)
     }
 
+    func fetchSnapshot(from member: UInt64, reaching index: UInt64) {
+        peers.fetchSnapshot(from: member, damage: nil, reaching: index)
+    }
+
     func fetchSnapshot(from member: UInt64) {
         peers.fetchSnapshot(from: member, damage: nil)
     }

@@ -275,10 +275,12 @@ final class PeerNetwork: @unchecked Sendable {
     ///
     /// - Parameter damage: what of the own database must not be relied on.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, damage: Corruption?) -> Bool {
+    func fetchSnapshot(from member: UInt64, damage: Corruption?, reaching index: UInt64 = 0) -> Bool
+    {
         // One that can't be reached counts as asked, so that it is another's turn.
         guard let row = directory.reachable.first(where: { $0.id == member }) else { return true }
-        return snapshots.fetch(from: member, urls: addresses(row), damage: damage, over: self)
+        return snapshots.fetch(
+            from: member, urls: addresses(row), damage: damage, reaching: index, over: self)
     }
 
     private func report(_ event: PeerEvent) {

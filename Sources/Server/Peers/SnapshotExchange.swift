@@ -58,7 +58,8 @@ final class SnapshotExchange: @unchecked Sendable {
 
     /// Begins to fetch a snapshot; false if one is being fetched, or was tried a moment ago.
     func fetch(
-        from member: UInt64, urls: [PeerURL], damage: Corruption?, over network: PeerNetwork
+        from member: UInt64, urls: [PeerURL], damage: Corruption?, reaching index: UInt64 = 0,
+        over network: PeerNetwork
     ) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
@@ -68,7 +69,7 @@ final class SnapshotExchange: @unchecked Sendable {
             directory: directory, counts: metrics.counts(of: member).snapshotsReceived,
             logger: logger, tell: tell
         ) { [self] isComplete, error in ended(isComplete, error) }
-        begun.start(urls: urls, over: network, after: receiver)
+        begun.start(urls: urls, reaching: index, over: network, after: receiver)
         receiver = begun
         return true
     }

@@ -75,7 +75,10 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// Begins.
     ///
     /// - Parameter former: the one before, if there was any: what it left is its own until it has ended.
-    func start(urls: [PeerURL], over network: PeerNetwork, after former: SnapshotReceiver?) {
+    func start(
+        urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork,
+        after former: SnapshotReceiver?
+    ) {
         thread = SystemThread { [self] in
             former?.stop()
             former?.join()
@@ -84,7 +87,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             var failure: StorageError?
             counts.began()
             do throws(StorageError) {
-                outcome = try run(urls: urls, over: network)
+                outcome = try run(urls: urls, reaching: index, over: network)
             } catch {
                 failure = error
                 logger.warning(
@@ -127,11 +130,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     private var memberText: String { member.idText }
 
     private func run(
-        urls: [PeerURL], over network: PeerNetwork
+        urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork
     ) throws(StorageError) -> Outcome {
         guard damage == nil || holdCheckpoints() else { return .brokenOff }
         let fetch = SnapshotFetch(
             damage, of: pages, log, disk: disk, directory: directory, tell: tell)
+        fetch.indexMin = index
         defer { log(mendedBy: fetch) }
         try search(for: fetch)
         guard let connection = connect(urls, network) else { return .brokenOff }

@@ -90,6 +90,7 @@ final class RecordedOutput: ReplicaOutput {
     }
 
     func fetchSnapshot(from member: UInt64) { fetches.append(member) }
+    func fetchSnapshot(from member: UInt64, reaching index: UInt64) { fetches.append(member) }
 
     /// What the member sent to others since the last time.
     func takeTraffic() -> [(member: UInt64, traffic: RigTraffic)] {

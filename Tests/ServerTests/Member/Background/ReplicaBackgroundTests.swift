@@ -112,10 +112,10 @@ import Transport
         let puts = (0..<most).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"), value: "v")) }
         for _ in 0..<3 { _ = rig.ask(.txn(TxnRequest(success: puts))) }
         _ = rig.ask(.compact(CompactionRequest(revision: 4)))
-        var rows = [3 * most, try Self.rows(rig)]
+        var rows: [Int] = [3 * most, Int(try Self.rows(rig))]
         for _ in 0..<20 {
             rig.settle(after: 10)
-            rows.append(try Self.rows(rig))
+            rows.append(Int(try Self.rows(rig)))
         }
         #expect(zip(rows, rows.dropFirst()).allSatisfy { $0 - $1 <= most })
         // A new leader begins in small steps.

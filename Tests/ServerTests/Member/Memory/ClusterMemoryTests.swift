@@ -74,6 +74,23 @@ import Testing
         #expect(cluster[2].replica.node.last.index < cluster[leader].replica.node.last.index)
     }
 
+    @Test("a batch of which only some parts are committed is accepted once snapshots lack it")
+    func oversizedPartlyCommitted() {
+        let entry = EntryID(term: Term(1), index: LogIndex(5))
+        var batch = OversizedBatch(entry, commit: LogIndex(6), now: Tick(milliseconds: 0))
+        func decide() -> OversizedBatch.Decision {
+            batch.decide(now: Tick(milliseconds: 9000), patience: 1000)
+        }
+        batch.noteUselessSnapshot()
+        #expect(decide() == .fetchSnapshot)
+        // The others have committed another part, so they may yet finish.
+        _ = batch.continues(with: entry, commit: LogIndex(7))
+        batch.noteUselessSnapshot()
+        #expect(decide() == .fetchSnapshot)
+        batch.noteUselessSnapshot()
+        #expect(decide() == .accept)
+    }
+
     @Test("a member that the quorum needs accepts a batch that exceeds its budget")
     func oversizedNeeded() throws {
         let (cluster, leader, write) = try uninformedLeader()
