@@ -56,7 +56,9 @@ package final class MemoryAccount {
         return admitsLarge(min(bytes, memory.capacity / 5) - charged)
     }
 
-    /// Whether the response to a write may be sent. It cannot be produced again, so it goes before those of reads.
+    /// Whether the response to a write may be sent.
+    ///
+    /// It cannot be produced again, so it goes before those of reads.
     package func admits(result bytes: Int) -> Bool { bytes <= 1 << 10 || fits(bytes, percent: 95) }
 
     /// Whether a request of this size may begin.
@@ -67,14 +69,18 @@ package final class MemoryAccount {
             ? admitsLarge(bytes) : fits(bytes, percent: 100)
     }
 
-    /// Whether something lasting may be added. Those leave a part of the memory free, which messages always get.
+    /// Whether something lasting may be added.
+    ///
+    /// Those leave a part of the memory free, which messages always get.
     ///
     /// - Parameter isModest: whether its client has few such things, so that it may use a reserve.
     package func admits(lasting bytes: Int, isModest: Bool) -> Bool {
         memory.lastingBytes + pendingLasting + bytes <= memory.capacity / 100 * (isModest ? 55 : 45)
     }
 
-    /// Whether a connection may be added. Connections leave a reserve for the streams of those that are open.
+    /// Whether a connection may be added.
+    ///
+    /// Connections leave a reserve for the streams of those that are open.
     package func admits(connection bytes: Int) -> Bool {
         admits(lasting: bytes + memory.capacity / 20, isModest: true)
     }

@@ -21,7 +21,9 @@ extension MemberCapacity {
     }
 }
 
-/// The last announcement of each other member. It outlasts a connection: a member that is down has to catch up later.
+/// The last announcement of each other member.
+///
+/// It outlasts a connection: a member that is down has to catch up later.
 struct ClusterCapacity {
     private let own: MemoryBudget
     private var members: [(id: MemberID, capacity: MemberCapacity)] = []

@@ -124,7 +124,9 @@ package struct MemoryBudget: Equatable, Sendable {
     var leasesMax: Int { share(2048) }
     private static let bytesPerLease = 160
 
-    /// Users, roles and permissions. The leader and each event loop keep a copy.
+    /// Users, roles and permissions.
+    ///
+    /// The leader and each event loop keep a copy.
     var authBytes: Int { share(128) }
 
     /// The most logins, which the leader keeps in memory.
@@ -138,7 +140,9 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The program's own data, its threads, SQLite's connections and the buffers of the log.
     private var programBytes: Int { share(5, atMost: 12 << 20) }
 
-    /// What the store takes at most in a cluster of three. Entries count twice, because the log's queue copies them.
+    /// What the store takes at most in a cluster of three.
+    ///
+    /// Entries count twice, because the log's queue copies them.
     var storeBytes: Int {
         let pages = cacheAndTableBytes + writerCacheBytes + versionBytes + batchPageBytes
         let entries = 2 * (batchEntryBytes + inFlightBytes) + retainedEntryBytes
@@ -146,7 +150,9 @@ package struct MemoryBudget: Equatable, Sendable {
         return programBytes + pages + entries + peers + eventBytes + allocatorBytes
     }
 
-    /// What clients share. An eighth of the limit above 128 MiB is left for the kernel and for fragmentation.
+    /// What clients share.
+    ///
+    /// An eighth of the limit above 128 MiB is left for the kernel and for fragmentation.
     package var clientBytes: Int { limitBytes - storeBytes - max(0, limitBytes - (128 << 20)) / 8 }
 
     /// The most event loops for clients: each has buffers and database connections of its own.

@@ -10,7 +10,9 @@ struct RequestLimits {
     var deletedBytesMax: Int
     var responseBytesMax: Int
 
-    /// What a row takes beside its key. A deletion writes one row to the key index and one to the history.
+    /// What a row takes beside its key.
+    ///
+    /// A deletion writes one row to the key index and one to the history.
     static let rowBytes = 24
 
     init(_ budget: MemoryBudget, changesMax: Int) {

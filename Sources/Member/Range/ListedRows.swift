@@ -28,7 +28,9 @@ struct ListedRows {
 
     private var places: [PackedRevision] = []
     private var position = 0
-    /// The rows that follow `places`: their first key, and their number. They are listed again when their turn comes.
+    /// The rows that follow `places`: their first key, and their number.
+    ///
+    /// They are listed again when their turn comes.
     private var unlisted: (key: Bytes, count: Int)?
     /// The encoded size of all rows.
     private(set) var byteCount = 0

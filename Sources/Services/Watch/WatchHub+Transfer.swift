@@ -105,7 +105,9 @@ extension WatchHub {
 
     private var partBytes: Int { min(WatchLimits.partBytes, limits.stepBytesMax) }
 
-    /// Gives up a transfer. Its watch reads the revision again, and so learns whether it is compacted.
+    /// Gives up a transfer.
+    ///
+    /// Its watch reads the revision again, and so learns whether it is compacted.
     private func interrupt(_ transfer: RevisionTransfer) {
         guard transfer.hasBegun else { return finish(transfer) }
         // A client drops an incomplete revision only with its stream, and then resumes all watches on a new one.

@@ -50,7 +50,9 @@ extension HTTP2Connection {
         return hasCanceled
     }
 
-    /// Closes a connection without calls. GOAWAY tells its client that a call on its way had no effect.
+    /// Closes a connection without calls.
+    ///
+    /// GOAWAY tells its client that a call on its way had no effect.
     func closeIdle() {
         (isDraining, drainBegan) = (true, loop.nowNanoseconds)
         drainPingAnswered()
