@@ -35,7 +35,7 @@ import Testing
     func reads(isFreed: Bool) throws {
         let rig = try RouterRig(memory: memory)
         #expect(put(rig, Self.large).status == .ok)
-        let held = MemoryCharge(8_500 << 10, to: memory)
+        let held = MemoryCharge(8_900 << 10, to: memory)
         let call = rig.call(.range, RangeRequest(key: Bytes("k")).encoded())
         rig.settle()
         #expect(call.isOpen && memory.count(of: .responseQueued) == 1)

@@ -76,9 +76,9 @@ import Transport
         let rig = try Self.started()
         let count = Self.fillAndThin(rig)
         let hash = try rig.hashKV().hash
-        for _ in 0..<2 { Self.wait(rig) }
+        Self.wait(rig)
         #expect(rig.status.alarmKinds == 0)
-        #expect(rig.status.bytesInUse * 10 < Self.quota * 7)
+        #expect(rig.status.bytesInUse < QuotaMarks.packing(Self.quota))
         // And nothing else has changed
         #expect(try rig.hashKV().hash == hash)
         #expect(try rig.integrity() == "ok")
