@@ -30,7 +30,7 @@ pytestmark = pytest.mark.martlet
 @pytest.mark.timed
 def test_greedy_clients_harm_no_member_and_no_bystander():
     seed = os.environ.get("MARTLET_GREEDY_SEED", "1")
-    command = [sys.executable, "-m", "greedy", f"--seed={seed}", "--seconds=45", "--light"]
+    command = [sys.executable, "-m", "greedy", f"--seed={seed}", "--seconds=45", "--light", "--busy-host"]
     assert subprocess.run(command, cwd=Path(__file__).parent).returncode == 0
 
 

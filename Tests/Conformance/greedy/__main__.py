@@ -49,6 +49,8 @@ def parse_options() -> Options:
     add("--hold", type=float, metavar="SECONDS",
         help="maximum time for which a client stalls (default: a twentieth of --seconds, from 3 to 75)")
     add("--light", action="store_true", help="at most 20,000 keys or 140 MB per action, for a short run")
+    add("--busy-host", action="store_true",
+        help="for a host that may starve the members: an election timeout of 2 s, and the bystander may wait 5 s")
     add("--restart", action="store_true", help="restart dead members and continue, to list all findings in one run")
     add("--keep", type=Path, metavar="DIR", help="copy the members' logs and the timeline of actions to DIR")
     add("--directory", type=Path, metavar="DIR", help="where the data goes (default: a temporary directory on a disk)")

@@ -17,6 +17,8 @@ from greedy.report import Report
 from server import REPOSITORY
 
 MIB = 1 << 20
+# Each leadership transfer extends leases by the election timeout, so with a longer one they would never expire.
+BUSY_HOST_FLAGS = ("--election-timeout=2000",)
 
 
 def disk_directory(chosen: Path | None) -> Path:
@@ -64,7 +66,8 @@ class MemoryGuard:
 class LimitedCluster(Cluster):
     """Members with the default flags and API v2. Use `launch` and `supervise` only on the main thread."""
 
-    def __init__(self, executable: Path, limits_mib: list[int], use_cgroups: bool, cleanup: ExitStack) -> None:
+    def __init__(self, executable: Path, limits_mib: list[int], use_cgroups: bool, is_steady: bool,
+                 cleanup: ExitStack) -> None:
         limits = [limit * MIB for limit in limits_mib]
         groups: list[cgroups.Cgroup | None] = [None] * len(limits)
         try:
@@ -74,7 +77,8 @@ class LimitedCluster(Cluster):
             print(f"memory limits: cgroup v{2 if groups[0].is_v2 else 1}")
         except OSError as error:
             print(f"memory limits: NO CGROUPS ({error}); using --martlet-memory-limit and a watchdog on RssAnon")
-        super().__init__(len(limits), flags=("--enable-v2",), start=False, fast_failover=True)
+        flags = ("--enable-v2", *(BUSY_HOST_FLAGS if is_steady else ()))
+        super().__init__(len(limits), flags=flags, start=False, fast_failover=True)
         cleanup.callback(self.close)
         self.guards = [MemoryGuard(*parts) for parts in zip(self.members, limits, groups, strict=True)]
         for member in self.members:

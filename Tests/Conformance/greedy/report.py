@@ -28,7 +28,8 @@ class Span:
 
 
 class Report:
-    def __init__(self) -> None:
+    def __init__(self, wait_max: float = WAIT_SECONDS_MAX) -> None:
+        self.wait_max = wait_max
         self.began = time.monotonic()
         self.lock = threading.RLock()
         self.spans: list[Span] = []
@@ -81,12 +82,12 @@ class Report:
         seconds = end - start
         # A deletion excuses only the time that it took, and two deletions in a row do not add up.
         overlap = max((min(end, span.end) - max(start, span.start) for span in self._overlapping(start, end)
-                       if span.name == MASS_DELETION), default=0.0) if seconds >= WAIT_SECONDS_MAX else 0.0
-        if overlap and seconds - overlap < WAIT_SECONDS_MAX:
+                       if span.name == MASS_DELETION), default=0.0) if seconds >= self.wait_max else 0.0
+        if overlap and seconds - overlap < self.wait_max:
             self.excused.append(self._describe(f"{what} took {seconds:.1f} s", start, end))
             return
         self.longest_wait = max(self.longest_wait, seconds)
-        if seconds >= WAIT_SECONDS_MAX:
+        if seconds >= self.wait_max:
             self.finding("bystander waited", f"{what} took {seconds:.1f} s", start, end)
 
     def _overlapping(self, start: float, end: float) -> list[Span]:

@@ -30,6 +30,7 @@ SAMPLE_SECONDS = 0.05
 # After the last action, members still apply entries and do background work.
 SETTLE_SECONDS = 2.0
 NICENESS = 5
+BUSY_HOST_WAIT_SECONDS = 5.0
 
 
 @dataclass(frozen=True)
@@ -44,6 +45,7 @@ class Options:
     concurrency: int
     hold: float
     light: bool
+    busy_host: bool
     restart: bool
     keep: Path | None
     directory: Path | None
@@ -117,9 +119,9 @@ def run(options: Options) -> bool:
     files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     tempfile.tempdir = str(disk_directory(options.directory).resolve())
-    report = Report()
+    report = Report(BUSY_HOST_WAIT_SECONDS) if options.busy_host else Report()
     with ExitStack() as cleanup:
-        cluster = LimitedCluster(options.binary, options.limits, not options.no_cgroups, cleanup)
+        cluster = LimitedCluster(options.binary, options.limits, not options.no_cgroups, options.busy_host, cleanup)
         if options.keep:
             cleanup.callback(_keep, options.keep, cluster, report)
         cluster.launch()

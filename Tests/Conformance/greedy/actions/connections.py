@@ -6,9 +6,10 @@ Belongs here: many connections, and requests that are not complete. Never here: 
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 
 from greedy.channel import Channel, framed
-from greedy.job import Job, path
+from greedy.job import Job, SetupFailed, path
 from greedy.keys import Shape
 from greedy.watchers import Watchers
 from schema import pb
@@ -24,9 +25,11 @@ def many_connections(job: Job) -> None:
             groups[-1].channel.pump(seconds=0.0001)
     for group in groups:
         group.created()
-    last = job.write(keys)
-    for group in groups:
-        group.follow(last, 1)
+    # The member may have closed the job's idle connection for one of these, and then has no room for a new one.
+    with suppress(SetupFailed):
+        last = job.write(keys)
+        for group in groups:
+            group.follow(last, 1)
     time.sleep(seconds)
 
 
