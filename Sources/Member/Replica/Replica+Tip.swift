@@ -9,7 +9,7 @@ internal import Storage
 extension Replica {
     /// Opens a writer on the tip; false if a damaged page is in the way.
     ///
-    /// Such a member leads without carrying out anything until another takes over, or it is mended.
+    /// Such a member executes nothing until it has transferred leadership, or the page is repaired.
     func openTipUnlessDamaged(
         with memory: Executor.Memory? = nil
     ) throws(StorageError) -> Bool {

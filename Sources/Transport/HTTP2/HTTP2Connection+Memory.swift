@@ -91,7 +91,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// Refuses the greatest incomplete requests, until the loop holds no more than `bytes` of them.
+    /// Refuses the largest incomplete requests, until the loop holds no more than `bytes` of them.
     func refuseIncomplete(until bytes: Int) {
         for call in calls.sorted(by: { $0.partialBytes > $1.partialBytes }) {
             guard loop.partialBytes > bytes, call.partialBytes > 0 else { return }
