@@ -66,7 +66,9 @@ class Network:
     def _sweep(self) -> None:
         """Removes what a killed run with this number left."""
         # Links first: a namespace's own links live on for a while after its name is gone.
-        for line in _ip("-o", "link", "show").splitlines():
+        # The bridge goes last. Without its address only link-local IPv6 ones would remain, and getaddrinfo with
+        # AI_ADDRCONFIG would refuse 127.0.0.1 to the clients of concurrent tests.
+        for line in reversed(_ip("-o", "link", "show").splitlines()):
             link = line.split()[1].split("@")[0].rstrip(":")
             if link == self.bridge or link.startswith(f"mt{self.number}v"):
                 _ip("link", "del", link)
