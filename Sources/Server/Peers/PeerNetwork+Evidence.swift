@@ -22,6 +22,17 @@ extension PeerNetwork {
         }
     }
 
+    /// Looks again at the hellos of connected members that this one does not know.
+    ///
+    /// A hello that arrived just before this member began to lead was no evidence yet, and its sender has no reason to
+    /// connect again.
+    func examineAgain() {
+        for connection in accepted where directory.isStranger(connection.member) {
+            guard let hello = connection.hello else { continue }
+            examine(hello, showing: connection.certificate)
+        }
+    }
+
     /// Answers a member that waits to migrate etcd's data.
     func answerMigration(_ bytes: [UInt8], _ connection: PeerConnection) throws(WireError) {
         let takeover = directory.takeover

@@ -38,7 +38,7 @@ final class PeerNetwork: @unchecked Sendable {
     let logger: Logger
     private(set) var links: [MemberLinks] = []
     /// The connections that members made to this one for log and requests.
-    private var accepted: [PeerConnection] = []
+    private(set) var accepted: [PeerConnection] = []
     /// Members whose question waits for the log; closed ones go with the next question.
     var newcomers: [(number: UInt64, connection: PeerConnection)] = []
     var newcomerCount: UInt64 = 0
@@ -305,6 +305,7 @@ final class PeerNetwork: @unchecked Sendable {
             initialDelay: .milliseconds(PeerProbe.intervalMilliseconds / 10), delay: interval
         ) { [weak self] _ in
             self?.publishView()
+            self?.examineAgain()
             for link in self?.links ?? [] {
                 link.counts.isActive.set(link.log.isConnected ? 1 : 0)
                 _ = link.log.send([(PeerFrame.echo.rawValue, PeerProbe.question())])
