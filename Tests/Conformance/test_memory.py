@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import requests
 
-from client import Client, prefix_end, rejected
+from client import Client, prefix_end
 from cluster import wait_until
 from greedy.channel import CallError, Channel, framed
 from schema import pb
@@ -44,7 +44,7 @@ def stalled(stack, server, path, message):
     """Begins a call whose client reads nothing."""
     channel = Channel(server.host, server.port, window=16_384)
     stack.callback(channel.socket.close)
-    call = channel.start(path, framed(message), half_close=path.endswith("Snapshot"))
+    call = channel.start(path, framed(message), half_close=False)
     channel.pump(seconds=0.01)
     return channel, call
 
@@ -80,11 +80,15 @@ def test_one_snapshot_too_many_is_refused_at_once(limited):
     for number in range(10):
         client.put(b"k%d" % number, os.urandom(1_000_000))
     with ExitStack() as stack:
-        for _ in range(4):
-            stalled(stack, server, "/etcdserverpb.Maintenance/Snapshot", b"")
-        with rejected("RESOURCE_EXHAUSTED", "too many snapshots are being downloaded from this member: retry later, "
-                      "or use another member"):
-            list(client.snapshot())
+        # The limit is per event loop, so all calls use one connection.
+        channel = Channel(server.host, server.port, window=16_384)
+        stack.callback(channel.socket.close)
+        *admitted, last = (channel.start("/etcdserverpb.Maintenance/Snapshot", framed(b"")) for _ in range(5))
+        channel.pump(lambda: last.is_done)
+        assert (last.error.code, last.error.text) == (
+            "RESOURCE_EXHAUSTED",
+            "too many snapshots are being downloaded from this member: retry later, or use another member")
+        assert not any(call.error for call in admitted)
         assert shortages(server, "snapshot-refused") > 0
     wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "the downloads have ended")
     assert sum(len(part.blob) for part in client.snapshot()) > 10_000_000
