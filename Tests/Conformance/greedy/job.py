@@ -119,9 +119,9 @@ class Job:
                     raise SetupFailed from error
                 time.sleep(0.25)
 
-    def count(self, error: CallError, phase: str = "") -> None:
+    def count(self, error: CallError, phase: str = "", is_explained: bool = False) -> None:
         self.workspace.report.error(self.action + phase, str(error))
-        if error.code in BAD_CODES:
+        if error.code in BAD_CODES and not is_explained:
             self.workspace.report.finding("bad error", f"{self.action} got {error}")
 
     @contextmanager

@@ -31,11 +31,13 @@ class Watchers:
     """Identical watches on one connection: `streams` streams with `each` watches."""
 
     def __init__(self, job: Job, channel: Channel, keys: KeySet, streams: int = 1, each: int = 1,
-                 **options: object) -> None:
+                 start_revision: int = 0, **options: object) -> None:
         self.job, self.channel = job, channel
+        self.start_revision = start_revision or 2
         self.streams: list[tuple[Call, list[_Watch]]] = []
         body = b"".join(framed(pb.WatchRequest(create_request=pb.WatchCreateRequest(
-            **keys.range, watch_id=number + 1, **options)).SerializeToString()) for number in range(each))
+            **keys.range, watch_id=number + 1, start_revision=start_revision, **options)).SerializeToString())
+            for number in range(each))
         for _ in range(streams):
             watches = [_Watch() for _ in range(each)]
             call = channel.start(path("Watch/Watch"), body, partial(self._receive, watches), half_close=False)
@@ -84,12 +86,23 @@ class Watchers:
         self._pump_until(0)
         return self
 
+    def _was_compacted(self, error: CallError, watches: list[_Watch]) -> bool:
+        """Whether a compaction explains a reset: it may take the revision that the stream is sending (Memory.md)."""
+        if error.code != "INTERNAL":
+            return False
+        previous = max(min(watch.revision for watch in watches), self.start_revision - 1)
+        try:
+            self.channel.unary(path("KV/Range"), pb.RangeRequest(key=b"/none", revision=previous).SerializeToString())
+        except CallError as refusal:
+            return "has been compacted" in refusal.text
+        return False
+
     def follow(self, revision: int, events: int) -> None:
         """Reads up to `revision`. Each watch must then have exactly `events` events, unless it was canceled."""
         self._pump_until(revision)
         for call, watches in self.streams:
             if call.error:
-                self.job.count(call.error)
+                self.job.count(call.error, is_explained=self._was_compacted(call.error, watches))
             for watch in watches:
                 if watch.revision >= revision or not (watch.is_canceled or call.error):
                     expect("events of a watch that was not canceled", watch.events, events)
