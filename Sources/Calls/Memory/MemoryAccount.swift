@@ -56,6 +56,14 @@ package final class MemoryAccount {
         return admitsLarge(min(bytes, memory.capacity / 5) - charged)
     }
 
+    /// Whether the next part of a list may be read.
+    ///
+    /// A list holds memory while it waits for more, so lists could wait for each other. One whose client has read
+    /// everything may therefore use a reserve.
+    package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
+        admits(response: bytes) || admitsLarge(bytes - (isDrained ? memory.capacity / 20 : 0))
+    }
+
     /// Whether the response to a write may be sent.
     ///
     /// It cannot be produced again, so it goes before those of reads.

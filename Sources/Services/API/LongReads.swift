@@ -327,12 +327,10 @@ package final class LongReads {
     ) throws(StorageError) {
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
         let bytes = min(read.unsentBytes, Self.partsBufferedMax)
-        // A list holds memory while it waits for more, so lists could wait for each other. Sending an encoded part
-        // takes none, and one part for a client that has read everything may use a reserve.
-        let reserve = read.call.bufferedBytes == 0 ? context.memory.memory.capacity / 20 : 0
+        // Sending an encoded part takes no further memory.
         guard
-            operation.hasEncodedPart || context.memory.admits(response: bytes)
-                || context.memory.admitsLarge(bytes - reserve)
+            operation.hasEncodedPart
+                || context.memory.admits(listPart: bytes, isDrained: read.call.bufferedBytes == 0)
         else {
             return waitForMemory(read, bytes: bytes)
         }
