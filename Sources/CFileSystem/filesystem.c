@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -17,6 +18,11 @@ int file_is_in_memory(int descriptor) {
 
 int file_allocate(int descriptor, long long bytes) {
   return fallocate(descriptor, 0, 0, bytes);
+}
+
+long file_read_cached(int descriptor, void *buffer, unsigned long bytes, long long offset) {
+  struct iovec part = {buffer, bytes};
+  return preadv2(descriptor, &part, 1, offset, RWF_NOWAIT);
 }
 
 int file_exchange(const char *one, const char *other) {

@@ -12,6 +12,16 @@ package enum MonotonicClock {
     }
 }
 
+/// The processor time that was used.
+package enum ProcessorClock {
+    /// That of the calling thread.
+    package static var threadMilliseconds: UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        return UInt64(time.tv_sec) * 1000 + UInt64(time.tv_nsec) / 1_000_000
+    }
+}
+
 /// The time of day.
 package enum WallClock {
     package static var secondsSince1970: Int64 { nanosecondsSince1970 / 1_000_000_000 }

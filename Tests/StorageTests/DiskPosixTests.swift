@@ -56,6 +56,21 @@ struct DiskPosixTests {
         return String(decoding: bytes[..<done], as: UTF8.self)
     }
 
+    @Test("a read that must not wait gets cached bytes, and stops at the end of the file")
+    func cachedRead() throws {
+        let directory = try TemporaryDirectory()
+        let file = try disk.open(directory.path + "/a", create: true)
+        try Self.write("abc", to: file, at: 0)
+        for length in [2, 5] {
+            var bytes = [UInt8](repeating: 0, count: length)
+            let count = try bytes.withUnsafeMutableBytes {
+                try file.readUnlessSlow(into: $0, at: 1)
+            }
+            #expect(count == 2)
+            #expect(bytes.starts(with: "bc".utf8))
+        }
+    }
+
     @Test(
         "room without a write: where no sync counts a file gets zeroes, elsewhere they are written")
     func allocate() throws {

@@ -41,6 +41,7 @@ import Testing
         "Sources/Server/Loops/ReplicaLoop.swift",
         "Sources/Server/Migration/MigrationSession.swift",
         "Sources/Server/Node/Checkpointer.swift",
+        "Sources/Server/Node/DiskReadThread.swift",
         "Sources/Server/Peers/EarlyPeerPorts.swift",
         "Sources/Server/Peers/PeerNetwork.swift",
         "Sources/Server/Peers/SnapshotExchange.swift",

@@ -75,7 +75,7 @@ extension Bytes: Comparable {
     }
 
     /// The lexicographic order of two byte strings: negative, 0 or positive.
-    private static func order(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
+    package static func order(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
         let common = min(a.count, b.count)
         var position = 0
         while position + 8 <= common {

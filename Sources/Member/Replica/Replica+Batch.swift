@@ -70,7 +70,7 @@ extension Replica {
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
             // The connections, and with them the heartbeats, have their turn, also after a batch that came to nothing.
             // The commit of what is in flight brings the next; without any, time does (`isWaiting`).
-            if tip.executor.workInBatch >= ReplicaLimits.changesPerBatchMax { return }
+            if tip.executor.isBatchLong { return }
         }
     }
 
@@ -129,6 +129,8 @@ extension Replica {
         let payloads: [[UInt8]]?
         do throws(RequestFailure) {
             try storing { () throws(StorageError) in try tip.begin.run() }
+            tip.connection.isOverdue = false
+            batchDeadline = output.turnMilliseconds.total + ReplicaLimits.batchMillisecondsMax
             while !executor.isBatchFull, let request = rest.popFirst() {
                 try run(request, on: executor, answers: &answers)
             }

@@ -11,6 +11,9 @@ extension ReplicaOutput {
     func sendAtOnce(_ messages: [Message]) {
         for message in messages { send(message) }
     }
+
+    var turnMilliseconds: (total: UInt64, silent: UInt64) { (0, 0) }
+    var processorMilliseconds: UInt64 { 0 }
 }
 
 extension Replica {
@@ -149,6 +152,15 @@ extension Replica {
     ///
     /// Called from the midst of work that takes long, and from time to time while pages come from the database file.
     func showLife() { output.sendAtOnce(node.signsOfLife) }
+
+    /// Keeps heartbeats going during a long turn, and ends its batch early.
+    ///
+    /// Called from within the store's work, so it must not touch the state of the leadership.
+    func checkTurnDuration() {
+        let duration = output.turnMilliseconds
+        if duration.silent >= ReplicaLimits.silenceMillisecondsMax { showLife() }
+        if duration.total >= batchDeadline { pages.markOverdue() }
+    }
 
     /// Brings the tip to the end of the log: a new leader begins from all that may be committed.
     ///

@@ -27,6 +27,10 @@ package protocol ReplicaOutput: AnyObject {
     func send(_ message: Message)
     /// Sends such messages, and hands over what was posted, before the turn ends, which takes long.
     func sendAtOnce(_ messages: [Message])
+    /// How long this turn has taken so far, and how much of that has passed since the last `sendAtOnce`.
+    var turnMilliseconds: (total: UInt64, silent: UInt64) { get }
+    /// The processor time of the replica's thread.
+    var processorMilliseconds: UInt64 { get }
     /// Passes requests on to the leader, in order; what can't be sent comes back by `forwardRefused`.
     func forward(_ requests: [ForwardedRequest], to member: UInt64)
     /// Answers what another member forwarded.
@@ -146,6 +150,8 @@ package final class Replica {
     var capacity: ClusterCapacity
     /// Whether writes have waited for page memory since the host last asked.
     var wantsCheckpoint = false
+    /// How many milliseconds into its turn the open batch becomes overdue.
+    var batchDeadline: UInt64 = 0
     /// Tells when the quota comes near.
     var quotaWatch = QuotaWatch()
 
@@ -178,6 +184,7 @@ package final class Replica {
         status.learnersServe = settings.organisesItself
         // Followers too: an entry may change thousands of pages, and its leader needs a quorum that it hears from.
         pages.whileLoading = { [weak self] in self?.showLife() }
+        pages.whileBusy = { [weak self] in self?.checkTurnDuration() }
     }
 
     // MARK: inputs

@@ -21,6 +21,10 @@ package enum ReplicaLimits {
     /// Work after which a leader sends heartbeats in the middle of a batch: 6 ms, and far below the failure detector's
     /// timeout on a host that greedy clients overload.
     static let changesPerHeartbeat = 1000
+    /// The time within a turn after which heartbeats are sent, however little work was counted.
+    static let silenceMillisecondsMax: UInt64 = 20
+    /// The time after which a batch takes no further request, and background work ends its step.
+    static let batchMillisecondsMax: UInt64 = 150
     /// Steps of `KeyReader.work`, and bytes of answers, that take as long as a change.
     static let readStepsPerChange = 128
     static let answerBytesPerChange = 1024

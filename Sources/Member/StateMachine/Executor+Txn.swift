@@ -30,7 +30,8 @@ extension Executor {
     private var currentView: TxnView {
         TxnView(
             reader: keys.reader, revision: keys.revision, compacted: compacted,
-            responseBytesMax: limits.responseBytesMax, showLife: showLifeIfDue)
+            responseBytesMax: limits.responseBytesMax, processorClock: processorClock,
+            showLife: showLifeIfDue)
     }
 
     /// The larger cost of the two lists; 0 if neither puts (T14).

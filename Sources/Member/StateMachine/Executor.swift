@@ -97,6 +97,8 @@ package final class Executor {
     var deletionCount = 0
     /// Bytes of the open batch's pages that SQLite has passed on to the page store.
     var writtenBytes: () -> Int = { 0 }
+    /// The processor time of the replica's thread, in milliseconds.
+    var processorClock: () -> UInt64 = { 0 }
     /// How long it has taken.
     private var work: BatchWork
     /// Tells the other members that their leader lives; called in the midst of work that keeps it from its heartbeats.
@@ -203,9 +205,13 @@ package final class Executor {
 
     /// Whether the open batch has taken so much time or memory that further requests wait for the next one.
     var isBatchFull: Bool {
-        workInBatch >= ReplicaLimits.changesPerBatchMax
-            || work.answerBytes >= batch.budget.messageBytes / 2
+        isBatchLong || work.answerBytes >= batch.budget.messageBytes / 2
             || writtenBytes() >= batch.budget.batchPageBytes / 4
+    }
+
+    /// Whether the open batch has taken so long that the connections need their turn.
+    var isBatchLong: Bool {
+        workInBatch >= ReplicaLimits.changesPerBatchMax || keys.reader.connection.isOverdue
     }
 
     /// Fails the open batch if it has changed more pages than the smallest member can hold.

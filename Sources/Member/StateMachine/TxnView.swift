@@ -25,11 +25,15 @@ package struct TxnView {
     let responseBytesMax: Int
     /// Where `reader.work` stands when the transaction has read all that it may.
     private let workMax: Int
+    private let allowance: ProcessorAllowance
 
+    /// `processorClock` gives the processor time of this thread, in milliseconds.
     package init(
         reader: KeyReader, revision: Int64, compacted: Int64,
-        responseBytesMax: Int = RangeLimits.wholeAnswerBytesMax, showLife: @escaping () -> Void = {}
+        responseBytesMax: Int = RangeLimits.wholeAnswerBytesMax,
+        processorClock: @escaping () -> UInt64 = { 0 }, showLife: @escaping () -> Void = {}
     ) {
+        allowance = ProcessorAllowance(clock: processorClock)
         self.responseBytesMax = responseBytesMax
         self.reader = reader
         self.revision = revision
@@ -41,7 +45,9 @@ package struct TxnView {
     /// Refuses a transaction that would read on after it has kept everybody else waiting for too long.
     package func admitRange() throws(RequestFailure) {
         showLife()
-        guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
+        guard reader.work <= workMax, allowance.admitsRange() else {
+            throw .refused(.requestTooLarge)
+        }
     }
 
     /// Whether a pass over keys may go on; where not, `admitRange` refuses the transaction.
@@ -216,9 +222,8 @@ extension Compare {
             if case .lease(let given) = operand { return judge(record.lease, given) }
             return judge(record.lease, 0)
         case .value:
-            let stored = Bytes(Array(value))
-            if case .value(let given) = operand { return judge(stored, given) }
-            return judge(stored, Bytes())
+            guard case .value(let given) = operand else { return judge(value.count, 0) }
+            return judge(given.withUnsafeBytes { Bytes.order(value, $0) }, 0)
         default: return judge(0, 0)
         }
     }

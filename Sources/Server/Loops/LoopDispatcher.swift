@@ -91,6 +91,8 @@ final class LoopDispatcher: ReplicaOutput {
     private var traffic: [PeerTraffic] = []
     /// When messages last left in the midst of a turn.
     private var lastSentAtOnce = Tick(milliseconds: 0)
+    /// When the current turn began; nil between turns.
+    var turnBegan: Tick?
     private let events: @Sendable (ReplicaEvent) -> Void
     let meter: ReplicaMeter
     /// So soon after the last time, in milliseconds, nothing leaves in the midst of a turn: work is judged by what it
@@ -146,6 +148,14 @@ final class LoopDispatcher: ReplicaOutput {
         // A client may hear that its lease was renewed, whose time is running already.
         deliver()
     }
+
+    var turnMilliseconds: (total: UInt64, silent: UInt64) {
+        guard let turnBegan else { return (0, 0) }
+        let now = MonotonicClock.now
+        return (now.since(turnBegan), now.since(max(turnBegan, lastSentAtOnce)))
+    }
+
+    var processorMilliseconds: UInt64 { ProcessorClock.threadMilliseconds }
 
     func forward(_ requests: [ForwardedRequest], to member: UInt64) {
         traffic[place(of: member)].requests += requests

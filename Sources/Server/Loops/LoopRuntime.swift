@@ -42,6 +42,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
 
     /// The clock by which Transport says when calls began.
     var nowNanoseconds: Int64 { Int64(loop.now.uptimeNanoseconds) }
+    var processorMilliseconds: UInt64 { ProcessorClock.threadMilliseconds }
 
     var nonce: UInt64 { UInt64.random(in: .min ... .max) }
 

@@ -77,7 +77,9 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
         dispatcher.meter.woke(
             due: member.replica.nextWake, now: began,
             sendsHeartbeats: member.replica.isLeading && !member.replica.isAlone)
+        dispatcher.turnBegan = began
         member.turn(on: self)
+        dispatcher.turnBegan = nil
     }
 
     // MARK: MemberHost

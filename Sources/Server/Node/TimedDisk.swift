@@ -1,10 +1,11 @@
 // TimedDisk.swift: a disk that is measured: how long syncs take, how much the log writes. Warns of slow syncs.
-// Belongs here: observing. Never here: any effect on what is read or written.
+// Belongs here: observing, and handing slow reads to their thread. Never here: any effect on what is read or written.
 
 internal import Logging
 internal import Machine
 internal import Member
 internal import Storage
+internal import Synchronization
 
 /// Passes everything on to another disk and times what operators watch.
 final class TimedDisk: Disk {
@@ -71,6 +72,8 @@ private final class TimedFile: DiskFile {
     private let metrics: DiskMetrics
     private let slowSyncs: RateLimitedWarning
     private let clock: @Sendable () -> UInt64
+    /// Started by the first read that has to wait.
+    private let readThread = Mutex<DiskReadThread?>(nil)
 
     /// A sync of the log that takes longer is told of, as by etcd.
     private static let slowNanoseconds: UInt64 = 1_000_000_000
@@ -87,6 +90,8 @@ private final class TimedFile: DiskFile {
         self.clock = clock
     }
 
+    deinit { readThread.withLock { $0?.stop() } }
+
     var path: String { file.path }
 
     func size() throws(DiskError) -> UInt64 { try file.size() }
@@ -95,6 +100,18 @@ private final class TimedFile: DiskFile {
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int {
         try file.read(into: buffer, at: offset)
+    }
+
+    func read(
+        into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
+    ) throws(DiskError) -> Int {
+        if let count = try file.readUnlessSlow(into: buffer, at: offset) { return count }
+        let thread = readThread.withLock { started in
+            let thread = started ?? DiskReadThread(file)
+            started = thread
+            return thread
+        }
+        return try thread.read(into: buffer, at: offset, whileWaiting: whileWaiting)
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {

@@ -9,6 +9,8 @@ package protocol LoopEnvironment: AnyObject {
     var now: Tick { get }
     /// The same in nanoseconds, for what is measured and nothing depends on.
     var nowNanoseconds: Int64 { get }
+    /// The processor time of this loop's thread.
+    var processorMilliseconds: UInt64 { get }
     /// A number that no other call gets, on any member: random, and drawn anew each time.
     var nonce: UInt64 { get }
     /// Seconds since 1970 by the wall clock, for tokens that say when they end.
@@ -36,6 +38,9 @@ package protocol LoopEnvironment: AnyObject {
 }
 
 extension LoopEnvironment {
+    /// Work takes no time in a simulation.
+    var processorMilliseconds: UInt64 { 0 }
+
     /// As exact as the seconds.
     var wallClockNanoseconds: Int64 { wallClockSeconds * 1_000_000_000 }
 

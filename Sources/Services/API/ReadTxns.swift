@@ -86,7 +86,10 @@ final class ReadTxns {
             }
             let view = TxnView(
                 reader: reader, revision: state.revision, compacted: state.compacted,
-                responseBytesMax: bytesMax)
+                responseBytesMax: bytesMax,
+                processorClock: { [environment = context.environment] in
+                    environment.processorMilliseconds
+                })
             do throws(RequestFailure) {
                 let path = try view.path(of: request)
                 try view.check(request, path) { _ in true }

@@ -45,6 +45,14 @@ public protocol DiskFile: AnyObject, Sendable {
     /// Reads at `offset`; returns the bytes read, fewer than asked only at the end of the file.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DiskError)
         -> Int
+    /// The same, but nil if the read is known to need the disk.
+    func readUnlessSlow(
+        into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
+    ) throws(DiskError) -> Int?
+    /// The same as `read`, for one thread at a time, which has duties while it waits for the disk.
+    func read(
+        into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
+    ) throws(DiskError) -> Int
     /// Writes all of `bytes` at `offset`, extending the file if need be.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError)
     /// Cuts or extends (with zeroes) the file to `size` bytes.
@@ -60,6 +68,16 @@ public protocol DiskFile: AnyObject, Sendable {
 }
 
 extension DiskFile {
+    /// Always reads: for disks that cannot tell what is cached.
+    public func readUnlessSlow(
+        into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
+    ) throws(DiskError) -> Int? { try read(into: buffer, at: offset) }
+
+    /// Blocks without calling `whileWaiting`.
+    public func read(
+        into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
+    ) throws(DiskError) -> Int { try read(into: buffer, at: offset) }
+
     /// Has them written, as is best on a disk whose syncs count.
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }
 

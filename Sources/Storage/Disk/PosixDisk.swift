@@ -209,6 +209,17 @@ private final class PosixFile: DiskFile {
         return done
     }
 
+    func readUnlessSlow(
+        into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
+    ) throws(DiskError) -> Int? {
+        let count = file_read_cached(
+            descriptor, buffer.baseAddress, UInt(buffer.count), Int64(offset))
+        if count == buffer.count { return count }
+        if count < 0, errno == EAGAIN { return nil }
+        // A short read, an error, or a file system that lacks the call: the plain read decides.
+        return try read(into: buffer, at: offset)
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {
         var done = 0
         while done < bytes.count {

@@ -44,7 +44,7 @@ public final class Compactor {
     /// does not have them in memory, for this member and for each that follows.
     public static let pageLoadsPerStepMax = 100
 
-    /// Whether the last step was short because of the pages that it had to read: there may be many more of them.
+    /// Whether the last step was short because of its page reads or its duration: there may be many more such steps.
     public private(set) var hasReadMuch = false
     /// Rows that the last step removed, at most: some may have been gone before.
     public private(set) var removedCount = 0
@@ -159,7 +159,7 @@ public final class Compactor {
             window.take().flatMap { $0.start == start ? $0 : nil }
             ?? Window(start: start, next: start)
         let loadsEnd = connection.pageLoads + pageLoadsMax
-        defer { hasReadMuch = connection.pageLoads >= loadsEnd }
+        defer { hasReadMuch = !mayContinue(until: loadsEnd) }
         if !current.isWalked {
             try advance(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
         }
@@ -174,6 +174,10 @@ public final class Compactor {
         }
         try meta.remove(.compactionCursor)
         return false
+    }
+
+    private func mayContinue(until loadsEnd: Int) -> Bool {
+        connection.pageLoads < loadsEnd && !connection.isOverdue
     }
 
     /// Walks the next changes of a window, hashes them, and lists the rows that go.
@@ -194,7 +198,7 @@ public final class Compactor {
             if window.isLast { break }
             try add(walk, to: &hash)
             list(walk, in: &window, compacted: compacted)
-        } while window.walkedCount < stepEnd && connection.pageLoads < loadsEnd
+        } while window.walkedCount < stepEnd && mayContinue(until: loadsEnd)
             && hash?.checksum.byteCount ?? 0 < hashedEnd
         if window.isLast { hash?.finish() }
         if let hash { try meta.set(hash) }
@@ -250,7 +254,7 @@ public final class Compactor {
             removedCount += 1
             count += 1
             guard count < limit, keyBytes < Self.keyBytesPerStepMax,
-                connection.pageLoads < loadsEnd
+                mayContinue(until: loadsEnd)
             else { return }
             if count % Self.changesPerLook == 0, try space.freePages() >= freeEnd { return }
         }

@@ -29,9 +29,16 @@ struct PageFiles {
     /// What lies behind the end of the file is zeroes, which a checksum then judges.
     @inline(__always)
     func read(
-        from page: UInt32, into room: UnsafeMutableRawBufferPointer
+        from page: UInt32, into room: UnsafeMutableRawBufferPointer,
+        whileWaiting: (() -> Void)? = nil
     ) throws(DiskError) {
-        let count = try database.read(into: room, at: Self.offset(of: page))
+        let offset = Self.offset(of: page)
+        let count =
+            if let whileWaiting {
+                try database.read(into: room, at: offset, whileWaiting: whileWaiting)
+            } else {
+                try database.read(into: room, at: offset)
+            }
         guard count < room.count else { return }
         UnsafeMutableRawBufferPointer(rebasing: room[count...]).initializeMemory(
             as: UInt8.self, repeating: 0)

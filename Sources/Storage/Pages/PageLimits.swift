@@ -54,6 +54,8 @@ public enum PageLimits {
     /// Pages read from the file for the writer between two calls of `PageStore.whileLoading`: 50 to 100 ms where the
     /// system does not have them in memory.
     static let loadsPerCall = 50
+    /// Steps of SQLite's machine between two calls of `PageStore.whileBusy`: about eight short statements.
+    static let stepsPerBusyCall: Int32 = 256
     /// Memory of a reader's own cache, used only for page 1 and when the shared one is full.
     static let readerCacheKiB = 512
     /// Pages that a store looks at after each publication to check itself, on average; in builds for tests alone.

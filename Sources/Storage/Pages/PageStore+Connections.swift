@@ -3,6 +3,7 @@
 // Belongs here: the pragmas and why. Never here: tables, queries (MVCC/).
 // Source: sqlite.org/pragma.html; the numbers of traps are those of Docs.docc/Pages.md.
 
+internal import CSQLite
 internal import Synchronization
 
 extension PageStore {
@@ -27,8 +28,20 @@ extension PageStore {
         // Writes page 1 of an empty database: the first batch will carry it.
         if batches.tip.pageCount == 0 { pragmas.append("auto_vacuum = INCREMENTAL") }
         try set(pragmas, on: StoreReader(connection: connection))
+        sqlite3_progress_handler(
+            connection.handle, PageLimits.stepsPerBusyCall,
+            { store in
+                store.map { Unmanaged<PageStore>.fromOpaque($0) }?.takeUnretainedValue()
+                    .whileBusy?()
+                return 0
+            }, Unmanaged.passUnretained(self).toOpaque())
         return connection
     }
+
+    /// Asks the writer's work to end at its next opportunity (`Connection.isOverdue`).
+    ///
+    /// Writer.
+    public func markOverdue() { readers.writer.pointee.isOverdue = true }
 
     /// Refuses the writer connection that is open now, for pages are about to change beneath it (trap 11).
     ///

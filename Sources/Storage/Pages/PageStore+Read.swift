@@ -128,8 +128,10 @@ extension PageStore {
     ) throws(StorageError) {
         if let reader { countLoad(for: reader) }
         let room = UnsafeMutableRawBufferPointer(start: output, count: PageLimits.pageBytes)
+        let whileWaiting = reader == readers.writer ? whileBusy : nil
+        whileWaiting?()
         do {
-            try files.read(from: page, into: room)
+            try files.read(from: page, into: room, whileWaiting: whileWaiting)
         } catch {
             try readAgain(page, into: room)
         }

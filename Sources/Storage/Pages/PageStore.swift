@@ -38,6 +38,10 @@ public final class PageStore: @unchecked Sendable {
     ///
     /// After a start one statement or one entry may need thousands, at a millisecond or two each.
     public var whileLoading: () -> Void = {}
+    /// Writer: for an owner that goes by the clock, under the same rule.
+    ///
+    /// It is called before each read from the file, while one waits for the disk, and every few statements.
+    public var whileBusy: (() -> Void)?
     /// Writer: where batches are encoded and unpacked.
     var buffer = EntryBuffer()
     /// Writer: one page for what has no other place.

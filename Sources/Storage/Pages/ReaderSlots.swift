@@ -15,6 +15,8 @@ struct ReaderSlot: ~Copyable {
     let pin = Atomic<UInt64>(ReaderSlot.idle)
     /// Guarded by the gate.
     var isTaken = false
+    /// See `Connection.isOverdue`; only the owner's thread uses it.
+    var isOverdue = false
     /// Pages that had to be read from the file for its owner, whose thread alone looks at it.
     var pageLoads = 0
     private var padding: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)

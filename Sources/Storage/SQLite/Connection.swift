@@ -55,6 +55,14 @@ public final class Connection {
         return slot.pointee.pageLoads
     }
 
+    /// Whether the writer's work has taken so long that it should end early, until its owner resets this.
+    ///
+    /// Counts of rows and pages miss some costs: beside long keys, a lookup takes a thousand times as long.
+    public var isOverdue: Bool {
+        get { slot?.pointee.isOverdue ?? false }
+        set { slot?.pointee.isOverdue = newValue }
+    }
+
     /// Pages that statements have come to since this was asked last, whether or not they had to be read.
     ///
     /// One that passes over a table comes to each of its pages once.

@@ -140,6 +140,9 @@ public final class Defragmenter {
         _ pass: inout Pass, limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
     ) throws(StorageError) -> Bool {
         let loads = connection.pageLoads
+        let mayContinue = { [connection] in
+            connection.pageLoads - loads < pageLoadsMax && !connection.isOverdue
+        }
         var work = 0
         repeat {
             let table = tables[pass.table]
@@ -147,9 +150,7 @@ public final class Defragmenter {
             pass.rowCount += run.rowCount
             var next = run.next
             if run.isLoose {
-                let moved = try move(run, in: table) {
-                    connection.pageLoads - loads < pageLoadsMax
-                }
+                let moved = try move(run, in: table, while: mayContinue)
                 if moved < run.keys.count {
                     next = run.keys[moved]
                     pass.rowCount -= run.keys.count - moved
@@ -165,7 +166,7 @@ public final class Defragmenter {
                 let hasBases = try Schema.hasTable(BaseTable.name, on: connection)
                 guard pass.table < tables.count - (hasBases ? 0 : 1) else { return false }
             }
-        } while work < limit && connection.pageLoads - loads < pageLoadsMax
+        } while work < limit && mayContinue()
         return true
     }
 

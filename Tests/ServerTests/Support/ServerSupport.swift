@@ -55,6 +55,10 @@ final class RecordedOutput: ReplicaOutput {
         whenSentAtOnce()
     }
 
+    /// No time passes within a turn, unless a test says otherwise.
+    var turnClock: () -> (total: UInt64, silent: UInt64) = { (0, 0) }
+    var turnMilliseconds: (total: UInt64, silent: UInt64) { turnClock() }
+
     func forward(_ requests: [ForwardedRequest], to member: UInt64) {
         let list = WireList(elements: requests.compactMap(ForwardedRequestFields.init))
         traffic.append((member, .requests(list.encoded())))
