@@ -103,7 +103,7 @@ struct ClusterPoll {
             let isPlain = target.tls != nil && fault != .certificate
             return isPlain
                 ? "\(url) does not speak TLS, or refuses connections"
-                : "\(url) does not speak gRPC, or: \(text)"
+                : "\(url) does not speak gRPC, or refuses connections: \(text)"
         }
         guard target.tls != nil else { return "\(url) speaks TLS: use https" }
         let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])

@@ -113,7 +113,9 @@ enum ConnectionFault {
         case .certificate:
             "Pass the cluster's CA and a valid client certificate (--cacert, --cert, --key), and run \"martlet check\" "
                 + "on the member. \"martlet cert renew\" renews certificates, also after they have expired."
-        case .scheme: "Use a client URL, usually port 2379, with the right scheme: http or https."
+        case .scheme:
+            "Use a client URL, usually port 2379, with the right scheme: http or https. If the URL is right, the "
+                + "member may have too many connections: its log then says \"refused a connection\"."
         case .ownFile:
             "Run this command as root, or pass files that you can read with --cacert, --cert and --key."
         case .login: "Pass --user with a valid name and password."
