@@ -18,6 +18,8 @@ public final class Statement {
     private var handle: OpaquePointer?
     /// Why it could not be prepared, or not have its parameters.
     private var refusal: StorageError?
+    /// SQLite's count of steps at the last `takeWork`.
+    private var countedSteps: Int32 = 0
     // Keeps the connection open for as long as a statement may run on it.
     private let connection: Connection
     // SQLITE_TRANSIENT, a cast that the importer can't see.
@@ -137,7 +139,10 @@ public final class Statement {
     @inline(__always)
     func takeWork() -> Int {
         guard let handle else { return 0 }
-        return Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1)))
+        // SQLite calls the progress handler by this counter. With a reset, a short statement would never reach it.
+        let steps = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 0)
+        defer { countedSteps = steps }
+        return Int(UInt32(bitPattern: steps &- countedSteps))
     }
 
     /// The integer in a column of the current row; columns count from 0.
