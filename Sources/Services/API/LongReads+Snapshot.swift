@@ -77,7 +77,9 @@ extension LongReads {
     ) throws(StorageError) {
         // `drained` brings it back.
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
-        guard context.memory.admits(response: 0) else { return waitForMemory(read, bytes: 0) }
+        guard context.memory.admits(response: 0) else {
+            return waitForMemory(read) { [self] in context.memory.admits(response: 0) }
+        }
         read.progressed = context.environment.now
         var message = operation.next()
         if message == nil {

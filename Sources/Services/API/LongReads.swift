@@ -328,11 +328,8 @@ package final class LongReads {
         guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
         let bytes = min(read.unsentBytes, Self.partsBufferedMax)
         // Sending an encoded part takes no further memory.
-        guard
-            operation.hasEncodedPart
-                || context.memory.admits(listPart: bytes, isDrained: read.call.bufferedBytes == 0)
-        else {
-            return waitForMemory(read, bytes: bytes)
+        guard operation.hasEncodedPart || admits(part: bytes, of: read) else {
+            return waitForMemory(read) { [self] in admits(part: bytes, of: read) }
         }
         let next = { (reader: KeyReader) throws(StorageError) in
             read.isStream
@@ -367,10 +364,14 @@ package final class LongReads {
         }
     }
 
-    func waitForMemory(_ read: LongRead, bytes: Int) {
+    private func admits(part bytes: Int, of read: LongRead) -> Bool {
+        context.memory.admits(listPart: bytes, isDrained: read.call.bufferedBytes == 0)
+    }
+
+    func waitForMemory(_ read: LongRead, until fits: @escaping () -> Bool) {
         guard !read.isWaitingForMemory else { return }
         read.isWaitingForMemory = true
-        context.memoryQueue.wait(read.call, bytes: bytes) { [self] hasMemory in
+        context.memoryQueue.wait(read.call, until: fits) { [self] hasMemory in
             read.isWaitingForMemory = false
             guard hasMemory else {
                 return desk.end(read.call, context.refusal(.requestRefused, of: read.call).status)

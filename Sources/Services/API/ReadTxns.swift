@@ -119,7 +119,8 @@ final class ReadTxns {
     }
 
     private func readLater(_ call: any ServiceCall, _ request: TxnRequest, bytes: Int) {
-        context.memoryQueue.wait(call, bytes: bytes) { [self] hasMemory in
+        let fits = { [memory = context.memory] in memory.admits(response: bytes) }
+        context.memoryQueue.wait(call, until: fits) { [self] hasMemory in
             desk.attempt(call) { () throws(CallFailure) in
                 guard hasMemory else { throw context.refusal(.requestRefused, of: call) }
                 try begin(call, request, 0)

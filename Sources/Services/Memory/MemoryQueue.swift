@@ -9,7 +9,7 @@ internal import Member
 final class MemoryQueue {
     private struct Waiter {
         let call: any ServiceCall
-        let bytes: Int
+        let fits: () -> Bool
         let deadline: Tick
         let resume: (_ hasMemory: Bool) -> Void
     }
@@ -29,11 +29,14 @@ final class MemoryQueue {
         )
     }
 
-    /// Calls `resume` once a response of this size is admitted, or with false when the call has waited too long.
-    func wait(_ call: any ServiceCall, bytes: Int, resume: @escaping (_ hasMemory: Bool) -> Void) {
+    /// Calls `resume` once `fits` is true, or with false when the call has waited too long.
+    func wait(
+        _ call: any ServiceCall, until fits: @escaping () -> Bool,
+        resume: @escaping (_ hasMemory: Bool) -> Void
+    ) {
         memory.memory.note(.responseQueued, client: call.address)
         let deadline = environment.now.advanced(milliseconds: patienceMilliseconds)
-        waiters.append(Waiter(call: call, bytes: bytes, deadline: deadline, resume: resume))
+        waiters.append(Waiter(call: call, fits: fits, deadline: deadline, resume: resume))
         schedule()
     }
 
@@ -48,7 +51,7 @@ final class MemoryQueue {
             let now = environment.now
             var left: [Waiter] = []
             for waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
-                let hasMemory = memory.admits(response: waiter.bytes)
+                let hasMemory = waiter.fits()
                 if hasMemory || waiter.deadline <= now {
                     waiter.resume(hasMemory)
                 } else {
