@@ -349,7 +349,8 @@ struct BackgroundWork {
         var rest = expired[...]
         while let id = rest.first, executor.workInBatch < limit,
             rest.count == expired.count
-                || executor.writtenBytes() < executor.batch.budget.batchPageBytes / 4,
+                || executor.writtenBytes() < executor.batch.budget.batchPageBytes / 4
+                    && !executor.keys.reader.connection.isOverdue,
             try executor.expire(id, stepMax: expiry.stepMax)
         {
             rest = rest.dropFirst()

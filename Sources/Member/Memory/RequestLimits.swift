@@ -2,13 +2,14 @@
 // Belongs here: the limits, and their reduction for a retry. Never here: enforcing them (Executor).
 // Source: Compatibility.md, "Limits"; Memory.md, "Retries".
 
-/// What one request may delete and return.
+/// What one request may delete and return, and how long it may take.
 struct RequestLimits {
     /// The most keys that it may delete.
     var deletionsMax: Int
     /// The most bytes of those keys, each with `rowBytes`.
     var deletedBytesMax: Int
     var responseBytesMax: Int
+    var processorMilliseconds = ProcessorAllowance.requestMilliseconds
 
     /// What a row takes beside its key.
     ///
@@ -29,6 +30,7 @@ struct RequestLimits {
         limits.deletionsMax = min(deletionsMax, 1000)
         limits.deletedBytesMax = min(deletedBytesMax, 2 << 20)
         limits.responseBytesMax = min(responseBytesMax, 2 << 20)
+        limits.processorMilliseconds = 100
         return limits
     }
 }

@@ -129,12 +129,15 @@ extension Replica {
         let payloads: [[UInt8]]?
         do throws(RequestFailure) {
             try storing { () throws(StorageError) in try tip.begin.run() }
-            tip.connection.isOverdue = false
-            batchDeadline = output.turnMilliseconds.total + ReplicaLimits.batchMillisecondsMax
+            restartDeadline(on: tip)
             while !executor.isBatchFull, let request = rest.popFirst() {
                 try run(request, on: executor, answers: &answers)
             }
+            // Background work has a deadline of its own, or slow requests would starve it.
+            let wasOverdue = tip.connection.isOverdue
+            if !due.isEmpty { restartDeadline(on: tip) }
             try background.run(due, on: executor, answers: &answers, output: output)
+            if wasOverdue { tip.connection.isOverdue = true }
             payloads = try storing { () throws(StorageError) in try commit(tip) }
         } catch {
             return try abandonBatch(
@@ -151,6 +154,11 @@ extension Replica {
             status.counts.add(executor.takeOperations())
             answer(answers)
         }
+    }
+
+    private func restartDeadline(on tip: Tip) {
+        tip.connection.isOverdue = false
+        batchDeadline = output.turnMilliseconds.total + ReplicaLimits.batchMillisecondsMax
     }
 
     /// Ends the open batch's transaction; returns its entries, or nil if it needs none.
@@ -318,7 +326,9 @@ extension Replica {
         if mayFitAlone, begun > 0 {
             backlog.putBack(requests.dropFirst(begun))
             requests = requests.prefix(begun)
-            if begun > 1 || !due.isEmpty { return try separate(requests, due) }
+            if begun > 1 || !due.isEmpty {
+                return try separate(withoutSlowRequest(requests, answers), due)
+            }
         }
         let isTooLarge = if case .tooLarge = error { true } else { false }
         background.failed(due, isTooLarge: isTooLarge, now: now)
@@ -344,6 +354,20 @@ extension Replica {
             }
         failBatch(requests, answers + due.renewed + due.late.map(\.answer), reason)
         try renewTip()
+    }
+
+    /// Fails the last request of a void batch if it ran out of processor time, because it would do so again alone.
+    private func withoutSlowRequest(
+        _ requests: ArraySlice<ReplicaRequest>, _ answers: [ProposedBatch.Answer]
+    ) -> ArraySlice<ReplicaRequest> {
+        guard tip?.executor.allowance.isSpent == true, let answer = answers.last,
+            answer.origin == requests.last?.origin,
+            case .outcome(.failure(let refusal)) = answer.content,
+            [EtcdError.requestTooLarge.status, EtcdError.leaderChanged.status].contains(refusal)
+        else { return requests }
+        status.countFailedProposals(1)
+        deliver(.failure(refusal), to: answer.origin)
+        return requests.dropLast()
     }
 
     /// Carries out apart what was too large together: then only what is too large alone fails.

@@ -40,7 +40,7 @@ extension Replica {
         if let memory { executor.goOn(with: memory) }
         executor.leases.agreed = status.applied
         executor.writtenBytes = { [pages] in pages.pendingBytes }
-        executor.processorClock = { [unowned self] in output.processorMilliseconds }
+        executor.allowance.clock = { [unowned self] in output.processorMilliseconds }
         executor.clusterView = { [unowned self] in clusterView }
         executor.isAnyDiskNearlyFull = { [unowned self] in diskRoom.isAnyNearlyFull(of: $0) }
         executor.leases.use(status.leaseBoard)

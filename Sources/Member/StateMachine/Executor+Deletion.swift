@@ -45,8 +45,9 @@ extension Executor {
         var count = 0
         while let last = chunk.keys.last?.key {
             if request.prevKV { try show(chunk, in: &writer) }
-            try storing { () throws(StorageError) in
-                for (key, record) in chunk.keys { try delete(key, record) }
+            for (key, record) in chunk.keys {
+                try allowance.check()
+                try storing { () throws(StorageError) in try delete(key, record) }
             }
             count += chunk.keys.count
             guard chunk.isFull else { break }
@@ -132,7 +133,9 @@ extension Executor {
         let place = try key.withUnsafeBytes { (bytes) throws(StorageError) in
             try keys.delete(bytes, replacing: record)
         }
-        noteChanges(Self.changes(deleting: key))
+        let weight = Self.changes(deleting: key)
+        noteChanges(weight)
+        allowance.noteChange(weight: weight)
         deletionCount += 1
         try checkPageMemory()
         var tombstone = record

@@ -49,6 +49,7 @@ extension Executor {
             authBook.attached(request.key, to: lease)
             if request.ignoreValue { noteAnswer(byteCount: value.count) }
             noteChanges(1)
+            allowance.noteChange()
             try checkPageMemory()
             batch.countPut(bytes: request.key.count + value.count)
             let previous = former.flatMap { $0.isLive ? $0.revision : nil }

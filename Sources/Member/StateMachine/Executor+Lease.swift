@@ -48,7 +48,8 @@ extension Executor {
         try refuseIfCorrupt()
         guard leases[request.id] != nil else { throw .refused(.leaseNotFound) }
         try measure(lease: request.id)
-        _ = try deleteKeys(ofLease: request.id) { _ in true }
+        let isWhole = try deleteKeys(ofLease: request.id) { _ in !allowance.isSpent }
+        guard isWhole else { throw .refused(.requestTooLarge) }
         try end(request.id)
         var writer = ProtoWriter()
         writer.leaseRevokeResponse(header(revision: visibleRevision))
@@ -119,6 +120,7 @@ extension Executor {
     /// - Returns: false if it has more keys than go in one revision: some of them are deleted, and the lease stays.
     func expire(_ id: Int64, stepMax: Int? = nil) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
+        allowance.begin()
         guard let lease = leases[id], lease.deadline <= now else { return true }
         // In format 1 a batch has to fit into one entry.
         let isPlain = converter.state.current == .plain
@@ -129,7 +131,7 @@ extension Executor {
             changes += Self.changes(deleting: key)
             // The rest of the page budget is for SQLite's cache, and for the batch's other work.
             let fits = changes <= limit && writtenBytes() < batch.budget.batchPageBytes / 4 * 3
-            guard fits || count == 0 else { return false }
+            guard fits && !allowance.isSpent || count == 0 else { return false }
             if count < LeaseExpiry.keysMax { first.append(key) }
             count += 1
             return true

@@ -30,7 +30,7 @@ extension Executor {
     private var currentView: TxnView {
         TxnView(
             reader: keys.reader, revision: keys.revision, compacted: compacted,
-            responseBytesMax: limits.responseBytesMax, processorClock: processorClock,
+            responseBytesMax: limits.responseBytesMax, allowance: allowance,
             showLife: showLifeIfDue)
     }
 
@@ -63,6 +63,7 @@ extension Executor {
                 batch.countRange()
                 answers.responseOp(.range, encoded: bytes)
             case .put(let request):
+                try allowance.check()
                 answers.openResponseOp(.put)
                 try put(
                     request, header: .inTxn(revision: keys.nextRevision), into: &answers.content)
@@ -71,6 +72,7 @@ extension Executor {
                 #endif
                 answers.closeResponseOp()
             case .deleteRange(let request):
+                try allowance.admitOperation()
                 answers.openResponseOp(.deleteRange)
                 try deleteRange(request, into: &answers.content) { .inTxn(revision: $0) }
                 answers.closeResponseOp()

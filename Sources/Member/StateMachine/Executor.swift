@@ -97,9 +97,9 @@ package final class Executor {
     var deletionCount = 0
     /// Bytes of the open batch's pages that SQLite has passed on to the page store.
     var writtenBytes: () -> Int = { 0 }
-    /// The processor time of the replica's thread, in milliseconds.
-    var processorClock: () -> UInt64 = { 0 }
-    /// How long it has taken.
+    /// The processor time that the current request has left.
+    let allowance = ProcessorAllowance()
+    /// How long the open batch has taken.
     private var work: BatchWork
     /// Tells the other members that their leader lives; called in the midst of work that keeps it from its heartbeats.
     var showLife: () -> Void
@@ -290,6 +290,7 @@ package final class Executor {
     ) throws(RequestFailure) -> [UInt8] {
         answeringMember = member ?? identity.memberID
         deletionCount = 0
+        allowance.begin(milliseconds: (isRetry ? limits.forRetry : limits).processorMilliseconds)
         defer {
             hasChangedKeys = keys.hasChanges
             keys.finishRequest()

@@ -1,27 +1,60 @@
-// ProcessorAllowance.swift: the processor time that one transaction may spend on its compares and ranges.
+// ProcessorAllowance.swift: the processor time that one request, or the expiry of one lease, may take.
 // Belongs here: the limit, and when the clock is read. Never here: the limit in steps of SQLite (RangeLimits.swift).
-// Why: steps do not show the size of rows. Each comparison with a key of 1 MiB, even by a lookup of another key, takes
+// Why: counts do not show the size of rows. Each comparison with a key of 1 MiB, even by a lookup of another key, takes
 // as long as 30,000 steps. Processor time does not grow while the member waits for its disk or is paused.
 
-/// Measures one transaction, on the thread that runs it.
-final class ProcessorAllowance {
-    private let clock: () -> UInt64
-    private var checkCount = 0
+internal import Etcd
+
+/// Measures one request at a time, on the thread that runs it.
+package final class ProcessorAllowance {
+    /// The processor time of this thread, in milliseconds.
+    var clock: () -> UInt64
+    /// Whether the request must stop.
+    private(set) var isSpent = false
+    private var milliseconds = ProcessorAllowance.requestMilliseconds
+    private var operationCount = 0
+    private var changeCount = 0
     private var start: UInt64?
 
-    static let millisecondsMax: UInt64 = 1000
-    /// Reading the clock is a system call, which the short transactions of most clients never make.
-    private static let checksPerReading = 4
+    package static let requestMilliseconds: UInt64 = 1000
+    /// So many changed keys add a millisecond: eight times their usual cost, so an ordinary mass deletion never stops.
+    private static let changesPerMillisecond = 20
+    /// Reading the clock is a system call, which the short requests of most clients never make.
+    private static let operationsPerReading = 8
 
-    /// - Parameter clock: the processor time of this thread, in milliseconds.
-    init(clock: @escaping () -> UInt64) { self.clock = clock }
+    package init(clock: @escaping () -> UInt64 = { 0 }) { self.clock = clock }
 
-    /// Whether the transaction may start another range.
-    func admitsRange() -> Bool {
-        checkCount += 1
-        guard checkCount % Self.checksPerReading == 0 else { return true }
+    /// Starts the next request.
+    package func begin(milliseconds: UInt64 = requestMilliseconds) {
+        self.milliseconds = milliseconds
+        (isSpent, operationCount, changeCount, start) = (false, 0, 0, nil)
+    }
+
+    /// Counts a changed key; the deletion of a long one weighs as much as several changes.
+    func noteChange(weight: Int = 1) {
+        changeCount += weight
+        noteOperation()
+    }
+
+    /// Counts a lookup or a range, and refuses the request once its time is spent.
+    func admitOperation() throws(RequestFailure) {
+        noteOperation()
+        try check()
+    }
+
+    /// Refuses the request if its time is spent.
+    func check() throws(RequestFailure) {
+        if isSpent { throw .refused(.requestTooLarge) }
+    }
+
+    private func noteOperation() {
+        operationCount += 1
+        guard operationCount % Self.operationsPerReading == 0 else { return }
         let now = clock()
-        start = start ?? now
-        return now - (start ?? now) <= Self.millisecondsMax
+        let began = start ?? now
+        start = began
+        if now - began > milliseconds + UInt64(changeCount / Self.changesPerMillisecond) {
+            isSpent = true
+        }
     }
 }

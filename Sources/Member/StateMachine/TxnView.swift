@@ -27,13 +27,12 @@ package struct TxnView {
     private let workMax: Int
     private let allowance: ProcessorAllowance
 
-    /// `processorClock` gives the processor time of this thread, in milliseconds.
     package init(
         reader: KeyReader, revision: Int64, compacted: Int64,
         responseBytesMax: Int = RangeLimits.wholeAnswerBytesMax,
-        processorClock: @escaping () -> UInt64 = { 0 }, showLife: @escaping () -> Void = {}
+        allowance: ProcessorAllowance = ProcessorAllowance(), showLife: @escaping () -> Void = {}
     ) {
-        allowance = ProcessorAllowance(clock: processorClock)
+        self.allowance = allowance
         self.responseBytesMax = responseBytesMax
         self.reader = reader
         self.revision = revision
@@ -45,9 +44,8 @@ package struct TxnView {
     /// Refuses a transaction that would read on after it has kept everybody else waiting for too long.
     package func admitRange() throws(RequestFailure) {
         showLife()
-        guard reader.work <= workMax, allowance.admitsRange() else {
-            throw .refused(.requestTooLarge)
-        }
+        guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
+        try allowance.admitOperation()
     }
 
     /// Whether a pass over keys may go on; where not, `admitRange` refuses the transaction.
@@ -111,6 +109,7 @@ package struct TxnView {
             switch operation {
             case .put(let request):
                 if request.ignoreValue || request.ignoreLease {
+                    try allowance.admitOperation()
                     let record = try storing { () throws(StorageError) in
                         try request.key.withUnsafeBytes { (key) throws(StorageError) in
                             try reader.record(of: key)

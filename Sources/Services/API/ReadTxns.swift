@@ -13,9 +13,13 @@ final class ReadTxns {
     private let desk: ReplicaClient
     private let auth: LoopAuth
     private var queue = ReadTxnQueue()
+    private let allowance: ProcessorAllowance
 
     init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
+        allowance = ProcessorAllowance { [environment = context.environment] in
+            environment.processorMilliseconds
+        }
     }
 
     func abandon() { queue = ReadTxnQueue() }
@@ -84,12 +88,10 @@ final class ReadTxns {
                 let load = RangeLimits.workPerStep / RangeLimits.pageLoadsPerStep
                 work = reader.work - before + (reader.connection.pageLoads - loads) * load
             }
+            allowance.begin()
             let view = TxnView(
                 reader: reader, revision: state.revision, compacted: state.compacted,
-                responseBytesMax: bytesMax,
-                processorClock: { [environment = context.environment] in
-                    environment.processorMilliseconds
-                })
+                responseBytesMax: bytesMax, allowance: allowance)
             do throws(RequestFailure) {
                 let path = try view.path(of: request)
                 try view.check(request, path) { _ in true }

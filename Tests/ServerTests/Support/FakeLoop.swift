@@ -9,7 +9,13 @@ import Transport
 
 /// An event loop whose turns and timers the test runs.
 final class FakeLoop: LoopEnvironment {
-    private(set) var now = Tick(milliseconds: 0)
+    private var time = Tick(milliseconds: 0)
+    /// How far the clock advances whenever it is read.
+    var millisecondsPerReading: UInt64 = 0
+    var now: Tick {
+        time = time.advanced(milliseconds: millisecondsPerReading)
+        return time
+    }
     /// What the next request gets that needs one.
     var nonce: UInt64 {
         get {
@@ -72,7 +78,7 @@ final class FakeLoop: LoopEnvironment {
 
     /// Lets time pass and runs the timers that are due.
     func pass(milliseconds: UInt64) {
-        now = now.advanced(milliseconds: milliseconds)
+        time = time.advanced(milliseconds: milliseconds)
         let due = timers.filter { $0.due <= now }
         timers.removeAll { $0.due <= now }
         due.forEach { $0.body() }

@@ -51,23 +51,94 @@ import Testing
         #expect(slow > fast)
     }
 
-    @Test("slow transaction: no further range starts after a second of processor time")
-    func transaction() throws {
-        let rig = try ExecutorRig()
-        var (used, readings): (UInt64, Int) = (0, 0)
-        rig.executor.processorClock = {
+    @Test("slow lookups: they send heartbeats, although each is a short statement")
+    func lookups() throws {
+        let rig = try ReplicaRig.started()
+        var heartbeats = 0
+        rig.output.whenSentAtOnce = { heartbeats += 1 }
+        slowDown(rig)
+        _ = rig.ask(Self.txn(compares: 128, []))
+        #expect(heartbeats >= 3)
+    }
+
+    /// From now on, each reading of the processor's clock finds that 300 ms have passed.
+    private func slowDown(_ executor: Executor) {
+        var used: UInt64 = 0
+        executor.allowance.clock = {
             used += 300
-            readings += 1
             return used
         }
-        func txn(compares count: Int) -> ReplicaRequest.Body {
-            let absent = Compare(result: .equal, target: .version, key: "k", operand: .version(0))
-            let put = RequestOp.put(PutRequest(key: "a"))
-            return .txn(TxnRequest(compare: Array(repeating: absent, count: count), success: [put]))
+    }
+
+    private static func txn(compares count: Int = 0, _ operations: [RequestOp])
+        -> ReplicaRequest.Body
+    {
+        let absent = Compare(result: .equal, target: .version, key: "none", operand: .version(0))
+        return .txn(
+            TxnRequest(compare: Array(repeating: absent, count: count), success: operations))
+    }
+
+    private static func puts(_ count: Int, lease: Int64 = 0) -> [RequestOp] {
+        (0..<count).map { .put(PutRequest(key: Bytes("k\($0)"), lease: lease)) }
+    }
+
+    @Test("a short transaction does not read the processor's clock")
+    func shortTransaction() throws {
+        let rig = try ExecutorRig()
+        var readings = 0
+        rig.executor.allowance.clock = {
+            readings += 1
+            return 0
         }
-        try rig.run(txn(compares: 3))
+        for _ in 0..<10 { try rig.run(Self.txn(compares: 3, Self.puts(3))) }
         #expect(readings == 0)
-        try rig.run(txn(compares: 16))
-        #expect(rig.refusal(txn(compares: 20)) == .refused(.requestTooLarge))
+    }
+
+    @Test("slow request: it is refused after a second of processor time", arguments: 0..<6)
+    func request(kind: Int) throws {
+        func refusal(count: Int) throws -> RequestFailure? {
+            let rig = try ExecutorRig()
+            try rig.run(.leaseGrant(LeaseGrantRequest(ttl: 60, id: 7)))
+            try rig.run(Self.txn(Self.puts(count, lease: 7)))
+            slowDown(rig.executor)
+            let bodies: [ReplicaRequest.Body] = [
+                Self.txn(compares: count, Self.puts(1)),
+                Self.txn(Self.puts(count)),
+                Self.txn(Array(repeating: .range(RangeRequest(key: "none")), count: count)),
+                Self.txn(
+                    Array(repeating: .deleteRange(DeleteRangeRequest(key: "a")), count: count)),
+                .deleteRange(DeleteRangeRequest(key: "k", rangeEnd: "l")),
+                .leaseRevoke(LeaseRevokeRequest(id: 7)),
+            ]
+            return rig.refusal(bodies[kind])
+        }
+        #expect(try refusal(count: 16) == nil)
+        #expect(try refusal(count: 100) == .refused(.requestTooLarge))
+    }
+
+    @Test("slow request: it has no effect, and is not executed again apart from its batch")
+    func voidBatch() throws {
+        let rig = try ReplicaRig.started()
+        let before = rig.pages.tipState.header.revision
+        slowDown(try #require(rig.replica.tip?.executor))
+        rig.send(.put(PutRequest(key: "a")))
+        let slow = rig.send(Self.txn(Self.puts(100)))
+        rig.send(.put(PutRequest(key: "z")))
+        // The next writer has a clock that stands still, so a second attempt would succeed.
+        for _ in 0..<5 { rig.settle(after: 1) }
+        #expect(rig.output.outcome(of: slow) == .failure(EtcdError.requestTooLarge.status))
+        #expect(rig.pages.committedState.header.revision - before == 2)
+    }
+
+    @Test("slow expiry: it takes several revisions, and ends")
+    func expiry() throws {
+        let rig = try ReplicaRig.started()
+        _ = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 5, id: 7)))
+        _ = rig.ask(Self.txn(Self.puts(100, lease: 7)))
+        let before = rig.pages.tipState.header.revision
+        slowDown(try #require(rig.replica.tip?.executor))
+        for _ in 0..<20 { rig.settle(after: 1000) }
+        #expect(rig.pages.committedState.header.revision - before == 3)
+        #expect(rig.replica.tip?.executor.leases.count == 0)
     }
 }
