@@ -16,6 +16,7 @@ final class KVService {
     private let auth: LoopAuth
     private let reads: LongReads
     private let txns: ReadTxns
+    private let pacer: ReadPacer
 
     init(
         _ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads,
@@ -24,9 +25,13 @@ final class KVService {
         (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
         self.leaderWatch = leaderWatch
         txns = ReadTxns(context, desk, auth)
+        pacer = ReadPacer(context, desk)
     }
 
-    func abandon() { txns.abandon() }
+    func abandon() {
+        txns.abandon()
+        pacer.abandon()
+    }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -41,10 +46,12 @@ final class KVService {
     private func range(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in try request.validate() }
         if request.serializable || context.status.readsLocally {
-            if try rangeSingle(call, request) { return }
-            let read = LongRead(call: call, work: .range(request))
-            call.work = .read(read)
-            return try reads.begin(read)
+            let hasRun = try pacer.runNow { () throws(CallFailure) in try localRange(call, request)
+            }
+            guard !hasRun else { return }
+            return try pacer.postpone(call) { [self] () throws(CallFailure) in
+                try localRange(call, request)
+            }
         }
         let read = LongRead(call: call, work: .range(request))
         call.work = .read(read)
@@ -52,6 +59,23 @@ final class KVService {
             if try rangeSingle(call, request) { return }
             try reads.begin(read)
         }
+    }
+
+    private func localRange(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
+        if try rangeSingle(call, request) { return }
+        let read = LongRead(call: call, work: .range(request))
+        call.work = .read(read)
+        try reads.begin(read)
+    }
+
+    /// Runs a read once the local state may serve it.
+    private func whenReadable(
+        _ call: any ServiceCall, isSerializable: Bool, _ read: @escaping ReadPacer.Read
+    ) throws(CallFailure) {
+        guard isSerializable || context.status.readsLocally else {
+            return try desk.whenLinearizable(call, read)
+        }
+        if try !pacer.runNow(read) { try pacer.postpone(call, read) }
     }
 
     /// Streams a list in the order of its keys, all of one revision (R15).
@@ -63,8 +87,9 @@ final class KVService {
         }
         let read = LongRead(call: call, work: .rangeStream(request))
         call.work = .read(read)
-        if request.serializable || context.status.readsLocally { return try reads.begin(read) }
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in try reads.begin(read) }
+        try whenReadable(call, isSerializable: request.serializable) {
+            [self] () throws(CallFailure) in try reads.begin(read)
+        }
     }
 
     /// Answers the commonest request, one key as it is now; false if it is not that.
@@ -161,8 +186,8 @@ final class KVService {
         try validated { () throws(EtcdError) in try request.validate(operationsMax: operationsMax) }
         try context.admit(call, bytes: request.decodedBytes)
         guard request.isReadOnly else { return try desk.submit(call, .txn(request), message) }
-        if request.isSerializable { return try txns.begin(call, request, message.count) }
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try whenReadable(call, isSerializable: request.isSerializable) {
+            [self] () throws(CallFailure) in
             try txns.begin(call, request, message.count)
         }
     }

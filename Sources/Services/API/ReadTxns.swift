@@ -44,7 +44,10 @@ final class ReadTxns {
     private func schedule() {
         context.environment.step { [self] in
             var (done, work) = (0, 0)
-            while done < queue.waiting.count, work < RangeLimits.workPerStep {
+            let began = context.environment.now
+            while done < queue.waiting.count, work < RangeLimits.workPerStep,
+                context.environment.now.since(began) < ReadPacer.stepMilliseconds
+            {
                 let (call, request, _) = queue.waiting[done]
                 done += 1
                 work += Self.workMin

@@ -180,15 +180,18 @@ package final class ReplicaClient {
         try admitWaiting(call)
         let waiting = ReadBatcher.Read(
             call: call,
-            run: { [self] in
-                // Nobody else may learn that its client has left.
-                guard call.isOpen else { return failed(call, .none) }
-                attempt(call, read)
-            }, deadline: requestDeadline)
+            run: { [self] in attemptIfOpen(call, read) }, deadline: requestDeadline)
         context.status.countRead()
         if let ticket = reads.add(waiting, turn: context.environment.turn) { ask(ticket) }
         chargeWaiting()
         sweepLater()
+    }
+
+    /// Runs a read that has waited, unless its client has left.
+    func attemptIfOpen(_ call: any ServiceCall, _ read: () throws(CallFailure) -> Void) {
+        // Nobody else may learn that its client has left.
+        guard call.isOpen else { return failed(call, .none) }
+        attempt(call, read)
     }
 
     private func ask(_ ticket: CallTicket) {
@@ -216,12 +219,16 @@ package final class ReplicaClient {
 
     /// Runs reads that waited together, however many.
     ///
-    /// After so many bytes of answers their clients are written to, and what they leave unread is bounded, before
-    /// the next are read.
+    /// After so many bytes of answers, or so much time, their clients are written to, and what they leave unread is
+    /// bounded, before the next are read.
     private func run(_ reads: ArraySlice<ReadBatcher.Read>) {
         var rest = reads
         let end = answeredBytes + Self.answeredBytesPerStep
-        while answeredBytes < end, let read = rest.popFirst() { read.run() }
+        let began = context.environment.now
+        while answeredBytes < end, let read = rest.popFirst() {
+            read.run()
+            if context.environment.now.since(began) >= ReadPacer.stepMilliseconds { break }
+        }
         guard !rest.isEmpty else { return }
         context.environment.step { [self] in run(rest) }
     }

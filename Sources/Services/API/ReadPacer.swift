@@ -1,0 +1,76 @@
+// ReadPacer.swift: keeps pipelined local reads from occupying their event loop.
+// Belongs here: their time, and those that wait. Never here: reads that wait for a read index (ReplicaClient.swift).
+// Why: beside keys of 1 MiB a lookup takes milliseconds, and one read from a socket may hold a thousand requests.
+
+internal import Calls
+internal import Etcd
+internal import Member
+
+/// Confined to its event loop.
+final class ReadPacer {
+    typealias Read = () throws(CallFailure) -> Void
+
+    private let context: LoopContext
+    private let replica: ReplicaClient
+    /// The duration of the reads since the last step, in milliseconds.
+    private var busy: UInt64 = 0
+    private var isScheduled = false
+    private var waiting: [(call: any ServiceCall, read: Read)] = []
+
+    /// How long the reads of one step may take.
+    static let stepMilliseconds: UInt64 = 20
+    private static let waitingReadBytes = 1 << 10
+
+    init(_ context: LoopContext, _ replica: ReplicaClient) {
+        (self.context, self.replica) = (context, replica)
+    }
+
+    /// Forgets what waits: the loop has ended.
+    func abandon() {
+        context.memory.charge(-waiting.count * Self.waitingReadBytes)
+        waiting = []
+    }
+
+    /// Runs a read at once; false if other connections need their turn first, and it has to be postponed.
+    ///
+    /// A step resets the time at half of the limit, so reads are never postponed on a loop that is merely busy.
+    @inline(__always)
+    func runNow(_ read: () throws(CallFailure) -> Void) throws(CallFailure) -> Bool {
+        guard busy < 2 * Self.stepMilliseconds else { return false }
+        let began = context.environment.now
+        defer {
+            busy += context.environment.now.since(began)
+            if busy >= Self.stepMilliseconds { schedule() }
+        }
+        try read()
+        return true
+    }
+
+    /// Runs a read in a later step.
+    func postpone(_ call: any ServiceCall, _ read: @escaping Read) throws(CallFailure) {
+        guard context.memory.admits(request: Self.waitingReadBytes, isModest: false) else {
+            throw context.refusal(.requestRefused, of: call)
+        }
+        context.memory.charge(Self.waitingReadBytes)
+        waiting.append((call, read))
+    }
+
+    private func schedule() {
+        guard !isScheduled else { return }
+        isScheduled = true
+        context.environment.step { [self] in
+            let began = context.environment.now
+            var done = 0
+            while done < waiting.count, context.environment.now.since(began) < Self.stepMilliseconds
+            {
+                let (call, read) = waiting[done]
+                replica.attemptIfOpen(call, read)
+                done += 1
+            }
+            waiting.removeFirst(done)
+            context.memory.charge(-done * Self.waitingReadBytes)
+            (busy, isScheduled) = (0, false)
+            if !waiting.isEmpty { schedule() }
+        }
+    }
+}
