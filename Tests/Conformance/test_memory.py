@@ -11,10 +11,11 @@ import re
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import grpc
 import pytest
 import requests
 
-from client import Client, prefix_end
+from client import Client, op_put, op_txn, prefix_end
 from cluster import wait_until
 from greedy.channel import CallError, Channel, framed
 from schema import pb
@@ -80,10 +81,10 @@ def test_one_snapshot_too_many_is_refused_at_once(limited):
     for number in range(10):
         client.put(b"k%d" % number, os.urandom(1_000_000))
     with ExitStack() as stack:
-        # The limit is per event loop, so all calls use one connection.
+        # At this memory limit, the clients' share has room for two downloads.
         channel = Channel(server.host, server.port, window=16_384)
         stack.callback(channel.socket.close)
-        *admitted, last = (channel.start("/etcdserverpb.Maintenance/Snapshot", framed(b"")) for _ in range(5))
+        *admitted, last = (channel.start("/etcdserverpb.Maintenance/Snapshot", framed(b"")) for _ in range(3))
         channel.pump(lambda: last.is_done)
         assert (last.error.code, last.error.text) == (
             "RESOURCE_EXHAUSTED",
@@ -108,6 +109,18 @@ def test_idle_connections_keep_nobody_out(limited):
             newcomer.wait_ready(20)
             newcomer.put(b"k", b"through a new one")
         assert "closed an idle connection" in server.log()
+
+
+def test_a_transaction_that_long_keys_make_slow_is_refused(limited):
+    _, client = limited
+    for number in range(8):
+        client.put(b"k%d" % number + b"x" * (1 << 20))
+    # Each put is compared with the long key after it. All of them would take more than a minute.
+    puts = [op_put(b"k3y%05d" % number) for number in range(16_000, 0, -1)]
+    inner = [op_txn(success=puts[first:first + 40]) for first in range(0, len(puts), 40)]
+    with pytest.raises(grpc.RpcError, match="request is too large"):
+        client.txn(success=[op_txn(success=inner[first:first + 40]) for first in range(0, len(inner), 40)])
+    assert client.prefix(b"k", count_only=True).count == 8
 
 
 def test_v2_counts_the_size_as_json():

@@ -5,7 +5,7 @@ Belongs here: writes that create or change keys. Never here: deletions (deletion
 
 from __future__ import annotations
 
-from client import compare, op_put, op_range, op_txn
+from client import compare, op_delete, op_put, op_range, op_txn
 from greedy.channel import Channel, framed
 from greedy.job import Job, expect, path
 from greedy.keys import MB, Shape
@@ -18,6 +18,21 @@ def long_keys(job: Job) -> None:
     keys = job.filled(Shape(12 * MB // padding, 10, key_padding=padding))
     listing = job.call("KV/Range", pb.RangeRequest(**keys.range, keys_only=True))
     expect("keys listed", listing.counts[2], keys.count)
+
+
+def beside_long_keys(job: Job) -> None:
+    """Sends thousands of operations on short keys, each of which has to be compared with a key of 1 MB."""
+    keys = job.filled(Shape(8, 10, key_padding=MB))
+    short = [keys.key(3)[:len(keys.prefix) + 40] + b"%04d" % number for number in range(3600, 0, -1)]
+    operation = job.pick(op_put, op_range, op_delete, None)
+    if operation is None:
+        channel, serializable = job.connect(), job.flip()
+        requests = [pb.RangeRequest(key=key, serializable=serializable) for key in short[:900]]
+        job.finish(channel, [channel.start(path("KV/Range"), framed(each.SerializeToString())) for each in requests])
+        return
+    nested = [op_txn(success=[operation(key) for key in short[first:first + 60]]) for first in range(0, 3600, 60)]
+    with job.tolerant():
+        job.call("KV/Txn", pb.TxnRequest(success=[op_put(short[0] + b"/"), *nested]))
 
 
 def large_values(job: Job) -> None:
@@ -79,4 +94,4 @@ def nested_txn(job: Job) -> None:
             expect("succeeded", response.integers[2], 1)
 
 
-ACTIONS = [long_keys, large_values, concurrent_puts, ignore_value, ignore_value_txn, nested_txn]
+ACTIONS = [long_keys, beside_long_keys, large_values, concurrent_puts, ignore_value, ignore_value_txn, nested_txn]
