@@ -76,6 +76,22 @@ def test_stalled_watches_are_canceled_and_reported(limited):
     wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "all charges are released")
 
 
+def test_a_response_is_charged_until_its_last_byte_is_sent(limited):
+    class WithoutCredit(Channel):
+        def _acknowledge(self, stream, consumed, window):
+            return consumed
+
+    server, client = limited
+    client.put(b"k", os.urandom(1_000_000))
+    channel = WithoutCredit(server.host, server.port, window=999_000)
+    with channel.socket:
+        request = framed(pb.RangeRequest(key=b"k").SerializeToString())
+        calls = [channel.start("/etcdserverpb.KV/Range", request) for _ in range(200)]
+        channel.pump(lambda: any(call.error for call in calls))
+        assert shortages(server, "response-queued") > 0
+    wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "all charges are released")
+
+
 def test_one_snapshot_too_many_is_refused_at_once(limited):
     server, client = limited
     for number in range(10):

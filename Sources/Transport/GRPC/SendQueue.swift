@@ -20,6 +20,9 @@ struct SendQueue {
     /// Whether more chunks have waited than there is to be room for later.
     private var isRoomy = false
 
+    /// The written bytes that are still in memory, because their chunk is freed only as a whole.
+    var retainedBytes: Int { offset }
+
     /// Queues bytes; `prefix` is the length of the message that begins with them.
     mutating func append(_ bytes: consuming [UInt8], prefix: Int?, isCompressed: Bool = false) {
         byteCount += bytes.count + (prefix == nil ? 0 : 5)

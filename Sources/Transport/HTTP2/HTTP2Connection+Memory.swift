@@ -6,7 +6,14 @@ internal import Calls
 internal import NIOCore
 
 extension HTTP2Connection {
-    var heldBytes: Int { bufferedBytes + partialBytes + channelBytes }
+    var heldBytes: Int { bufferedBytes + retainedBytes + partialBytes + channelBytes }
+
+    /// Frees the unsent responses of a call.
+    func discardOutput(of call: RPCCall) {
+        bufferedBytes -= call.output.byteCount
+        if call.output.retainedBytes > 0 { retainedBytes -= call.output.retainedBytes }
+        call.output.removeAll()
+    }
 
     /// Charges what the socket has not taken, until the channel is empty again.
     func chargeChannel() {
@@ -38,7 +45,7 @@ extension HTTP2Connection {
         }
         var hasCanceled = false
         for call in calls where loop.memory.isShort {
-            let bytes = call.bufferedBytes + call.partialBytes
+            let bytes = call.bufferedBytes + call.output.retainedBytes + call.partialBytes
             guard bytes > 0, call.progress.isSlow(holding: bytes, at: now) else { continue }
             if call.bufferedBytes > 0 {
                 dropAnswers(of: call)

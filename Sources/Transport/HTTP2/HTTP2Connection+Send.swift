@@ -42,8 +42,7 @@ extension HTTP2Connection {
         // A message begun in parts can never be completed: what is queued of it must not be sent, and trailers would
         // be read as its end.
         if call.partBytesLeft > 0 {
-            bufferedBytes -= call.output.byteCount
-            call.output.removeAll()
+            discardOutput(of: call)
             call.partBytesLeft = 0
             session?.reset(call.streamID, Self.resetCode(for: status.code))
             loop.markDirty(self)
@@ -177,7 +176,11 @@ extension HTTP2Connection {
     /// nghttp2 goes on with the next frame by itself unless told to pause.
     func writeData(_ call: RPCCall, frameHeader: UnsafePointer<UInt8>, count: Int) -> Int32 {
         loop.output.writeBytes(UnsafeRawBufferPointer(start: frameHeader, count: 9))
+        let retained = call.output.retainedBytes
         call.output.write(count, into: &loop.output)
+        if call.output.retainedBytes != retained {
+            retainedBytes += call.output.retainedBytes - retained
+        }
         pingPolicy.sent(bytes: count)
         if heldPing != nil, pingPolicy.sentBytes >= clientWindowBytes { answerHeldPing() }
         bufferedBytes -= count

@@ -54,6 +54,10 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
     var bufferedBytes = 0 {
         didSet { loop.bufferedBytes += bufferedBytes - oldValue }
     }
+    /// The sum of its calls' `SendQueue.retainedBytes`.
+    var retainedBytes = 0 {
+        didSet { loop.memory.charge(retainedBytes - oldValue) }
+    }
     var messageBytesSent = 0
     /// What is missing of messages that were begun in parts.
     var missingPartBytes = 0
@@ -215,8 +219,7 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
     func end(_ call: RPCCall, _ reason: CancelReason) {
         let wasOpen = call.phase == .open
         call.phase = .closed
-        bufferedBytes -= call.output.byteCount
-        call.output.removeAll()
+        discardOutput(of: call)
         call.partBytesLeft = 0
         dropPartial(call)
         if call.headerBytes > 0 { loop.memory.chargeLasting(-call.headerBytes) }

@@ -139,8 +139,7 @@ extension HTTP2Connection {
     fileprivate func abortHTTP(_ call: RPCCall) {
         guard call.phase == .open else { return }
         call.phase = .finished
-        bufferedBytes -= call.output.byteCount
-        call.output.removeAll()
+        discardOutput(of: call)
         session?.reset(call.streamID, NGHTTP2_INTERNAL_ERROR)
         loop.markDirty(self)
     }
