@@ -16,6 +16,7 @@ extension RangeOperation {
     package static func inTxn(
         _ request: RangeRequest, in view: TxnView, shown: Int64, newest: Int64?, answered: Int
     ) throws(RequestFailure) -> [UInt8] {
+        if !request.rangeEnd.isEmpty { try view.allowance.admitScan() }
         let isNewest = request.revision <= 0 || request.revision == newest
         let operation = try storing { () throws(StorageError) in
             try RangeOperation(

@@ -194,6 +194,7 @@ package final class RangeOperation {
         while true {
             switch try storing({ () throws(StorageError) in try step() }) {
             case .more:
+                try view?.allowance.admitScan()
                 if revision == nil, !isGathering {
                     view?.showLife()
                 } else {

@@ -12,7 +12,8 @@ struct DeletionChunk {
     private var byteCount = 0
 
     /// Whether more keys may follow these.
-    var isFull: Bool { keys.count >= 1000 || byteCount >= 256 << 10 }
+    var isFull: Bool { keys.count >= 1000 || hasLongKeys }
+    var hasLongKeys: Bool { byteCount >= 256 << 10 }
 
     mutating func add(_ key: UnsafeRawBufferPointer, _ record: KeyRecord) {
         keys.append((Bytes(Array(key)), record))
@@ -40,7 +41,9 @@ extension Executor {
         let keysMax = min(
             limits.deletionsMax - deletionCount, settings.changesPerRequestMax - keys.changeCount)
         guard chunk.keys.count <= keysMax else { throw .refused(.requestTooLarge) }
-        if chunk.isFull { try measure(request, keysMax: keysMax, answered: writer.count) }
+        if chunk.isFull {
+            try measure(request, startingWith: chunk, keysMax: keysMax, answered: writer.count)
+        }
         let start = writer.count
         var count = 0
         while let last = chunk.keys.last?.key {
@@ -82,10 +85,12 @@ extension Executor {
 
     /// Refuses a deletion that exceeds the limits of a request.
     private func measure(
-        _ request: DeleteRangeRequest, keysMax: Int, answered: Int
+        _ request: DeleteRangeRequest, startingWith chunk: DeletionChunk, keysMax: Int,
+        answered: Int
     ) throws(RequestFailure) {
-        // Counting is several times faster than a scan, and all writes wait meanwhile.
-        if keysMax > ReplicaLimits.changesPerBatchMax,
+        // Counting is several times faster than a scan, and all writes wait meanwhile. But only a scan stops at the
+        // limit in bytes, which long keys reach first.
+        if !chunk.hasLongKeys, keysMax > ReplicaLimits.changesPerBatchMax,
             try hasMoreKeys(than: keysMax, in: request.bounds)
         {
             throw .refused(.requestTooLarge)
@@ -102,6 +107,7 @@ extension Executor {
         guard count <= keysMax, keyBytes <= limits.deletedBytesMax else {
             throw .refused(.requestTooLarge)
         }
+        allowance.noteMeasured(keys: count)
     }
 
     private func hasMoreKeys(than limit: Int, in bounds: KeyBounds) throws(RequestFailure) -> Bool {

@@ -72,7 +72,7 @@ extension Executor {
                 #endif
                 answers.closeResponseOp()
             case .deleteRange(let request):
-                try allowance.admitOperation()
+                try request.rangeEnd.isEmpty ? allowance.admitOperation() : allowance.admitScan()
                 answers.openResponseOp(.deleteRange)
                 try deleteRange(request, into: &answers.content) { .inTxn(revision: $0) }
                 answers.closeResponseOp()

@@ -42,6 +42,15 @@ package final class ProcessorAllowance {
         try check()
     }
 
+    /// Reads the clock before or during a scan of a range, whose cost has no bound, and refuses like `check`.
+    func admitScan() throws(RequestFailure) {
+        readClock()
+        try check()
+    }
+
+    /// Adds time for the keys of a deletion that were measured and found to be within its limits.
+    func noteMeasured(keys count: Int) { changeCount += count / 4 }
+
     /// Refuses the request if its time is spent.
     func check() throws(RequestFailure) {
         if isSpent { throw .refused(.requestTooLarge) }
@@ -49,7 +58,11 @@ package final class ProcessorAllowance {
 
     private func noteOperation() {
         operationCount += 1
-        guard operationCount % Self.operationsPerReading == 0 else { return }
+        if operationCount % Self.operationsPerReading == 0 { readClock() }
+    }
+
+    /// Updates `isSpent`; the first reading starts the measurement.
+    func readClock() {
         let now = clock()
         let began = start ?? now
         start = began

@@ -25,7 +25,7 @@ package struct TxnView {
     let responseBytesMax: Int
     /// Where `reader.work` stands when the transaction has read all that it may.
     private let workMax: Int
-    private let allowance: ProcessorAllowance
+    let allowance: ProcessorAllowance
 
     package init(
         reader: KeyReader, revision: Int64, compacted: Int64,
@@ -51,7 +51,8 @@ package struct TxnView {
     /// Whether a pass over keys may go on; where not, `admitRange` refuses the transaction.
     private func mayGoOn() -> Bool {
         showLife()
-        return reader.work <= workMax
+        allowance.readClock()
+        return reader.work <= workMax && !allowance.isSpent
     }
 
     /// Evaluates the compares of a transaction and of those nested in the list it takes.
@@ -70,6 +71,7 @@ package struct TxnView {
     private func holds(_ compare: Compare) throws(RequestFailure) -> Bool {
         let bounds = KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd)
         let wantsValue = compare.target == .value
+        if !compare.rangeEnd.isEmpty { try allowance.admitScan() }
         let result = try storing { () throws(StorageError) -> (any: Bool, all: Bool) in
             let cursor = try RangeCursor.make(
                 reader: reader, bounds: bounds, at: nil, values: wantsValue ? .full : .none)
@@ -181,6 +183,7 @@ package struct TxnView {
         // A single key is short, but may have changed often since an old revision.
         guard !request.rangeEnd.isEmpty || request.revision > 0, request.isPlain, !request.countOnly
         else { return 0 }
+        try allowance.admitScan()
         // Negative is -1, on a store never compacted (C2): the newest state, as outside of transactions.
         let isNewest = request.revision <= 0 || request.revision == revision
         return try storing { () throws(StorageError) in

@@ -23,6 +23,7 @@ extension Executor {
             try admit(cost: Int64(command.path.count + command.value.count))
         case .delete, .expire: try refuseIfCorrupt()
         }
+        v2.removalsMax = limits.deletionsMax
         let now = now
         return try storing { () throws(StorageError) in
             try v2.run(command, now: now).encoded()

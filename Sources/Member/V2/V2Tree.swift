@@ -10,7 +10,7 @@ package final class V2Tree {
     let tables: TreeTables
     let reader: V2Reader
     /// The most nodes that one deletion may remove.
-    private let removalsMax: Int
+    var removalsMax: Int
     /// The index of the last change; nil until it was read.
     var lastIndex: Int64?
     /// Bytes of the events that are kept, and the first of them; nil until they were looked for.

@@ -116,6 +116,23 @@ import Testing
         #expect(try refusal(count: 100) == .refused(.requestTooLarge))
     }
 
+    @Test("slow scans: the clock is read before each", arguments: 0..<3)
+    func scans(kind: Int) throws {
+        let rig = try ExecutorRig()
+        slowDown(rig.executor)
+        var compare = Compare(result: .equal, target: .version, key: "a", operand: .version(0))
+        compare.rangeEnd = "b"
+        let operation: RequestOp =
+            kind == 1
+            ? .range(RangeRequest(key: "a", rangeEnd: "b"))
+            : .deleteRange(DeleteRangeRequest(key: "a", rangeEnd: "b"))
+        let txn =
+            kind == 0
+            ? TxnRequest(compare: Array(repeating: compare, count: 6), success: [])
+            : TxnRequest(success: Array(repeating: operation, count: 6))
+        #expect(rig.refusal(.txn(txn)) == .refused(.requestTooLarge))
+    }
+
     @Test("slow request: it has no effect, and is not executed again apart from its batch")
     func voidBatch() throws {
         let rig = try ReplicaRig.started()
