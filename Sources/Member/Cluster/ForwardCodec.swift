@@ -93,6 +93,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isFormat = false
     var isFence = false
     var isRetry = false
+    var isBurst = false
 
     package static var empty: Self { Self() }
 
@@ -112,6 +113,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 11: isFormat = try reader.bool(field)
             case 12: isFence = try reader.bool(field)
             case 13: isRetry = try reader.bool(field)
+            case 14: isBurst = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -131,6 +133,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(11, isFormat)
         writer.bool(12, isFence)
         writer.bool(13, isRetry)
+        writer.bool(14, isBurst)
     }
 }
 
@@ -143,6 +146,7 @@ extension ForwardedRequestFields {
         isModest = request.isModest
         isFence = request.isFence
         isRetry = request.isRetry
+        isBurst = request.isBurst
         message = Bytes(request.encoded)
         if let caller = request.authority.caller {
             user = Bytes(caller.name)
@@ -216,6 +220,7 @@ extension ForwardedRequestFields {
         request.isModest = isModest
         request.isFence = isFence
         request.isRetry = isRetry
+        request.isBurst = isBurst
         return request
     }
 

@@ -105,6 +105,9 @@ package struct MemoryBudget: Equatable, Sendable {
     /// Responses that wait for one event loop or one follower, above which large ones are dropped.
     package var queuedResponseBytes: Int { share(16, atMost: ForwardFrames.answerBytesMax) }
 
+    /// Responses that wait for a quorum, above which the leader begins no batch and lists no leases.
+    var heldResponseBytes: Int { messageBytes }
+
     /// Applied entries that stay in memory for members that lag a little; older ones are read from the log.
     var retainedEntryBytes: Int { share(128, atMost: 8 << 20) }
 

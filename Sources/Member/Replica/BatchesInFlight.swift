@@ -33,6 +33,10 @@ struct ProposedBatch {
         init(to origin: RequestOrigin, renewing lease: Int64) {
             (self.origin, content) = (origin, .renewed(lease))
         }
+
+        var byteCount: Int {
+            if case .outcome(.message(let bytes)) = content { bytes.count } else { 0 }
+        }
     }
 
     let index: UInt64
@@ -54,6 +58,8 @@ struct ProposedBatch {
     var callCount = 0
     /// Bytes of the pages that it changes.
     var pageBytes = 0
+    /// Bytes of its responses.
+    var responseBytes = 0
 }
 
 /// The batches whose fate is open.
@@ -76,6 +82,7 @@ struct BatchesInFlight {
     var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
     /// Bytes of the pages that they change, which a follower needs when it applies them.
     var pageBytes: Int { batches.reduce(0) { $0 + $1.pageBytes } }
+    var responseBytes: Int { batches.reduce(0) { $0 + $1.responseBytes } }
 
     /// Requests in them of this member's own clients.
     var callCount: Int { batches.reduce(0) { $0 + $1.callCount } }
@@ -109,12 +116,14 @@ struct BatchesInFlight {
             batches.last.map { $0.index < batch.index } ?? true,
             "batch \(batch.index) comes after \(batches.last?.index ?? 0)")
         batches.append(batch)
+        batches[count - 1].responseBytes = batch.answers.reduce(0) { $0 + $1.byteCount }
     }
 
     /// Has answers leave with the first batch that reaches an entry; false if none here does.
     mutating func hold(_ answers: [ProposedBatch.Answer], until index: UInt64) -> Bool {
         guard let place = batches.firstIndex(where: { $0.index >= index }) else { return false }
         batches[place].answers += answers
+        batches[place].responseBytes += answers.reduce(0) { $0 + $1.byteCount }
         return true
     }
 

@@ -29,6 +29,7 @@ extension Replica {
     private var hasMemoryInFlight: Bool {
         inFlight.byteCount < capacity.budget.inFlightBytes
             && inFlight.pageBytes < capacity.budget.batchPageBytes / 4
+            && inFlight.responseBytes < capacity.budget.heldResponseBytes
     }
 
     /// Carries out what waits, as far as the window of uncommitted batches allows.
@@ -65,7 +66,10 @@ extension Replica {
             let wasHeavy =
                 tip.executor.isBatchFull
                 || chunk.reduce(0) { $0 + $1.byteCount } >= capacity.budget.batchBytes
-            if wasHeavy, !isSeparating { backlog.promoteLight() }
+            if wasHeavy, !isSeparating {
+                backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
+                backlog.promote()
+            }
             // A batch that was void has left another executor behind.
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
             // The connections, and with them the heartbeats, have their turn, also after a batch that came to nothing.

@@ -28,11 +28,11 @@ extension Replica {
         forwards.aim(at: leader.rawValue)
         forwards.windowBytes = capacity.budget.forwardWindowBytes
         var requests: [ForwardedRequest] = []
-        func send(_ request: ReplicaRequest) {
+        func send(_ request: ReplicaRequest, isPassing: Bool = false) {
             guard request.expires > now else { return drop(request) }
             var request = request
             request.sent = SenderState(term: node.term.rawValue)
-            var forwarded = forwards.add(request, leader: leader.rawValue)
+            var forwarded = forwards.add(request, leader: leader.rawValue, isPassing: isPassing)
             forwarded.sent = SenderState(
                 term: node.term.rawValue, round: requests.isEmpty ? forwards.roundToTell(node) : 0)
             requests.append(forwarded)
@@ -41,14 +41,11 @@ extension Replica {
             _ = backlog.popFirst()
             send(next)
         }
-        // Vital requests pass all that wait for the window, and light requests pass large ones.
-        let isBehindLarge = backlog.first.map { $0.cost > ClientMemory.smallBytesMax } ?? false
-        if backlog.vitalCount > 0 || isBehindLarge {
-            _ = backlog.takeVital(includesLight: isBehindLarge) { next in
-                guard forwards.admits(next, isPassing: true) else { return false }
-                send(next)
-                return true
-            }
+        // Vital and light requests pass those that wait for the window.
+        _ = backlog.takePriority { next in
+            guard forwards.admits(next, isPassing: next.isLight) else { return false }
+            send(next, isPassing: next.isLight)
+            return true
         }
         guard !requests.isEmpty else { return }
         forwards.endFrame(now: now)
@@ -63,7 +60,7 @@ extension Replica {
     }
 
     /// Gives up a request whose time is over: a call has been told so by its loop, nobody else has.
-    private func drop(_ request: ReplicaRequest) {
+    func drop(_ request: ReplicaRequest) {
         if case .call = request.origin { return }
         fail(request.origin, .timeout)
     }
@@ -234,9 +231,8 @@ extension Replica {
     /// Sends back what other members had asked for and was not begun; the rest waits for a leader.
     func refuseForwardedBacklog() {
         var kept: [ReplicaRequest] = []
-        let limit = now.advanced(milliseconds: settings.requestTimeoutMilliseconds)
         for var request in backlog.takeAll() {
-            request.expires = min(request.expires, limit)
+            request.expires = min(request.expires, requestDeadline)
             if case .member = request.origin {
                 refuse(request.origin)
             } else {

@@ -7,16 +7,42 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    func answerLeaseQuestion(_ request: ReplicaRequest) {
-        guard let tip else { return fail(request.origin, .noLeader) }
-        let executor = tip.executor
+    /// Responds to a keepalive or a lease query, and returns the size of a query's response.
+    @discardableResult
+    func answerLeaseQuestion(_ request: ReplicaRequest, on executor: Executor) -> Int {
         keepForRetry(request)
-        guard mayAsk(for: request, on: executor) else { return }
+        guard mayAsk(for: request, on: executor) else { return 0 }
+        if case .leaseKeepAlive(let renewal) = request.body {
+            keepAlive(renewal.id, for: request)
+            return 0
+        }
+        let message: [UInt8]
+        do throws(RequestFailure) {
+            message = try response(toQuery: request, on: executor)
+        } catch {
+            switch error {
+            case .refused(let reason): fail(request.origin, reason)
+            case .store(let error): fail(request.origin, after: error)
+            }
+            return 0
+        }
+        let response = ProposedBatch.Answer(to: request.origin, .message(message))
+        // The list of leases is this member's own view (L5), so it needs no quorum once everything is committed.
+        if case .leaseLeases = request.body, inFlight.isEmpty, hasCommittedInTerm {
+            post(response, restingOn: pages.tipState.index)
+        } else {
+            answer([response], isConfirmed: isConfirmed(by: request))
+        }
+        return message.count
+    }
+
+    private func response(
+        toQuery request: ReplicaRequest, on executor: Executor
+    ) throws(RequestFailure) -> [UInt8] {
         let header = executor.header(
             revision: publication.revision, answering: member(answering: request.origin))
         var writer = ProtoWriter(capacity: Executor.answerBytesExpected)
         switch request.body {
-        case .leaseKeepAlive(let question): return keepAlive(question.id, for: request)
         case .leaseTimeToLive(let question):
             guard let lease = executor.leases[question.id] else {
                 writer.beginLeaseTimeToLiveResponse(header, id: question.id, ttl: -1, grantedTTL: 0)
@@ -34,34 +60,23 @@ extension Replica {
                 header, id: lease.id, ttl: remaining, grantedTTL: lease.timeToLive)
             guard question.keys else { break }
             let bytesMax = capacity.budget.messageBytes
-            do throws(StorageError) {
+            try storing { () throws(StorageError) in
                 try executor.keys.reader.forEachKey(
                     ofLease: lease.id, while: { writer.count <= bytesMax }
                 ) { key, _ in
                     executor.showLifeIfDue()
                     writer.appendLeaseKey(key)
                 }
-            } catch {
-                return fail(request.origin, after: error)
             }
-            guard writer.count <= bytesMax else { return fail(request.origin, .answerTooLarge) }
+            guard writer.count <= bytesMax else { throw .refused(.answerTooLarge) }
         case .leaseLeases:
             // To sort a million takes so long that the other members would take this one for gone.
             if executor.leases.count >= ReplicaLimits.changesPerBatchMax { executor.showLife() }
             writer.leaseLeasesResponse(
                 header, ids: executor.leases.bySoonestExpiry().map { $0.id })
-            // A list is this member's own view (L5): once all is committed, it need not prove that it still
-            // leads.
-            if inFlight.isEmpty, hasCommittedInTerm {
-                return post(
-                    ProposedBatch.Answer(to: request.origin, .message(writer.take())),
-                    restingOn: pages.tipState.index)
-            }
         default: preconditionFailure("\(request.body) is no question about leases")
         }
-        answer(
-            [ProposedBatch.Answer(to: request.origin, .message(writer.take()))],
-            isConfirmed: isConfirmed(by: request))
+        return writer.take()
     }
 
     private func keepAlive(_ id: Int64, for request: ReplicaRequest) {

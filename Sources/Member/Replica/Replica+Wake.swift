@@ -73,7 +73,7 @@ extension Replica {
 
     /// Whether anything waits to be tried again from time to time.
     private var isWaiting: Bool {
-        damage != nil || reads.waitingCount > 0 || awaitsLoads
+        damage != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
             // What is in flight wakes the replica by its commit.
             || !backlog.isEmpty && (inFlight.isEmpty || isPaced)
             || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))

@@ -111,6 +111,8 @@ package final class Replica {
     #endif
     /// Requests that wait for a place in a batch, or for the way to the leader.
     var backlog = RequestQueue()
+    /// Lists of leases, and of their keys, that this leader has yet to serve.
+    var leaseLists = RequestQueue()
     /// Batches that wait for their commit, and the answers that leave with it.
     var inFlight = BatchesInFlight()
     /// The first committed entry of a batch whose last part is not committed yet.
@@ -294,6 +296,7 @@ package final class Replica {
             mend()
             lookForStandstill()
             giveUpOnForwarded()
+            serveLeaseLists()
             if tip == nil {
                 forwardBacklog()
             } else if node.transferTarget == nil {
@@ -340,7 +343,9 @@ package final class Replica {
         case .moveLeader(let target): handOver(to: target, for: request.origin)
         case .defragment: background.defragment(now: now)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases:
-            if tip != nil { answerLeaseQuestion(request) } else { queue(request) }
+            guard let tip else { return queue(request) }
+            if request.body.kind.concernsKeys { return queueLeaseList(request) }
+            answerLeaseQuestion(request, on: tip.executor)
         case .loginUsed(let login):
             guard let tip else { return queue(request) }
             tip.executor.logins.renew(login.digest.array, now: now)
@@ -357,10 +362,12 @@ package final class Replica {
         }
         if tip == nil, case .member = request.origin { return refuse(request.origin) }
         var request = request
-        request.expires = min(
-            request.expires, now.advanced(milliseconds: settings.requestTimeoutMilliseconds))
+        request.expires = min(request.expires, requestDeadline)
         backlog.append(request)
     }
+
+    /// When a request that arrives now times out.
+    var requestDeadline: Tick { now.advanced(milliseconds: settings.requestTimeoutMilliseconds) }
 
     private func subscribe(_ origin: RequestOrigin, _ wants: Bool) {
         guard case .call(let ticket) = origin else { return }
@@ -439,5 +446,7 @@ package final class Replica {
         failBacklog()
     }
 
-    private func failBacklog() { backlog.takeAll().forEach { turnAway($0.origin) } }
+    private func failBacklog() {
+        for request in backlog.takeAll() + leaseLists.takeAll() { turnAway(request.origin) }
+    }
 }

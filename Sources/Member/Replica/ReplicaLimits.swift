@@ -25,6 +25,8 @@ package enum ReplicaLimits {
     static let silenceMillisecondsMax: UInt64 = 20
     /// The time after which a batch takes no further request, and background work ends its step.
     static let batchMillisecondsMax: UInt64 = 150
+    /// The time per turn after which no further list of leases or of their keys begins.
+    static let leaseListMillisecondsMax: UInt64 = 20
     /// Steps of `KeyReader.work`, and bytes of answers, that take as long as a change.
     static let readStepsPerChange = 128
     static let answerBytesPerChange = 1024
@@ -100,6 +102,8 @@ package enum ReplicaLimits {
     /// A connection that has as much waiting, an eighth of that, has no use of them.
     static let modestRequestsMax = 500
     static let modestBytesMax = 2 << 20
+    /// Requests of one connection that may wait before its further ones count as a burst, and pass no others.
+    static let burstRequestsMin = 16
     /// What a request takes in memory beside its encoded bytes.
     static let requestOverheadBytes = 256
     /// Changes of the members that may wait for the one before them.

@@ -14,6 +14,8 @@ struct ForwardTable {
         let leader: UInt64
         /// Whether the log will show what became of it (Replica+Receipts.swift).
         var isTraceable: Bool
+        /// Whether it is a light request that was sent beyond the window.
+        let isPassing: Bool
         /// Set once the leader's response may never come: the client's error, and from when it is due.
         var doubt: (error: EtcdError, due: Tick)?
 
@@ -43,6 +45,7 @@ struct ForwardTable {
     var windowBytes = ReplicaLimits.forwardedUnansweredBytesMax
     private(set) var count = 0
     private var traceableCount = 0
+    private var passingCount = 0
     /// What the requests that are counted cost in bytes.
     private var byteCount = 0
     /// The member that requests go to now, how many are without its answer, and what they cost.
@@ -63,7 +66,7 @@ struct ForwardTable {
     /// The newest round that the leader was told to have been heard of, and its term.
     private var told = SenderState()
 
-    /// Light requests pass large ones while fewer requests than this have no response.
+    /// The most light requests that may be in flight beyond the window.
     private static let passingMax = 64
 
     /// - Parameter seed: differs between starts, so that an answer to what was asked before a restart meets no
@@ -108,19 +111,20 @@ struct ForwardTable {
     ///
     /// Answers that this member is too far behind to give count as well: else they would grow without a bound.
     ///
-    /// - Parameter isPassing: whether it passes larger requests, which have filled the window.
+    /// - Parameter isPassing: whether it is a light request that passes those which wait for the window.
     func admits(_ request: ReplicaRequest, isPassing: Bool = false) -> Bool {
         guard count > 0 || !ahead.isEmpty else { return true }
-        let reserve = request.body.kind.isVital ? ReplicaLimits.forwardedVitalReserve : 0
+        let isVital = request.body.kind.isVital
+        let reserve = isVital || isPassing ? ReplicaLimits.forwardedVitalReserve : 0
         let share = windowBytes
         // A large one needs half of it at most: smaller ones would else pass it for ever.
         let hasRoom =
             (isPassing
-                ? aim.count < Self.passingMax
+                ? passingCount < Self.passingMax
                 : aim.byteCount + min(request.cost, share / 2) <= share)
             && byteCount + aheadBytes + request.cost <= ReplicaLimits.forwardedBytesMax
         return aim.count < ReplicaLimits.forwardedRequestsMax + reserve
-            && count < ReplicaLimits.forwardedToAllMax + reserve && (hasRoom || reserve > 0)
+            && count < ReplicaLimits.forwardedToAllMax + reserve && (hasRoom || isVital)
     }
 
     /// Notes who leads: what a former leader never answered is not in the way of this one's.
@@ -131,12 +135,17 @@ struct ForwardTable {
         unanswered = []
     }
 
-    mutating func add(_ request: ReplicaRequest, leader: UInt64) -> ForwardedRequest {
+    mutating func add(_ request: ReplicaRequest, leader: UInt64, isPassing: Bool = false)
+        -> ForwardedRequest
+    {
         let sequence = first + UInt64(sent.count)
         let isTraceable = termCheckers.contains(leader)
         sent.append(
-            Sent(request: request, sequence: sequence, leader: leader, isTraceable: isTraceable))
+            Sent(
+                request: request, sequence: sequence, leader: leader, isTraceable: isTraceable,
+                isPassing: isPassing))
         count += 1
+        if isPassing { passingCount += 1 }
         if isTraceable { traceableCount += 1 }
         byteCount += request.cost
         if leader == aim.leader {
@@ -146,7 +155,8 @@ struct ForwardTable {
         return ForwardedRequest(
             sequence: sequence, body: request.body, byteCount: request.byteCount,
             encoded: request.encoded, authority: request.authority, isModest: request.isModest,
-            isFence: request.isFence, isRetry: request.isRetry, needsTermCheck: isTraceable)
+            isFence: request.isFence, isRetry: request.isRetry, isBurst: request.isBurst,
+            needsTermCheck: isTraceable)
     }
 
     /// Notes what the process at the other end of a new connection does with requests of other terms.
@@ -292,6 +302,7 @@ struct ForwardTable {
 
     private mutating func forget(_ found: Sent) {
         count -= 1
+        if found.isPassing { passingCount -= 1 }
         if found.isTraceable { traceableCount -= 1 }
         byteCount -= found.request.cost
         guard found.leader == aim.leader else { return }
@@ -331,7 +342,7 @@ struct ForwardTable {
         let origins = sent.compactMap { $0?.request.origin } + ahead.map(\.request.origin)
         first += UInt64(sent.count)
         (sent, ahead, unanswered, count, byteCount, aheadBytes) = ([], [], [], 0, 0, 0)
-        (aim.count, aim.byteCount, traceableCount) = (0, 0, 0)
+        (aim.count, aim.byteCount, traceableCount, passingCount) = (0, 0, 0, 0)
         return origins
     }
 }

@@ -15,6 +15,7 @@ package struct ForwardedRequest: Sendable {
     var isModest = false
     var isFence = false
     var isRetry = false
+    var isBurst = false
     /// Whether it may be sent again in a later term, and so must reach only a process that checks its term.
     package var needsTermCheck = false
     /// The sender's term, and the newest round that it has heard of and not told of yet.

@@ -67,6 +67,14 @@ struct ReadRequests {
     /// How many reads wait to be asked for.
     var waitingCount: Int { waiting.count }
 
+    /// Bytes of the responses that wait here; it visits every waiter.
+    var responseBytes: Int {
+        let groups = [waiting] + asked.map(\.waiters) + indexed.map(\.waiters)
+        var bytes = 0
+        for case .answer(let response, _) in groups.joined() { bytes += response.byteCount }
+        return bytes
+    }
+
     mutating func add(_ waiter: ReadWaiter) { waiting.append(waiter) }
 
     /// Another member asked for a read index.

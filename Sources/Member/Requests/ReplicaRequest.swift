@@ -48,6 +48,8 @@ package struct ReplicaRequest: Sendable {
     /// Whether little else of its client's connection waits: then it has places that others can't take
     /// (`ReplicaLimits.modestRequestsReserve`).
     package var isModest = false
+    /// Whether many earlier requests of its connection were waiting when it arrived.
+    package var isBurst = false
     /// The body as its client sent it; empty if this member made it, or changed it.
     ///
     /// It costs nothing to keep: keys and values are parts of the same bytes.

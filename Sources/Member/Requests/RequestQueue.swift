@@ -33,12 +33,15 @@ extension ConnectionLoad {
     package var isModest: Bool {
         requestCount < ReplicaLimits.modestRequestsMax && byteCount < ReplicaLimits.modestBytesMax
     }
+
+    /// Whether the next request of the connection is part of a burst.
+    package var isBurst: Bool { requestCount >= ReplicaLimits.burstRequestsMin }
 }
 
 extension ReplicaRequest {
     /// Whether it is small, touches single keys only, and comes from a connection with little else waiting.
     var isLight: Bool {
-        guard isModest, byteCount <= ClientMemory.smallBytesMax else { return false }
+        guard isModest, !isBurst, byteCount <= ClientMemory.smallBytesMax else { return false }
         switch body {
         case .put(let put): return !put.ignoreValue
         case .deleteRange(let deletion): return deletion.rangeEnd.isEmpty
@@ -91,10 +94,14 @@ struct RequestQueue {
     private var start = 0
     /// What the requests cost.
     private(set) var byteCount = 0
-    /// How many of them are vital.
-    private(set) var vitalCount = 0
+    /// What the taken requests before `start` cost, which are still in memory.
+    private(set) var retainedBytes = 0
     /// How many are of this member's own clients.
     private(set) var callCount = 0
+    /// Whether the last `promote` let a heavy request pass a burst.
+    private var hasPassedBurst = false
+
+    static let retainedBytesMax = 1 << 20
 
     var count: Int { items.count - start }
     var isEmpty: Bool { start == items.count }
@@ -115,8 +122,7 @@ struct RequestQueue {
     /// Takes over a whole array; there must be nothing yet.
     mutating func fill(with requests: [ReplicaRequest]) {
         precondition(isEmpty, "\(count) requests wait already")
-        items = requests
-        start = 0
+        (items, start, retainedBytes) = (requests, 0, 0)
         for request in requests { note(request) }
     }
 
@@ -142,7 +148,7 @@ struct RequestQueue {
         guard !requests.isEmpty else { return }
         for request in requests { note(request) }
         items.replaceSubrange(..<start, with: requests)
-        start = 0
+        (start, retainedBytes) = (0, 0)
     }
 
     mutating func takeAll() -> [ReplicaRequest] {
@@ -151,31 +157,45 @@ struct RequestQueue {
         return all
     }
 
-    /// Moves the light requests to the front, after a heavy batch: they then wait for one such batch, not for all.
-    mutating func promoteLight() {
-        guard items[start...].drop(while: \.isLight).contains(where: \.isLight) else { return }
-        let all = takeAll()
+    /// Reorders the queue after a heavy batch, so that other clients wait for one such batch and not for all.
+    ///
+    /// Light requests move to the front. Every second time, so does the oldest other request that is not part of a
+    /// burst. Bursts keep the other half of the batches, so they cannot starve.
+    mutating func promote() {
         // A fence keeps its place among the requests of its sender, which it refuses from then on.
-        let end = all.firstIndex(where: \.isFence) ?? all.count
-        fill(with: all[..<end].filter(\.isLight) + all[..<end].filter { !$0.isLight } + all[end...])
+        let movable = items[start...].prefix { !$0.isFence }
+        var heavy = movable.filter { !$0.isLight }
+        hasPassedBurst.toggle()
+        if hasPassedBurst, let place = heavy.firstIndex(where: { !$0.isBurst }) {
+            heavy.insert(heavy.remove(at: place), at: 0)
+        }
+        items.replaceSubrange(movable.indices, with: movable.filter(\.isLight) + heavy)
     }
 
-    /// Takes the vital ones, and the light ones if `includesLight`, oldest first and as long as `isWanted`.
-    mutating func takeVital(includesLight: Bool = false, while isWanted: (ReplicaRequest) -> Bool)
-        -> [ReplicaRequest]
-    {
+    /// Takes the requests whose clients have timed out, which could otherwise occupy a leader for hours.
+    ///
+    /// - Parameter deadline: for forwarded requests, which arrive without one.
+    mutating func takeExpired(now: Tick, deadline: Tick) -> [ReplicaRequest] {
+        items.removeFirst(start)
+        for place in items.indices { items[place].expires = min(items[place].expires, deadline) }
+        let expired = items.filter { $0.expires <= now }
+        items.removeAll { $0.expires <= now }
+        for request in expired { forget(request) }
+        (start, retainedBytes) = (0, 0)
+        return expired
+    }
+
+    /// Takes the vital and the light requests for which `isWanted`, oldest first.
+    mutating func takePriority(where isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest] {
+        guard items[start...].contains(where: \.hasPriority) else { return [] }
         var taken: [ReplicaRequest] = []
         var kept: [ReplicaRequest] = []
-        var isOpen = true
         for request in takeAll() {
-            if isOpen, includesLight ? request.hasPriority : request.body.kind.isVital {
-                isOpen = isWanted(request)
-                if isOpen {
-                    taken.append(request)
-                    continue
-                }
+            if request.hasPriority, isWanted(request) {
+                taken.append(request)
+            } else {
+                kept.append(request)
             }
-            kept.append(request)
         }
         fill(with: kept)
         return taken
@@ -183,23 +203,22 @@ struct RequestQueue {
 
     private mutating func note(_ request: ReplicaRequest) {
         byteCount += request.cost
-        if request.body.kind.isVital { vitalCount += 1 }
         if request.origin.isCall { callCount += 1 }
     }
 
     private mutating func forget(_ request: ReplicaRequest) {
         byteCount -= request.cost
-        if request.body.kind.isVital { vitalCount -= 1 }
+        retainedBytes += request.cost
         if request.origin.isCall { callCount -= 1 }
     }
 
     private mutating func compact() {
         if start == items.count {
             items.removeAll(keepingCapacity: true)
-            start = 0
-        } else if start > 4096 {
+            (start, retainedBytes) = (0, 0)
+        } else if retainedBytes > Self.retainedBytesMax {
             items.removeFirst(start)
-            start = 0
+            (start, retainedBytes) = (0, 0)
         }
     }
 }

@@ -111,7 +111,7 @@ import Transport
             byteCount: 1)
         rig.replica.enqueue([alarm], now: Tick(milliseconds: rig.now))
         #expect(rig.output.outcomes.isEmpty)
-        #expect(rig.replica.backlog.vitalCount == 1)
+        #expect(rig.replica.backlog.count == ReplicaLimits.queuedRequestsMax + 1)
     }
 
     @Test("queue: few large requests are refused as well as many small ones")

@@ -100,12 +100,12 @@ import Testing
         var queue = RequestQueue()
         queue.append(contentsOf: [Self.put(10), Self.keepAlive, Self.put(20), Self.keepAlive])
         let overhead = 4 * ReplicaLimits.requestOverheadBytes
-        #expect((queue.count, queue.byteCount, queue.vitalCount) == (4, 30 + overhead, 2))
+        #expect((queue.count, queue.byteCount) == (4, 30 + overhead))
         #expect(queue.popFirst()?.byteCount == 10)
         #expect(queue.take(2).map(\.byteCount) == [0, 20])
-        #expect((queue.count, queue.vitalCount) == (1, 1))
+        #expect(queue.count == 1)
         #expect(queue.takeAll().count == 1)
-        #expect((queue.count, queue.byteCount, queue.vitalCount) == (0, 0, 0))
+        #expect((queue.count, queue.byteCount) == (0, 0))
         #expect(queue.popFirst() == nil)
     }
 
@@ -121,7 +121,7 @@ import Testing
             Self.put(10), renewal(1), Self.put(20), renewal(2), renewal(3),
         ])
         var room = 2
-        let taken = queue.takeVital { _ in
+        let taken = queue.takePriority { _ in
             room -= 1
             return room >= 0
         }

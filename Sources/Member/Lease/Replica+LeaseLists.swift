@@ -1,0 +1,33 @@
+// Replica+LeaseLists.swift: serves lists of leases, and of a lease's keys, a few per turn.
+// Belongs here: their queue. Never here: their responses (Replica+Lease.swift).
+// Why: such a request has a few bytes, but its response may have megabytes and wait for a quorum in memory.
+
+internal import Etcd
+
+extension Replica {
+    /// Queues a list on the leader.
+    func queueLeaseList(_ request: ReplicaRequest) {
+        guard Admission.admits(request, count: leaseLists.count, bytes: leaseLists.byteCount) else {
+            return fail(request.origin, .tooManyRequests)
+        }
+        var request = request
+        request.expires = min(request.expires, requestDeadline)
+        leaseLists.append(request)
+    }
+
+    /// Serves queued lists until they have used this turn's time or the memory for responses.
+    func serveLeaseLists() {
+        guard !leaseLists.isEmpty else { return }
+        guard let tip else { return leaseLists.takeAll().forEach(queue) }
+        var heldBytes = inFlight.responseBytes + reads.responseBytes
+        let deadline = output.turnMilliseconds.total + ReplicaLimits.leaseListMillisecondsMax
+        while heldBytes < capacity.budget.heldResponseBytes, let request = leaseLists.popFirst() {
+            guard request.expires > now else {
+                drop(request)
+                continue
+            }
+            heldBytes += answerLeaseQuestion(request, on: tip.executor)
+            if output.turnMilliseconds.total >= deadline { break }
+        }
+    }
+}

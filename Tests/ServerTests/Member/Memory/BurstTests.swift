@@ -1,0 +1,120 @@
+// BurstTests.swift: many small requests at once, each of which costs the leader much time or memory.
+// Belongs here: what waits, passes and expires. Never here: the limits of one request (SlowWorkTests).
+
+import Testing
+
+@testable import Etcd
+@testable import Member
+
+@Suite struct BurstTests {
+    private static let budget = MemoryBudget(limitBytes: 4 << 20)
+    private static let list = ReplicaRequest.Body.leaseTimeToLive(
+        .with { ($0.id, $0.keys) = (7, true) })
+    private static let writeThatReads = ReplicaRequest.Body.txn(
+        TxnRequest(success: [
+            .range(RangeRequest(key: "k", rangeEnd: "l")), .put(PutRequest(key: "a")),
+        ]))
+
+    /// A cluster in which both requests have responses of 50 kB.
+    private func cluster() throws -> (ClusterWorld, leader: Int) {
+        let cluster = try ClusterWorld(3) { $0.keep(to: Self.budget) }
+        let leader = try #require(cluster.awaitLeader())
+        _ = cluster.ask(leader, .leaseGrant(LeaseGrantRequest(ttl: 600, id: 7)))
+        for number in 0..<100 {
+            let key = Bytes("k\(number)" + String(repeating: "x", count: 500))
+            _ = cluster.ask(leader, .put(PutRequest(key: key, lease: 7)))
+        }
+        return (cluster, leader)
+    }
+
+    private func servedCount(_ tickets: [CallTicket], on rig: ReplicaRig) -> Int {
+        tickets.count { if case .answer = rig.output.outcome(of: $0) { true } else { false } }
+    }
+
+    @Test("responses that wait for a quorum are bounded", arguments: [list, writeThatReads])
+    func heldResponses(body: ReplicaRequest.Body) throws {
+        let (cluster, leader) = try cluster()
+        let rig = cluster[leader]
+        cluster.isolate(leader)
+        let tickets = (0..<30).map { _ in rig.send(body) }
+        cluster.run(milliseconds: 150)
+        let held = rig.replica.inFlight.responseBytes + rig.replica.reads.responseBytes
+        #expect((50_000..<2 * Self.budget.heldResponseBytes).contains(held))
+        cluster.isolate(leader, false)
+        cluster.run(milliseconds: 3000)
+        #expect(servedCount(tickets, on: rig) == 30)
+    }
+
+    @Test("queued lease lists go to the next leader")
+    func leaderChange() throws {
+        let (cluster, leader) = try cluster()
+        cluster.isolate(leader)
+        let tickets = (0..<30).map { _ in cluster[leader].send(Self.list) }
+        _ = try #require(cluster.awaitLeader(not: leader))
+        cluster.isolate(leader, false)
+        cluster.run(milliseconds: 3000)
+        #expect(servedCount(tickets, on: cluster[leader]) == 30)
+    }
+
+    @Test("slow requests are dropped once they have timed out", arguments: [list, writeThatReads])
+    func expiry(body: ReplicaRequest.Body) throws {
+        let rig = try ReplicaRig.started()
+        var elapsed: UInt64 = 0
+        rig.output.turnClock = {
+            elapsed += 200
+            return (elapsed, 0)
+        }
+        let tickets = (0..<2000).map { _ in rig.send(body) }
+        rig.turn()
+        rig.settle(after: 10_000)
+        #expect((1..<500).contains(servedCount(tickets, on: rig)))
+        #expect(rig.replica.leaseLists.isEmpty && rig.replica.backlog.isEmpty)
+    }
+
+    private static func put(_ bytes: Int, isBurst: Bool = false) -> ReplicaRequest {
+        var request = ReplicaRequest(origin: .replica, body: .put("k", "v"), byteCount: bytes)
+        (request.isModest, request.isBurst) = (true, isBurst)
+        return request
+    }
+
+    @Test("light requests pass a burst, and heavy ones alternate with it")
+    func order() {
+        var queue = RequestQueue()
+        queue.append(contentsOf: [1, 2, 3].map { Self.put($0, isBurst: true) })
+        queue.append(contentsOf: [50_000, 60_000, 4].map { Self.put($0) })
+        var order: [Int] = []
+        while !queue.isEmpty {
+            queue.promote()
+            order += queue.take(order.isEmpty ? 2 : 1).map(\.byteCount)
+        }
+        #expect(order == [4, 50_000, 1, 60_000, 2, 3])
+    }
+
+    @Test("light requests are forwarded although a burst has filled the window")
+    func window() throws {
+        var table = ForwardTable(seed: 1)
+        table.aim(at: 1)
+        let (burst, light) = (Self.put(1, isBurst: true), Self.put(1))
+        let fields = try #require(ForwardedRequestFields(table.add(burst, leader: 1)))
+        #expect(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2).isBurst)
+        while table.admits(burst) { _ = table.add(burst, leader: 1) }
+        var passed: [UInt64] = []
+        while table.admits(light, isPassing: true) {
+            passed.append(table.add(light, leader: 1, isPassing: true).sequence)
+        }
+        try #require(passed.count == 64)
+        _ = table.take(passed[0])
+        #expect(table.admits(light, isPassing: true))
+    }
+
+    @Test("a queue that is never empty frees the requests that were taken")
+    func takenRequests() {
+        var queue = RequestQueue()
+        queue.append(Self.put(1))
+        for _ in 0..<10 {
+            queue.append(Self.put(500_000))
+            _ = queue.popFirst()
+            #expect(queue.retainedBytes <= RequestQueue.retainedBytesMax)
+        }
+    }
+}
