@@ -26,7 +26,8 @@ package protocol ClientCall: ServiceCall {
 extension ServiceCall {
     /// Where its client is, for the log.
     var address: String {
-        (self as? InnerCall)?.remoteAddress ?? (self as? any ClientCall)?.remoteAddress ?? ""
+        if let watch = self as? InnerWatch { return watch.outer.address }
+        return (self as? InnerCall)?.remoteAddress ?? (self as? any ClientCall)?.remoteAddress ?? ""
     }
 
     /// Where its client is, without the port; empty for one that no client made over a connection.

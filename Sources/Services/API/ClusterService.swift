@@ -12,9 +12,10 @@ final class ClusterService {
     private let context: LoopContext
     private let desk: ReplicaClient
     private let auth: LoopAuth
+    private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
     }
 
     var handlers: [Method: MethodHandler] {
@@ -35,14 +36,16 @@ final class ClusterService {
     }
 
     private func answer(_ call: any ServiceCall) throws(CallFailure) {
-        let (rows, view) = try context.reading { (reader, view) throws(StorageError) in
-            (try MemberTable(connection: reader.connection).all(), view)
+        try pacer.respond(to: call) { [self] () throws(CallFailure) in
+            let (rows, view) = try context.reading { (reader, view) throws(StorageError) in
+                (try MemberTable(connection: reader.connection).all(), view)
+            }
+            try auth.check(.memberList, call, reading: view)
+            var writer = ProtoWriter()
+            writer.memberListResponse(
+                context.header(revision: 0), members: rows.map(WireMember.init))
+            return writer.take()
         }
-        try auth.check(.memberList, call, reading: view)
-        var writer = ProtoWriter()
-        writer.memberListResponse(
-            context.header(revision: 0), members: rows.map(WireMember.init))
-        desk.answer(call, writer.take())
     }
 
     private func add(

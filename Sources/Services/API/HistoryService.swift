@@ -10,9 +10,10 @@ final class HistoryService {
     private let context: LoopContext
     private let desk: ReplicaClient
     private let auth: LoopAuth
+    private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
     }
 
     var handlers: [Method: MethodHandler] { [.changes: MethodHandler(changes)] }
@@ -21,15 +22,17 @@ final class HistoryService {
         let range = RangeRequest.with { ($0.key, $0.rangeEnd) = (request.key, request.rangeEnd) }
         guard !request.key.isEmpty else { throw CallFailure(.emptyKey) }
         try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
-            try auth.authorize(call) { (access) throws(EtcdError) in try access.check(range) }
-            var (response, view) = try context.reading { (reader, view) throws(StorageError) in
-                (try ChangesResponse(request, reader: reader), view)
+            try pacer.respond(to: call) { [self] () throws(CallFailure) in
+                try auth.authorize(call) { (access) throws(EtcdError) in try access.check(range) }
+                var (response, view) = try context.reading { (reader, view) throws(StorageError) in
+                    (try ChangesResponse(request, reader: reader), view)
+                }
+                try auth.authorize(call, reading: view) { (access) throws(EtcdError) in
+                    try access.check(range)
+                }
+                if isRoot(call) { response.archive = context.limits.archiveLocation }
+                return response.encoded()
             }
-            try auth.authorize(call, reading: view) { (access) throws(EtcdError) in
-                try access.check(range)
-            }
-            if isRoot(call) { response.archive = context.limits.archiveLocation }
-            desk.answer(call, response.encoded())
         }
     }
 

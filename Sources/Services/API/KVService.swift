@@ -25,13 +25,10 @@ final class KVService {
         (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
         self.leaderWatch = leaderWatch
         txns = ReadTxns(context, desk, auth)
-        pacer = ReadPacer(context, desk)
+        pacer = reads.pacer
     }
 
-    func abandon() {
-        txns.abandon()
-        pacer.abandon()
-    }
+    func abandon() { txns.abandon() }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -75,7 +72,7 @@ final class KVService {
         guard isSerializable || context.status.readsLocally else {
             return try desk.whenLinearizable(call, read)
         }
-        if try !pacer.runNow(read) { try pacer.postpone(call, read) }
+        try pacer.run(call, read)
     }
 
     /// Streams a list in the order of its keys, all of one revision (R15).

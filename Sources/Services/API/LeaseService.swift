@@ -66,9 +66,7 @@ final class LeaseService {
 
     /// Lists the leases as this member has them: that needs no quorum (L5).
     private func list(_ call: any ServiceCall) throws(CallFailure) {
-        let read = LongRead(call: call, work: .leases)
-        call.work = .read(read)
-        try reads.begin(read)
+        try reads.begin(.leases, for: call)
     }
 }
 
@@ -90,7 +88,11 @@ extension LongReads {
     /// Ends a list of leases, or has the replica do so.
     func answerLeases(_ call: any ServiceCall, _ list: [UInt8]?, refusal: EtcdError?) {
         if let refusal { return desk.end(call, refusal.status) }
-        if let list { return desk.answer(call, list) }
+        if let list {
+            return desk.respond(to: call, with: list) { [self] () throws(CallFailure) in
+                try begin(.leases, for: call)
+            }
+        }
         desk.attempt(call) { () throws(CallFailure) in try desk.submit(call, .leaseLeases, 0) }
     }
 }

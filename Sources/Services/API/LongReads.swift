@@ -13,17 +13,27 @@ package final class LongReads {
     let context: LoopContext
     let desk: ReplicaClient
     let auth: LoopAuth
+    let pacer: ReadPacer
     /// Reads that wait for a free reader.
     private(set) var queue: LongReadQueue
     private var counts = CountCache()
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
         queue = LongReadQueue(context.limits)
     }
 
     /// Forgets what waits: the loop has ended.
     func abandon() { queue = LongReadQueue(context.limits) }
+
+    /// Begins a read of the local state, once other connections have had their turn.
+    func begin(_ work: LongRead.Work, for call: any ServiceCall) throws(CallFailure) {
+        try pacer.run(call) { [self] () throws(CallFailure) in
+            let read = LongRead(call: call, work: work)
+            call.work = .read(read)
+            try begin(read)
+        }
+    }
 
     /// Begins a read, at once if a reader is free.
     package func begin(_ read: LongRead) throws(CallFailure) {

@@ -36,6 +36,12 @@ final class MaintenanceService {
     }
 
     private func status(_ call: any ServiceCall) throws(CallFailure) {
+        try reads.pacer.respond(to: call) { [self] () throws(CallFailure) in
+            try statusResponse(for: call)
+        }
+    }
+
+    private func statusResponse(for call: any ServiceCall) throws(CallFailure) -> [UInt8] {
         let (alarms, view) = try context.reading { (reader, view) throws(StorageError) in
             (try AlarmTable(connection: reader.connection).all(), view)
         }
@@ -58,7 +64,7 @@ final class MaintenanceService {
         response.errors += alarms.map { "memberID:\($0.member) alarm:\(Self.alarmName($0.kind)) " }
         var writer = ProtoWriter()
         writer.statusResponse(response)
-        desk.answer(call, writer.take())
+        return writer.take()
     }
 
     private static func alarmName(_ kind: Int32) -> String {
@@ -81,9 +87,7 @@ final class MaintenanceService {
     }
 
     private func hashKV(_ call: any ServiceCall, _ request: HashKVRequest) throws(CallFailure) {
-        let read = LongRead(call: call, work: .hash(request))
-        call.work = .read(read)
-        try reads.begin(read)
+        try reads.begin(.hash(request), for: call)
     }
 
     /// Sends the whole database, with all that was acknowledged before.

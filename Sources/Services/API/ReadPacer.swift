@@ -1,4 +1,4 @@
-// ReadPacer.swift: keeps pipelined local reads from occupying their event loop.
+// ReadPacer.swift: keeps pipelined local reads from occupying their event loop or exhausting its memory.
 // Belongs here: their time, and those that wait. Never here: reads that wait for a read index (ReplicaClient.swift).
 // Why: beside keys of 1 MiB a lookup takes milliseconds, and one read from a socket may hold a thousand requests.
 
@@ -44,6 +44,24 @@ final class ReadPacer {
         }
         try read()
         return true
+    }
+
+    /// Runs a read at once if possible, and otherwise in a later step.
+    func run(_ call: any ServiceCall, _ read: @escaping Read) throws(CallFailure) {
+        if try !runNow(read) { try postpone(call, read) }
+    }
+
+    /// Completes a call with a response whose size is known only once it is encoded.
+    ///
+    /// - Parameter encode: called again if the response had to wait for memory.
+    func respond(
+        to call: any ServiceCall, with encode: @escaping () throws(CallFailure) -> [UInt8]
+    ) throws(CallFailure) {
+        try run(call) { [self] () throws(CallFailure) in
+            replica.respond(to: call, with: try encode()) { [self] () throws(CallFailure) in
+                try respond(to: call, with: encode)
+            }
+        }
     }
 
     /// Runs a read in a later step.

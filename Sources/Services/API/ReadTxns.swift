@@ -114,23 +114,16 @@ final class ReadTxns {
             || message.count <= ClientMemory.smallBytesMax
                 && !context.memory.admits(response: message.count)
         {
-            readLater(call, request, bytes: isCut ? ClientMemory.smallBytesMax + 1 : message.count)
+            let bytes = isCut ? ClientMemory.smallBytesMax + 1 : message.count
+            desk.whenMemoryAdmits(response: bytes, to: call) { [self] () throws(CallFailure) in
+                try begin(call, request, 0)
+            }
             return work
         }
         if refusal == .answerTooLarge { context.note(.tooLarge, of: call) }
         if let refusal { throw CallFailure(refusal) }
         desk.answer(call, message)
         return work
-    }
-
-    private func readLater(_ call: any ServiceCall, _ request: TxnRequest, bytes: Int) {
-        let fits = { [memory = context.memory] in memory.admits(response: bytes) }
-        context.memoryQueue.wait(call, until: fits) { [self] hasMemory in
-            desk.attempt(call) { () throws(CallFailure) in
-                guard hasMemory else { throw context.refusal(.requestRefused, of: call) }
-                try begin(call, request, 0)
-            }
-        }
     }
 }
 

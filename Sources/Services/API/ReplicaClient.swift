@@ -51,6 +51,30 @@ package final class ReplicaClient {
         call.finish(.ok)
     }
 
+    /// Sends the response to a read; without memory for it, discards it and calls `retry` once there is some.
+    func respond(
+        to call: any ServiceCall, with message: [UInt8], orLater retry: @escaping ReadPacer.Read
+    ) {
+        let bytes = message.count
+        if bytes <= LoopContext.includedRequestBytes || context.memory.admits(response: bytes) {
+            return answer(call, message)
+        }
+        whenMemoryAdmits(response: bytes, to: call, retry)
+    }
+
+    /// Runs a read once there is memory for its response, or refuses it at its deadline.
+    func whenMemoryAdmits(
+        response bytes: Int, to call: any ServiceCall, _ read: @escaping ReadPacer.Read
+    ) {
+        let fits = { [memory = context.memory] in memory.admits(response: bytes) }
+        context.memoryQueue.wait(call, until: fits) { [self] hasMemory in
+            attempt(call) { () throws(CallFailure) in
+                guard hasMemory else { throw context.refusal(.requestRefused, of: call) }
+                try read()
+            }
+        }
+    }
+
     /// Ends a call with an error, and what the services keep for it.
     func end(_ call: any ServiceCall, _ status: RPCStatus) {
         var work = CallWork.none
@@ -100,6 +124,7 @@ package final class ReplicaClient {
         let kind = body.kind
         let load = kind.isVital ? nil : call.load
         let isModest = load?.isModest ?? false
+        let isBurst = load?.isBurst ?? false
         if !kind.isVital { try admitWaiting(call) }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline, interregnum: context.status.interregnum,
@@ -107,7 +132,7 @@ package final class ReplicaClient {
         var request = ReplicaRequest(
             origin: .call(ticket), body: body, byteCount: byteCount, authority: authority,
             encoded: encoded)
-        request.isModest = isModest
+        (request.isModest, request.isBurst) = (isModest, isBurst)
         // Before the call ends, by more than a turn of the replica takes: nothing may come of a request whose client
         // was told that it can be sent again.
         let expires = context.environment.now.advanced(

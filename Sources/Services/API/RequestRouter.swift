@@ -12,6 +12,7 @@ package final class RequestRouter {
     let auth: LoopAuth
     package let desk: ReplicaClient
     package let reads: LongReads
+    private let pacer: ReadPacer
     private let keys: KVService
     private let watches: WatchService
     private let leases: LeaseService
@@ -24,9 +25,9 @@ package final class RequestRouter {
     /// What answers each method.
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
-        queries.handlers, ClusterService(context, desk, auth).handlers,
+        queries.handlers, ClusterService(context, desk, auth, pacer).handlers,
         MaintenanceService(context, desk, auth, reads).handlers, HealthService(desk).handlers,
-        CoordinationService(self).handlers, HistoryService(context, desk, auth).handlers,
+        CoordinationService(self).handlers, HistoryService(context, desk, auth, pacer).handlers,
     ])
     /// Watches of API v2.
     package private(set) lazy var v2 = V2Watches(front: self)
@@ -38,13 +39,14 @@ package final class RequestRouter {
             environment: context.environment)
         auth.settings.passwords.begin(key: auth.randomBytes(SecretDigest.byteCount))
         desk = ReplicaClient(context, auth)
-        reads = LongReads(context, desk, auth)
+        pacer = ReadPacer(context, desk)
+        reads = LongReads(context, desk, auth, pacer)
         leaderWatch = LeaderWatch(context, desk, hub)
         keys = KVService(context, desk, auth, reads, leaderWatch)
         watches = WatchService(context, desk, auth, hub)
         leases = LeaseService(context, desk, auth, reads)
         logins = LoginService(context, desk, auth)
-        users = AuthService(context, desk, auth)
+        users = AuthService(context, desk, auth, pacer)
         queries = QueryService(context, desk, auth)
         desk.failed = { [weak self] call, work in
             self?.waiting.forget(call)
@@ -58,6 +60,7 @@ package final class RequestRouter {
     package func abandon() {
         desk.abandon()
         context.memoryQueue.abandon()
+        pacer.abandon()
         reads.abandon()
         keys.abandon()
         logins.abandon()

@@ -13,9 +13,10 @@ final class AuthService {
     private let context: LoopContext
     private let desk: ReplicaClient
     private let auth: LoopAuth
+    private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
     }
 
     var handlers: [Method: MethodHandler] {
@@ -105,16 +106,16 @@ final class AuthService {
         _ body: @escaping (AuthState, Caller?) throws(EtcdError) -> [UInt8]
     ) throws(CallFailure) {
         try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
-            let caller = try auth.isEnabled() ? auth.caller(call.credentials) : nil
-            let state = auth.state
-            let message: [UInt8]
-            do throws(EtcdError) {
-                if state.isEnabled { try state.check(method.access.need, caller) }
-                message = try body(state, caller)
-            } catch {
-                throw CallFailure(error)
+            try pacer.respond(to: call) { [self] () throws(CallFailure) in
+                let caller = try auth.isEnabled() ? auth.caller(call.credentials) : nil
+                let state = auth.state
+                do throws(EtcdError) {
+                    if state.isEnabled { try state.check(method.access.need, caller) }
+                    return try body(state, caller)
+                } catch {
+                    throw CallFailure(error)
+                }
             }
-            desk.answer(call, message)
         }
     }
 

@@ -50,6 +50,8 @@ final class InnerCall: ServiceCall {
         work = .none
         let ended = ended
         self.ended = nil
+        // Queues and timers may refer to the call for a while, and must not keep its response in memory.
+        let message = exchange(&self.message, with: [])
         ended?(status.code == .ok ? .success(message) : .failure(status))
     }
 }
@@ -60,15 +62,16 @@ final class InnerWatch: ServiceCall {
     let outer: any ServiceCall
     var work = CallWork.none
     private let environment: any LoopEnvironment
+    private let memory: ClientMemory
     /// Nil once the watch is over.
     private var received: ((Result<[UInt8], RPCStatus>) -> Void)?
 
     init(
-        in outer: any ServiceCall, environment: any LoopEnvironment,
+        in outer: any ServiceCall, context: LoopContext,
         received: @escaping (Result<[UInt8], RPCStatus>) -> Void
     ) {
         self.outer = outer
-        self.environment = environment
+        (environment, memory) = (context.environment, context.memory.memory)
         self.received = received
     }
 
@@ -80,8 +83,11 @@ final class InnerWatch: ServiceCall {
 
     func send(_ message: consuming [UInt8]) {
         let bytes = message
+        let charge = MemoryCharge(bytes.count, to: memory)
         // The hub is in the middle of its work, and what follows may close this watch.
-        environment.later { [weak self] in self?.received?(.success(bytes)) }
+        environment.later { [weak self] in
+            withExtendedLifetime(charge) { self?.received?(.success(bytes)) }
+        }
     }
 
     func beginMessage(length: Int) { preconditionFailure("a watch does not send in parts") }
@@ -115,7 +121,7 @@ extension RequestRouter {
         _ then: @escaping (Result<Answer, RPCStatus>) -> Void
     ) {
         let call = InnerCall(
-            with: credentials ?? outer.credentials, load: outer.load,
+            with: credentials ?? outer.credentials, load: outer.load, remoteAddress: outer.address,
             expires: isAwaited ? outer.expires : nil, isAwaited: isAwaited
         ) { result in
             then(result.flatMap { RequestRouter.read($0) })
@@ -131,7 +137,7 @@ extension RequestRouter {
         var request = request
         // A large revision then comes in messages of its own, and never in parts.
         request.fragment = true
-        let watch = InnerWatch(in: outer, environment: context.environment) { result in
+        let watch = InnerWatch(in: outer, context: context) { result in
             then(result.flatMap { RequestRouter.read($0) })
         }
         start(watch, .watch)

@@ -89,11 +89,11 @@ package final class KeyQueue {
     private func enter() {
         // With a sign where it is negative, as etcd writes it.
         key = Bytes(prefix.array + Array(String(lease, radix: 16).utf8))
-        let own = RangeRequest.with { $0.key = key }
+        let own = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
         let put = PutRequest.with {
             ($0.key, $0.value, $0.lease) = (key, value ?? Bytes(), lease)
         }
-        let oldest = RequestOp.range(KeyQueue.oldest(under: prefix))
+        let oldest = RequestOp.range(KeyQueue.oldest(under: prefix, keysOnly: true))
         var request = TxnRequest.with {
             $0.compare = [KeyQueue.compare(key, createRevision: 0)]
             $0.success = [.put(put), oldest]
@@ -138,7 +138,7 @@ package final class KeyQueue {
 
     /// Looks for the key just before the own one, and waits until that is deleted.
     private func waitForOlder() {
-        var request = KeyQueue.oldest(under: prefix)
+        var request = KeyQueue.oldest(under: prefix, keysOnly: true)
         request.sortOrder = .descend
         request.maxCreateRevision = createRevision - 1
         front.ask(.range, request, for: call) { [self] (result: Result<RangeAnswer, RPCStatus>) in
@@ -179,7 +179,7 @@ package final class KeyQueue {
 
     /// Whether the own key still stands: its lease may have ended meanwhile.
     private func lookForOwn() {
-        let request = RangeRequest.with { $0.key = key }
+        let request = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
         front.ask(.range, request, for: call) { [self] (result: Result<RangeAnswer, RPCStatus>) in
             guard !isOver else { return }
             switch result {
@@ -249,10 +249,10 @@ package final class KeyQueue {
     // MARK: requests
 
     /// The key under a prefix that was made first.
-    static func oldest(under prefix: Bytes) -> RangeRequest {
+    static func oldest(under prefix: Bytes, keysOnly: Bool = false) -> RangeRequest {
         .with {
             ($0.key, $0.rangeEnd, $0.limit) = (prefix, end(of: prefix), 1)
-            ($0.sortTarget, $0.sortOrder) = (.create, .ascend)
+            ($0.sortTarget, $0.sortOrder, $0.keysOnly) = (.create, .ascend, keysOnly)
         }
     }
 

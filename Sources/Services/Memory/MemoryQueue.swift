@@ -51,7 +51,9 @@ final class MemoryQueue {
             let now = environment.now
             var left: [Waiter] = []
             for waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
-                let hasMemory = waiter.fits()
+                // Resumed reads take time, and the loop's other connections need their turn.
+                let hasTime = environment.now.since(now) < ReadPacer.stepMilliseconds
+                let hasMemory = hasTime && waiter.fits()
                 if hasMemory || waiter.deadline <= now {
                     waiter.resume(hasMemory)
                 } else {

@@ -134,13 +134,26 @@ extension RequestRouter {
             let answer =
                 if let key { key } else {
                     try readingV2(need, by: client) { (reader) throws(V2Failure) in
-                        try reader.answer(
-                            at: path, isRecursive: isRecursive,
-                            now: context.environment.wallClockNanoseconds)
+                        try read(path, isRecursive: isRecursive, from: reader, for: client)
                     }
                 }
             try admitV2(responseBytes: answer.body.count, for: client)
             return answer
+        }
+    }
+
+    /// Reads a node, and reports a list that is too large, which is the only internal error of a read.
+    private func read(
+        _ path: V2Path, isRecursive: Bool, from reader: V2Reader, for client: V2Client
+    ) throws(V2Failure) -> V2Answer {
+        do throws(V2Failure) {
+            return try reader.answer(
+                at: path, isRecursive: isRecursive, now: context.environment.wallClockNanoseconds)
+        } catch {
+            if case .refused(let refusal) = error, refusal.code == .raftInternal {
+                context.memory.memory.note(.tooLarge, client: client.remoteAddress ?? "")
+            }
+            throw error
         }
     }
 

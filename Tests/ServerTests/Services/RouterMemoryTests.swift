@@ -46,6 +46,25 @@ import Testing
         withExtendedLifetime(held) { rig.loop.forget() }
     }
 
+    @Test("a list of roles waits for memory too")
+    func roles() throws {
+        let rig = try RouterRig(memory: memory)
+        for number in 0..<50 {
+            let name = "\(number)" + String(repeating: "r", count: 500)
+            _ = rig.call(.roleAdd, AuthNameRequest.with { $0.name = name }.encoded())
+        }
+        rig.settle()
+        let held = MemoryCharge(8_900 << 10, to: memory)
+        let call = rig.call(.roleList, [])
+        rig.settle()
+        #expect(call.isOpen && memory.count(of: .responseQueued) == 1)
+        held.bytes = 0
+        rig.loop.pass(milliseconds: 10)
+        rig.settle()
+        #expect(call.status == .ok && call.messages.joined().count > 25_000)
+        rig.loop.forget()
+    }
+
     @Test("lists that hold the memory do not wait for each other")
     func holdAndWait() throws {
         let rig = try RouterRig(memory: memory)
