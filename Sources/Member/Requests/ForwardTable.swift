@@ -19,6 +19,9 @@ struct ForwardTable {
         /// Set once the leader's response may never come: the client's error, and from when it is due.
         var doubt: (error: EtcdError, due: Tick)?
 
+        /// What it takes of the window; passing requests take nothing, or they could keep a large one out.
+        var windowBytes: Int { isPassing ? 0 : request.cost }
+
         /// When the client gets that error; a request that the log will decide waits as long as it can.
         var deadline: Tick? { doubt.map { isTraceable ? request.expires : $0.due } }
 
@@ -131,7 +134,7 @@ struct ForwardTable {
     mutating func aim(at leader: UInt64) {
         guard leader != aim.leader else { return }
         let requests = sent.compactMap { $0 }.filter { $0.leader == leader }
-        aim = (leader, requests.count, requests.reduce(0) { $0 + $1.request.cost })
+        aim = (leader, requests.count, requests.reduce(0) { $0 + $1.windowBytes })
         unanswered = []
     }
 
@@ -150,7 +153,7 @@ struct ForwardTable {
         byteCount += request.cost
         if leader == aim.leader {
             aim.count += 1
-            aim.byteCount += request.cost
+            if !isPassing { aim.byteCount += request.cost }
         }
         return ForwardedRequest(
             sequence: sequence, body: request.body, byteCount: request.byteCount,
@@ -307,7 +310,7 @@ struct ForwardTable {
         byteCount -= found.request.cost
         guard found.leader == aim.leader else { return }
         aim.count -= 1
-        aim.byteCount -= found.request.cost
+        aim.byteCount -= found.windowBytes
     }
 
     /// Keeps an answer until its index is applied here.

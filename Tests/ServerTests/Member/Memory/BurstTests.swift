@@ -107,6 +107,15 @@ import Testing
         #expect(table.admits(light, isPassing: true))
     }
 
+    @Test("light requests that pass do not keep a large one out")
+    func largeRequest() {
+        var table = ForwardTable(seed: 1)
+        table.aim(at: 1)
+        table.windowBytes = 1 << 20
+        for _ in 0..<64 { _ = table.add(Self.put(16_000), leader: 1, isPassing: true) }
+        #expect(table.admits(Self.put(1_000_000)))
+    }
+
     @Test("a queue that is never empty frees the requests that were taken")
     func takenRequests() {
         var queue = RequestQueue()
