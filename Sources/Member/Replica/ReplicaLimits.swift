@@ -106,6 +106,8 @@ package enum ReplicaLimits {
     static let burstRequestsMin = 16
     /// What a request takes in memory beside its encoded bytes.
     static let requestOverheadBytes = 256
+    /// Alarms above which clients can raise no more; every status response lists them all.
+    static let alarmsMax = 256
     /// Changes of the members that may wait for the one before them.
     package static let postponedRequestsMax = 64
 

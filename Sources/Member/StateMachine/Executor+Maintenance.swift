@@ -47,6 +47,9 @@ extension Executor {
             shown = alarms.filter { request.alarm == .none || $0.kind == request.alarm.rawValue }
         case .activate:
             if request.alarm != .none {
+                guard alarms.count < ReplicaLimits.alarmsMax || alarms.contains(row) else {
+                    throw .refused(.tooManyRequests)
+                }
                 try storing { () throws(StorageError) in
                     if request.alarm == .noSpace {
                         try alarmBook.disownNoSpace(of: request.memberID)
