@@ -45,7 +45,10 @@ final class CallObserver {
             if method.isAnsweredWithItsRevision { call.work = .change(answers) }
         }
         guard method == .watch else {
-            if method.kind != .bidi || settings.audit != nil { call.lastMessage = message }
+            // A stream's messages are not charged, so a keepalive that unknown fields make large is not kept.
+            if method.kind != .bidi || settings.audit != nil && message.count <= 256 {
+                call.lastMessage = message
+            }
             return
         }
         guard let audit = settings.audit else { return }

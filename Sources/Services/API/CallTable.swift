@@ -131,6 +131,9 @@ package final class KeepAliveStream {
 
     let call: any ServiceCall
     var isHalfClosed = false
+    /// The leases of keepalives that have arrived and are not submitted yet, and the charge for them.
+    var backlog: [Int64] = []
+    var backlogCharge: MemoryCharge?
     /// From the oldest on that the client has no answer to.
     private var questions: [Question] = []
     /// The number of the first of them.

@@ -42,17 +42,55 @@ final class LeaseService {
             writer.leaseKeepAliveResponse(context.newestHeader, id: request.id, ttl: ttl)
             return stream.call.send(writer.take())
         }
+        if stream.backlog.isEmpty, maySubmit(on: stream) {
+            try submit(request.id, on: stream)
+        } else {
+            try postpone(request.id, on: stream)
+        }
+        if isCongested(stream) { stream.call.pauseReceiving() }
+    }
+
+    /// Whether another keepalive of a stream may wait for the replica; one always may.
+    private func maySubmit(on stream: KeepAliveStream) -> Bool {
+        switch stream.waiting {
+        case 0: true
+        case ..<Self.fewKeepAlives: context.memory.admits(response: 0)
+        case ..<Self.keepAlivesWaitingMax: !context.memory.isShort
+        default: false
+        }
+    }
+
+    private func isCongested(_ stream: KeepAliveStream) -> Bool {
+        stream.waiting >= Self.keepAlivesWaitingMax || !stream.backlog.isEmpty
+    }
+
+    private func submit(_ lease: Int64, on stream: KeepAliveStream) throws(CallFailure) {
         try desk.submit(
-            stream.call, .leaseKeepAlive(request), 0,
-            purpose: .stream(stream, question: stream.ask(request.id)))
-        if stream.waiting == Self.keepAlivesWaitingMax { stream.call.pauseReceiving() }
+            stream.call, .leaseKeepAlive(.with { $0.id = lease }), 0,
+            purpose: .stream(stream, question: stream.ask(lease)))
+    }
+
+    /// Keeps only the lease's ID: a paused client may still use its flow control window, which holds thousands.
+    private func postpone(_ lease: Int64, on stream: KeepAliveStream) throws(CallFailure) {
+        guard stream.backlog.count < Self.includedBacklog || context.memory.admits(response: 0)
+        else { throw context.refusal(.requestRefused, of: stream.call) }
+        stream.backlog.append(lease)
+        let charge = stream.backlogCharge ?? MemoryCharge(0, to: context.memory.memory)
+        charge.bytes = stream.backlog.capacity * MemoryLayout<Int64>.stride
+        stream.backlogCharge = charge
     }
 
     /// An answer of a keep-alive stream has come: the client gets what is its turn (L3).
     func keptAlive(_ stream: KeepAliveStream, _ bytes: [UInt8], to question: Int) {
         guard stream.call.isOpen else { return }
         for answer in stream.take(bytes, to: question) { stream.call.send(answer) }
-        if stream.waiting < Self.keepAlivesWaitingMax { stream.call.resumeReceiving() }
+        desk.attempt(stream.call) { () throws(CallFailure) in
+            while !stream.backlog.isEmpty, maySubmit(on: stream) {
+                try submit(stream.backlog.removeFirst(), on: stream)
+                if stream.backlog.isEmpty { (stream.backlog, stream.backlogCharge) = ([], nil) }
+            }
+            if !isCongested(stream) { stream.call.resumeReceiving() }
+        }
     }
 
     /// Ends a keep-alive stream whose client is done, once each of its messages has its answer.
@@ -63,6 +101,10 @@ final class LeaseService {
 
     /// Keep-alives of one stream that may wait for their answer; then flow control holds the client back.
     private static let keepAlivesWaitingMax = 1000
+    /// The same while memory is short.
+    private static let fewKeepAlives = 16
+    /// Postponed keepalives that a stream may have even if there is no memory.
+    private static let includedBacklog = 128
 
     /// Lists the leases as this member has them: that needs no quorum (L5).
     private func list(_ call: any ServiceCall) throws(CallFailure) {

@@ -14,10 +14,24 @@ extension WatchHub {
     /// state just now, and wait for the word that its watches are as far: Kubernetes does before each list.
     func progress(on stream: WatchStream) throws(StorageError) {
         let newest = max(try store.state().revision, delivered ?? 0)
+        guard stream.watchers.count > Self.immediateProgressWatchesMax else {
+            return requestProgress(through: newest, on: stream)
+        }
+        guard exchange(&stream.postponedProgress, with: newest) == nil else { return }
+        environment.step { [self] in
+            guard let newest = stream.postponedProgress.take(), stream.call.isOpen else { return }
+            requestProgress(through: newest, on: stream)
+        }
+    }
+
+    /// A request visits every watch, so on a stream with more, pipelined requests share one response.
+    private static let immediateProgressWatchesMax = 256
+
+    private func requestProgress(through newest: Int64, on stream: WatchStream) {
         let isOfFuture = stream.watchers.contains { $0.nextRevision > newest + 1 }
         guard !stream.watchers.isEmpty, !isOfFuture else { return }
         if stream.progressAsked == nil { progressAsked.append(stream) }
-        stream.progressAsked = newest
+        stream.progressAsked = max(newest, stream.progressAsked ?? 0)
         answerProgress()
     }
 

@@ -84,6 +84,8 @@ package final class WatchStream {
     var placeInHub = 0
     /// The client waits to hear that it has seen everything up to this revision at least; kept by the hub.
     var progressAsked: Int64?
+    /// The revision of the newest progress request that waits for a step of the loop.
+    var postponedProgress: Int64?
     /// The large revision that is being streamed; nothing else may be sent meanwhile.
     var transfer: RevisionTransfer?
     /// Responses without events that wait for its end.
