@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import socket
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -18,7 +19,8 @@ import requests
 from client import Client, op_put, op_txn, prefix_end
 from cluster import wait_until
 from greedy.channel import CallError, Channel, framed
-from schema import pb
+from raw_http2 import END_HEADERS, END_STREAM, HEADERS, Connection
+from schema import lock, pb
 from server import Server
 from status import finding
 from test_metrics import Scrape
@@ -30,7 +32,8 @@ LIMIT = 128 << 20
 
 @pytest.fixture
 def limited():
-    with Server([f"--martlet-memory-limit={LIMIT}"]) as server, Client(server.endpoint, seconds=60) as client:
+    flags = [f"--martlet-memory-limit={LIMIT}", "--enable-v2"]
+    with Server(flags) as server, Client(server.endpoint, seconds=60) as client:
         yield server, client
         status = Path(f"/proc/{server.pid}/status").read_text()
         peak, mapped = (int(re.search(rf"{name}:\s+(\d+)", status)[1]) << 10 for name in ("VmHWM", "RssFile"))
@@ -137,6 +140,58 @@ def test_a_transaction_that_long_keys_make_slow_is_refused(limited):
     with pytest.raises(grpc.RpcError, match="request is too large"):
         client.txn(success=[op_txn(success=inner[first:first + 40]) for first in range(0, len(inner), 40)])
     assert client.prefix(b"k", count_only=True).count == 8
+
+
+def test_pipelined_keepalives_are_all_served(limited):
+    server, _ = limited
+    # The event loop cannot respond for an unknown lease, so each keepalive waits for the replica.
+    body = b"".join(framed(pb.LeaseKeepAliveRequest(ID=number).SerializeToString()) for number in range(1, 5001))
+    responses = []
+    with Channel(server.host, server.port) as channel:
+        calls = [channel.start("/etcdserverpb.Lease/LeaseKeepAlive", body, responses.append) for _ in range(10)]
+        channel.pump()
+    assert ([call.error for call in calls], len(responses)) == ([None] * 10, 50_000)
+
+
+def test_unread_metrics_are_refused(limited):
+    server, _ = limited
+    fields = [(":method", "GET"), (":scheme", "http"), (":path", "/metrics"), (":authority", "test")]
+    with Connection(server.host, server.port, 60) as connection:
+        for number in range(3000):
+            connection.send(HEADERS, END_HEADERS | END_STREAM, 2 * number + 1, connection.encoder.encode(fields))
+        while (":status", "503") not in connection.decoder.decode(connection.read_until(HEADERS).payload):
+            pass
+    wait_until(lambda: "memory budget" in server.log(), "the refusal is logged")
+
+
+@pytest.mark.parametrize("line", [b"GET /v2/keys/a?wait=true", b"POST /v3/lease/keepalive"])
+def test_the_bodies_of_long_http_requests_are_charged(limited, line):
+    server, client = limited
+    body = b'{"ID":1}' * 400_000
+    with ExitStack() as stack:
+        for _ in range(50):
+            connection = stack.enter_context(socket.create_connection((server.host, server.port), 60))
+            with suppress(ConnectionError):
+                connection.sendall(line + b" HTTP/1.1\r\nHost: test\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
+                connection.recv(1)
+        client.put(b"k", b"v")
+    wait_until(lambda: "memory budget" in server.log(), "the refusal is logged")
+    wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "all charges are released")
+
+
+def test_canceled_locks_leave_no_keys_while_memory_is_short(limited):
+    server, client = limited
+    name = b"n" * 15_000
+    with Channel(server.host, server.port) as channel:
+        for count in range(1, 1000):
+            request = lock.LockRequest(name=name, lease=client.grant(600).ID)
+            call = channel.start("/v3lockpb.Lock/Lock", framed(request.SerializeToString()))
+            while not call.error and client.prefix(name, count_only=True).count < count:
+                channel.pump(seconds=0.002)
+            if call.error:
+                break
+        assert "too many" in call.error.text
+    wait_until(lambda: client.prefix(name, count_only=True).count == 1, "only the holder has a key")
 
 
 def test_v2_counts_the_size_as_json():

@@ -32,7 +32,7 @@ enum BackupError: Error, CustomStringConvertible {
         case .tooSlow:
             """
             the backup was written too slowly for the database's write rate: check that the disk responds, raise \
-            --martlet-backup-bytes-per-second, or use a faster disk
+            --martlet-backup-bytes-per-second or the memory limit, or use a faster disk
             """
         case .stopped: "the member is stopping"
         }

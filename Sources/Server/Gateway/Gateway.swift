@@ -15,11 +15,12 @@ final class Gateway {
     private let calls: CallRunner
     private let environment: any LoopEnvironment
     private let messageBytesMax: Int
+    private let context: Services.LoopContext
 
     /// - Parameter messageBytesMax: the greatest request in its wire form, as for gRPC.
-    init(calls: CallRunner, environment: any LoopEnvironment, messageBytesMax: Int) {
+    init(calls: CallRunner, context: Services.LoopContext, messageBytesMax: Int) {
         self.calls = calls
-        self.environment = environment
+        (self.context, environment) = (context, context.environment)
         self.messageBytesMax = messageBytesMax
     }
 
@@ -93,6 +94,7 @@ final class Gateway {
         session.add(message)
         // Else the other connections have their turn first.
         if !session.isScheduled { advance(session) }
+        charge(session)
         if session.waitingBytes > Gateway.waitingBytesMax { session.call.isHeld = true }
     }
 
@@ -136,7 +138,12 @@ final class Gateway {
     /// Hands messages to the service until it, or the client, has to catch up.
     private func advance(_ session: GatewaySession) {
         handOver(session)
+        charge(session)
         if session.waitingBytes < Gateway.waitingBytesMax / 2 { session.call.isHeld = false }
+    }
+
+    private func charge(_ session: GatewaySession) {
+        session.charge = context.charge(request: session.waitingBytes + session.sourceBytes)
     }
 
     private func handOver(_ session: GatewaySession) {
@@ -269,7 +276,9 @@ private final class GatewaySession {
     /// Whether the service knows that.
     var isHalfClosed = false
     var isScheduled = false
+    var charge: MemoryCharge?
     private(set) var waitingBytes = 0
+    private(set) var sourceBytes = 0
     private var waiting = Deque<[UInt8]>()
     private var source: MessageFromJSON?
     private var hasMessage = false
@@ -299,10 +308,12 @@ private final class GatewaySession {
                 guard call.method.kind == .bidi else {
                     return try MessageFromJSON.single(bytes, call.route.request)
                 }
+                sourceBytes = bytes.count
                 source = MessageFromJSON(bytes)
             }
             if let message = try source?.next(call.route.request) { return message }
             source = nil
+            sourceBytes = 0
         }
     }
 }

@@ -135,9 +135,12 @@ final class Endpoints {
     }
 
     private func route(_ request: HTTPRequest, _ respond: @escaping (HTTPResponse) -> Void) {
-        let path = request.path
+        let (path, client) = (request.path, request.peer.address)
         if path == "/health" { return health(request, respond) }
         if path == "/metrics" {
+            guard front.context.admits(report: Self.metricsBytes, client: client) else {
+                return respond(Self.overloaded)
+            }
             metrics.v2?.noteExpired(front)
             return KeyCount(front: front, metrics: metrics.mvcc).refresh { [metrics] in
                 let type = ("content-type", Metrics.contentType)
@@ -154,7 +157,12 @@ final class Endpoints {
             return run(probe, request, respond)
         }
         if let page, StatusPage.owns(path) {
-            return getOnly(request, respond) { page.respond(to: path, respond) }
+            return getOnly(request, respond) {
+                page.respond(to: path) { [front] response in
+                    let fits = front.context.admits(report: response.body.count, client: client)
+                    respond(fits ? response : Self.overloaded)
+                }
+            }
         }
         if set == .client, v2 == nil, path == "/v2" || path.hasPrefix("/v2/") {
             v2Hint?.log(
@@ -163,6 +171,10 @@ final class Endpoints {
         }
         respond(Endpoints.text(404, "404 page not found\n"))
     }
+
+    /// More than the metrics take; they are admitted before they are rendered.
+    private static let metricsBytes = 256 << 10
+    private static let overloaded = text(503, "the member is short of memory: retry later\n")
 
     private func getOnly(
         _ request: HTTPRequest, _ respond: (HTTPResponse) -> Void, _ body: () -> Void

@@ -27,6 +27,7 @@ final class V2Exchange {
     /// What the services do for it.
     var call: (any ServiceCall)?
     private var watch: V2Watch?
+    private var charge: MemoryCharge?
     /// The client sends no more.
     private var isHalfClosed = false
     /// Bytes of the answer's body, and what it says of an error.
@@ -51,6 +52,13 @@ final class V2Exchange {
         self.headers = headers
         self.observer = observer
         stream.context = self
+        charge = front.context.charge(request: requestBytes)
+    }
+
+    /// The memory of the request, with the decoded copies of its path.
+    private var requestBytes: Int {
+        request.body.count + 4 * request.path.utf8.count + request.queryText.utf8.count
+            + request.headers.reduce(0) { $0 + 32 + $1.0.utf8.count + $1.1.utf8.count }
     }
 
     /// Goes on if the client has proven to be who it says.
@@ -211,6 +219,7 @@ final class V2Exchange {
         isStream: Bool
     ) {
         do throws(CallFailure) {
+            charge = try front.context.charge(lasting: requestBytes, client: request.peer.address)
             let refusal = try front.v2.begin(
                 interest, need, by: client, from: index, isStream: isStream,
                 begin: { [self] index, watch in

@@ -85,7 +85,7 @@ final class LoopServices {
             front: front, metrics: parts.metrics, observer: observer,
             activity: parts.activity, loop: index)
         gateway = Gateway(
-            calls: calls, environment: environment,
+            calls: calls, context: front.context,
             messageBytesMax: parts.limits.receiveMessageBytesMax)
         v2 = parts.v2.map {
             V2Endpoints(

@@ -24,6 +24,9 @@ package protocol ClientCall: ServiceCall {
 }
 
 extension ServiceCall {
+    /// Whether it removes the key of a canceled lock or campaign, which would block others if it were refused.
+    var isCleanup: Bool { (self as? InnerCall)?.isAwaited == false }
+
     /// Where its client is, for the log.
     var address: String {
         if let watch = self as? InnerWatch { return watch.outer.address }

@@ -43,7 +43,8 @@ final class KVService {
     private func range(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
         try validated { () throws(EtcdError) in try request.validate() }
         if request.serializable || context.status.readsLocally {
-            let hasRun = try pacer.runNow { () throws(CallFailure) in try localRange(call, request)
+            let hasRun = try pacer.runNow { () throws(CallFailure) in
+                try localRange(call, request)
             }
             guard !hasRun else { return }
             return try pacer.postpone(call) { [self] () throws(CallFailure) in

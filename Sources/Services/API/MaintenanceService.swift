@@ -30,8 +30,12 @@ final class MaintenanceService {
 
     private func report(_ call: any ServiceCall) throws(CallFailure) {
         guard let reporter = context.reporter else { throw CallFailure(.notCapable) }
-        reporter { [desk] message in
-            if call.isOpen { desk.answer(call, message) }
+        reporter { [context, desk] message in
+            guard call.isOpen else { return }
+            guard context.admits(report: message.count, client: call.address) else {
+                return desk.end(call, EtcdError.tooManyRequests.status)
+            }
+            desk.answer(call, message)
         }
     }
 

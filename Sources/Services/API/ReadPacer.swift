@@ -35,7 +35,7 @@ final class ReadPacer {
     ///
     /// A step resets the time at half of the limit, so reads are never postponed on a loop that is merely busy.
     @inline(__always)
-    func runNow(_ read: () throws(CallFailure) -> Void) throws(CallFailure) -> Bool {
+    func runNow<Failure: Error>(_ read: () throws(Failure) -> Void) throws(Failure) -> Bool {
         guard busy < 2 * Self.stepMilliseconds else { return false }
         let began = context.environment.now
         defer {

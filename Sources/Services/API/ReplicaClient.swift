@@ -145,7 +145,9 @@ package final class ReplicaClient {
 
     private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {
         // The calls of a connection with few are bounded by the transport, and by the replica's queue.
-        guard call.load?.isModest ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
+        guard
+            call.load?.isModest ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
+                || call.isCleanup
         else {
             throw context.refusal(.requestRefused, of: call)
         }
@@ -165,7 +167,7 @@ package final class ReplicaClient {
         _ call: any ServiceCall, _ body: ReplicaRequest.Body
     ) throws(CallFailure) {
         guard context.status.standsStill, !body.isKeepAlive,
-            (call as? InnerCall)?.isAwaited ?? true
+            !call.isCleanup
         else { return }
         throw CallFailure(.noLeader)
     }

@@ -23,9 +23,15 @@ final class CoordinationService {
         ]
     }
 
+    /// Charges the copies of a name in a waiting call's keys, and in the transaction that removes its key.
+    private func admit(_ call: any ServiceCall, name: Bytes) throws(CallFailure) {
+        try front.context.admit(call, bytes: 6 * name.count, isLasting: true)
+    }
+
     // MARK: Lock
 
-    private func lock(_ call: any ServiceCall, _ request: LockRequest) {
+    private func lock(_ call: any ServiceCall, _ request: LockRequest) throws(CallFailure) {
+        try admit(call, name: request.name)
         let queue = KeyQueue(
             front, call, name: request.name, lease: request.lease, value: nil,
             expired: EtcdError.sessionExpired.rawValue
@@ -48,7 +54,8 @@ final class CoordinationService {
 
     // MARK: Election
 
-    private func campaign(_ call: any ServiceCall, _ request: CampaignRequest) {
+    private func campaign(_ call: any ServiceCall, _ request: CampaignRequest) throws(CallFailure) {
+        try admit(call, name: request.name)
         let queue = KeyQueue(
             front, call, name: request.name, lease: request.lease, value: request.value,
             expired: EtcdError.campaignExpired.rawValue
@@ -110,7 +117,8 @@ final class CoordinationService {
         }
     }
 
-    private func observe(_ call: any ServiceCall, _ request: LeaderRequest) {
+    private func observe(_ call: any ServiceCall, _ request: LeaderRequest) throws(CallFailure) {
+        try admit(call, name: request.name)
         let observation = LeaderObservation(front, call, name: request.name)
         call.work = .observation(observation)
         observation.begin()

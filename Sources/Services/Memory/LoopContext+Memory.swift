@@ -1,7 +1,7 @@
 // LoopContext+Memory.swift: charges the requests of clients, and reports what is refused for lack of memory.
 // Belongs here: admission of a request. Never here: the thresholds (MemoryAccount.swift).
 
-internal import Calls
+package import Calls
 internal import Etcd
 internal import Member
 
@@ -19,12 +19,34 @@ extension LoopContext {
             isLasting
             ? memory.admits(lasting: bytes, isModest: isModest)
             : memory.admits(request: bytes, isModest: isModest)
-        guard fits else { throw refusal(.requestRefused, of: call) }
+        guard fits || call.isCleanup else { throw refusal(.requestRefused, of: call) }
         if let charge = call.charge {
             charge.bytes += bytes
         } else {
             call.charge = MemoryCharge(bytes, to: memory.memory, isLasting: isLasting)
         }
+    }
+
+    /// Charges an HTTP request that the transport has admitted and a handler keeps; nil if it is small.
+    package func charge(request bytes: Int) -> MemoryCharge? {
+        bytes > Self.includedRequestBytes ? MemoryCharge(bytes, to: memory.memory) : nil
+    }
+
+    /// Admits and charges an HTTP request whose client decides how long it lasts; nil if it is small.
+    package func charge(lasting bytes: Int, client: String) throws(CallFailure) -> MemoryCharge? {
+        guard bytes > Self.includedRequestBytes else { return nil }
+        guard memory.admits(lasting: bytes, isModest: false) else {
+            memory.memory.note(.watchRefused, client: client)
+            throw CallFailure(.tooManyRequests)
+        }
+        return MemoryCharge(bytes, to: memory.memory, isLasting: true)
+    }
+
+    /// Whether metrics or a status report may be sent; they go before other reads, because they explain a shortage.
+    package func admits(report bytes: Int, client: String) -> Bool {
+        if memory.admits(result: bytes) { return true }
+        memory.memory.note(.requestRefused, client: client)
+        return false
     }
 
     /// Reports a shortage, and returns the error that etcd's clients know for an overloaded server.

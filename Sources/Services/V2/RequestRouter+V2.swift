@@ -203,15 +203,14 @@ extension RequestRouter {
         _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void,
         _ body: @escaping () throws(CallFailure) -> V2Answer
     ) -> (any ServiceCall)? {
-        guard isLinearizable, !context.status.readsLocally else {
-            report(Result(catching: body).mapError(\.status))
+        let isLocal = !isLinearizable || context.status.readsLocally
+        if isLocal, reads.pacer.runNow({ report(Result(catching: body).mapError(\.status)) }) {
             return nil
         }
         let call = callV2(client, report)
+        let read = { [self] () throws(CallFailure) in desk.answer(call, try body().encoded()) }
         do throws(CallFailure) {
-            try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
-                desk.answer(call, try body().encoded())
-            }
+            try isLocal ? reads.pacer.postpone(call, read) : desk.whenLinearizable(call, read)
         } catch {
             call.finish(error.status)
         }

@@ -13,6 +13,7 @@ package final class V2Watch {
     let interest: V2Interest
     /// Whether it goes on after the first event.
     let isStream: Bool
+    fileprivate var clientAddress = ""
     /// The first index that it wants to hear of.
     fileprivate(set) var next: Int64
     /// Takes the bytes of an event; false if its client does not keep up.
@@ -97,6 +98,7 @@ package final class V2Watches {
         if byteCount > 0 { try front.admitV2(responseBytes: byteCount, for: client) }
         let watch = V2Watch(
             interest, isStream: isStream, next: max(index, answer.index + 1), tell: tell, end: end)
+        watch.clientAddress = client.remoteAddress ?? ""
         begin(answer.index, watch)
         // Whoever wants more than that comes again with the index behind the last event.
         let goesOn = past.allSatisfy(tell) && byteCount < Self.pastBytesMax
@@ -189,9 +191,10 @@ package final class V2Watches {
             for watch in watches[path] ?? []
             where event.index >= watch.next && watch.interest.includes(event, isPast: false) {
                 // Without memory the watch ends, and its client asks again from the same index.
-                let keepsUp =
-                    front.context.memory.admits(response: event.body.count)
-                    && watch.tell(event.body)
+                let memory = front.context.memory
+                let fits = memory.admits(response: event.body.count)
+                if !fits { memory.memory.note(.watchRefused, client: watch.clientAddress) }
+                let keepsUp = fits && watch.tell(event.body)
                 guard !watch.isStream || !keepsUp else { continue }
                 remove(watch)
                 watch.end()

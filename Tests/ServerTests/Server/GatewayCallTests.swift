@@ -90,7 +90,7 @@ private final class QuietSocket: HTTPStreamSink {
             logger: Logger(label: "test"), failedLogins: metrics.server.failedLogins)
         let calls = CallRunner(
             front: rig.front, metrics: metrics, observer: CallObserver(observer) { _ in nil })
-        return Gateway(calls: calls, environment: rig.loop, messageBytesMax: 1 << 20)
+        return Gateway(calls: calls, context: rig.front.context, messageBytesMax: 1 << 20)
     }
 
     /// Posts a body to the gateway and returns the stream of its answer.
