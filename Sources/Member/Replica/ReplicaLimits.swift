@@ -102,8 +102,8 @@ package enum ReplicaLimits {
     /// A connection that has as much waiting, an eighth of that, has no use of them.
     static let modestRequestsMax = 500
     static let modestBytesMax = 2 << 20
-    /// Requests of one connection that may wait before its further ones count as a burst, and pass no others.
-    static let burstRequestsMin = 16
+    /// Requests of one connection that may wait before its further ones count as a burst.
+    static let burstRequestsMin = 8
     /// What a request takes in memory beside its encoded bytes.
     static let requestOverheadBytes = 256
     /// Alarms above which clients can raise no more; every status response lists them all.

@@ -40,8 +40,11 @@ extension ConnectionLoad {
 
 extension ReplicaRequest {
     /// Whether it is small, touches single keys only, and comes from a connection with little else waiting.
-    var isLight: Bool {
-        guard isModest, !isBurst, byteCount <= ClientMemory.smallBytesMax else { return false }
+    var isLight: Bool { !isBurst && isSmall }
+
+    /// Whether it would be light outside a burst.
+    fileprivate var isSmall: Bool {
+        guard isModest, byteCount <= ClientMemory.smallBytesMax else { return false }
         switch body {
         case .put(let put): return !put.ignoreValue
         case .deleteRange(let deletion): return deletion.rangeEnd.isEmpty
@@ -159,15 +162,18 @@ struct RequestQueue {
 
     /// Reorders the queue after a heavy batch, so that other clients wait for one such batch and not for all.
     ///
-    /// Light requests move to the front. Every second time, so does the oldest other request that is not part of a
-    /// burst. Bursts keep the other half of the batches, so they cannot starve.
+    /// Light requests move to the front. Every second time, they are followed by the oldest request that is vital or
+    /// else not part of a burst, and by the small requests of bursts. The other half of the batches keeps the order.
     mutating func promote() {
         // A fence keeps its place among the requests of its sender, which it refuses from then on.
         let movable = items[start...].prefix { !$0.isFence }
         var heavy = movable.filter { !$0.isLight }
         hasPassedBurst.toggle()
-        if hasPassedBurst, let place = heavy.firstIndex(where: { !$0.isBurst }) {
-            heavy.insert(heavy.remove(at: place), at: 0)
+        if hasPassedBurst {
+            let place =
+                heavy.firstIndex(where: \.body.kind.isVital) ?? heavy.firstIndex { !$0.isBurst }
+            let passing = place.map { [heavy.remove(at: $0)] } ?? []
+            heavy = passing + heavy.filter(\.isSmall) + heavy.filter { !$0.isSmall }
         }
         items.replaceSubrange(movable.indices, with: movable.filter(\.isLight) + heavy)
     }

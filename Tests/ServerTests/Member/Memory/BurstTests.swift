@@ -90,6 +90,16 @@ import Testing
         #expect(order == [4, 50_000, 1, 60_000, 2, 3])
     }
 
+    @Test("a revocation, and the small requests of a busy connection, pass heavy ones")
+    func vitalAndSmall() {
+        var queue = RequestQueue()
+        let revocation = ReplicaRequest(
+            origin: .replica, body: .leaseRevoke(LeaseRevokeRequest(id: 7)), byteCount: 2)
+        queue.append(contentsOf: [Self.put(50_000), Self.put(1, isBurst: true), revocation])
+        queue.promote()
+        #expect(queue.takeAll().map(\.byteCount) == [2, 1, 50_000])
+    }
+
     @Test("light requests are forwarded although a burst has filled the window")
     func window() throws {
         var table = ForwardTable(seed: 1)
