@@ -220,13 +220,13 @@ package final class KeyQueue {
         leave()
     }
 
-    /// Deletes the own key; where that fails its lease ends it.
+    /// Deletes the own key; if every attempt fails, the key lasts as long as its lease.
     ///
     /// With a client's lease only as long as there is an older one: else another call with that lease may have been
     /// told that it is first.
     ///
     /// The token it was put with may have ended, perhaps that is why the caller leaves: others must not wait for that.
-    private func leave() {
+    private func leave(attempt: UInt64 = 1) {
         guard createRevision != 0 else { return }
         var deletion = KeyQueue.deletion(of: key, createRevision)
         if !hasServerLease {
@@ -242,9 +242,18 @@ package final class KeyQueue {
         var credentials = call.credentials
         credentials.formerUser = user
         front.ask(.txn, deletion, for: call, with: credentials, isAwaited: false) {
-            (_: Result<HeaderAnswer, RPCStatus>) in
+            [self] (result: Result<HeaderAnswer, RPCStatus>) in
+            guard case .failure(let status) = result, attempt < Self.leaveAttemptsMax,
+                [EtcdError.timeout.status, EtcdError.tooManyRequests.status].contains(status)
+            else { return }
+            front.context.environment.after(milliseconds: 100 << attempt) { [self] in
+                leave(attempt: attempt + 1)
+            }
         }
     }
+
+    /// An overloaded leader refuses or drops requests; the deletion is guarded, so it can be repeated.
+    private static let leaveAttemptsMax: UInt64 = 8
 
     // MARK: requests
 
