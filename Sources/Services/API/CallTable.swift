@@ -130,17 +130,40 @@ package final class KeepAliveStream {
     }
 
     let call: any ServiceCall
+    let load: KeepAliveLoad
     var isHalfClosed = false
     /// The leases of keepalives that have arrived and are not submitted yet, and the charge for them.
-    var backlog: [Int64] = []
-    var backlogCharge: MemoryCharge?
+    private(set) var backlog: [Int64] = []
+    private var backlogCharge: MemoryCharge?
     /// From the oldest on that the client has no answer to.
     private var questions: [Question] = []
     /// The number of the first of them.
     private var oldest = 0
 
-    init(call: any ServiceCall) {
-        self.call = call
+    init(call: any ServiceCall, load: KeepAliveLoad = KeepAliveLoad()) {
+        (self.call, self.load) = (call, load)
+    }
+
+    deinit {
+        load.submitted -= questions.count
+        load.postponed -= backlog.count
+    }
+
+    /// Adds a keepalive to the backlog.
+    func postpone(_ lease: Int64, chargingTo memory: ClientMemory) {
+        backlog.append(lease)
+        load.postponed += 1
+        let charge = backlogCharge ?? MemoryCharge(0, to: memory)
+        charge.bytes = backlog.capacity * MemoryLayout<Int64>.stride
+        backlogCharge = charge
+    }
+
+    /// Takes the oldest keepalive of the backlog.
+    func takePostponed() -> Int64? {
+        guard !backlog.isEmpty else { return nil }
+        defer { if backlog.isEmpty { (backlog, backlogCharge) = ([], nil) } }
+        load.postponed -= 1
+        return backlog.removeFirst()
     }
 
     /// Questions since the oldest whose answer the client has yet to get.
@@ -149,6 +172,7 @@ package final class KeepAliveStream {
     /// Notes a question; its number.
     func ask(_ lease: Int64) -> Int {
         questions.append(Question(lease: lease))
+        load.submitted += 1
         return oldest + questions.count - 1
     }
 
@@ -169,6 +193,7 @@ package final class KeepAliveStream {
         }
         let done = questions.prefix { $0.isDone }.count
         questions.removeFirst(done)
+        load.submitted -= done
         oldest += done
         return ready
     }

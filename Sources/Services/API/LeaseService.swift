@@ -52,12 +52,9 @@ final class LeaseService {
 
     /// Whether another keepalive of a stream may wait for the replica; one always may.
     private func maySubmit(on stream: KeepAliveStream) -> Bool {
-        switch stream.waiting {
-        case 0: true
-        case ..<Self.fewKeepAlives: context.memory.admits(response: 0)
-        case ..<Self.keepAlivesWaitingMax: !context.memory.isShort
-        default: false
-        }
+        stream.waiting == 0
+            || stream.waiting < Self.keepAlivesWaitingMax
+                && stream.load.maySubmit(with: context.memory)
     }
 
     private func isCongested(_ stream: KeepAliveStream) -> Bool {
@@ -72,12 +69,10 @@ final class LeaseService {
 
     /// Keeps only the lease's ID: a paused client may still use its flow control window, which holds thousands.
     private func postpone(_ lease: Int64, on stream: KeepAliveStream) throws(CallFailure) {
-        guard stream.backlog.count < Self.includedBacklog || context.memory.admits(response: 0)
-        else { throw context.refusal(.requestRefused, of: stream.call) }
-        stream.backlog.append(lease)
-        let charge = stream.backlogCharge ?? MemoryCharge(0, to: context.memory.memory)
-        charge.bytes = stream.backlog.capacity * MemoryLayout<Int64>.stride
-        stream.backlogCharge = charge
+        guard stream.load.mayPostpone(with: context.memory) else {
+            throw context.refusal(.requestRefused, of: stream.call)
+        }
+        stream.postpone(lease, chargingTo: context.memory.memory)
     }
 
     /// An answer of a keep-alive stream has come: the client gets what is its turn (L3).
@@ -85,9 +80,8 @@ final class LeaseService {
         guard stream.call.isOpen else { return }
         for answer in stream.take(bytes, to: question) { stream.call.send(answer) }
         desk.attempt(stream.call) { () throws(CallFailure) in
-            while !stream.backlog.isEmpty, maySubmit(on: stream) {
-                try submit(stream.backlog.removeFirst(), on: stream)
-                if stream.backlog.isEmpty { (stream.backlog, stream.backlogCharge) = ([], nil) }
+            while maySubmit(on: stream), let lease = stream.takePostponed() {
+                try submit(lease, on: stream)
             }
             if !isCongested(stream) { stream.call.resumeReceiving() }
         }
@@ -101,10 +95,6 @@ final class LeaseService {
 
     /// Keep-alives of one stream that may wait for their answer; then flow control holds the client back.
     private static let keepAlivesWaitingMax = 1000
-    /// The same while memory is short.
-    private static let fewKeepAlives = 16
-    /// Postponed keepalives that a stream may have even if there is no memory.
-    private static let includedBacklog = 128
 
     /// Lists the leases as this member has them: that needs no quorum (L5).
     private func list(_ call: any ServiceCall) throws(CallFailure) {

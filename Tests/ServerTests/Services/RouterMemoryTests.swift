@@ -65,6 +65,41 @@ import Testing
         rig.loop.forget()
     }
 
+    @Test("the keepalives of one connection are bounded over all its streams")
+    func keepAlives() throws {
+        let rig = try RouterRig(memory: memory)
+        func submittedCount(on load: ConnectionLoad) -> Int {
+            let call = FakeCall()
+            call.load = load
+            rig.front.start(call, .leaseKeepAlive)
+            for _ in 0..<1500 {
+                rig.front.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded())
+            }
+            #expect(call.isOpen)
+            return rig.loop.takeSubmitted().count
+        }
+        let busy = ConnectionLoad()
+        #expect([busy, busy, busy, ConnectionLoad()].map(submittedCount) == [1000, 1000, 1, 1000])
+        rig.loop.forget()
+    }
+
+    @Test("a canceled lock's key is removed although the first attempt timed out")
+    func canceledLock() throws {
+        let rig = try RouterRig(memory: memory)
+        let request = LockRequest.with { $0.name = "n" }.encoded()
+        let calls = (0..<2).map { _ in rig.call(.lock, request) }
+        rig.settle()
+        try #require(try rig.rig.content().keys.count == 2)
+        rig.front.cancel(calls[1].work)
+        _ = rig.loop.takeSubmitted()
+        for _ in 0..<10 {
+            rig.loop.pass(milliseconds: 1000)
+            rig.settle()
+        }
+        #expect(try rig.rig.content().keys.count == 1)
+        rig.loop.forget()
+    }
+
     @Test("lists that hold the memory do not wait for each other")
     func holdAndWait() throws {
         let rig = try RouterRig(memory: memory)
