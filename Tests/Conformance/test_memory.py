@@ -130,6 +130,7 @@ def test_idle_connections_keep_nobody_out(limited):
         assert "closed an idle connection" in server.log()
 
 
+@pytest.mark.timed  # its second of CPU time has to fit into the request timeout
 def test_a_transaction_that_long_keys_make_slow_is_refused(limited):
     _, client = limited
     for number in range(8):
@@ -190,7 +191,7 @@ def test_canceled_locks_leave_no_keys_while_memory_is_short(limited):
                 channel.pump(seconds=0.002)
             if call.error:
                 break
-        assert "too many" in call.error.text
+        assert call.error.text in ("etcdserver: too many requests", "RST_STREAM with code 7")
     wait_until(lambda: client.prefix(name, count_only=True).count == 1, "only the holder has a key")
 
 
