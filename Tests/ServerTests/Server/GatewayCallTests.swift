@@ -8,6 +8,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 @testable import Server
+@testable import Services
 @testable import Settings
 @testable import Transport
 
