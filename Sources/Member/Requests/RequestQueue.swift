@@ -101,8 +101,8 @@ struct RequestQueue {
     private(set) var retainedBytes = 0
     /// How many are of this member's own clients.
     private(set) var callCount = 0
-    /// Whether the last `promote` let a heavy request pass a burst.
-    private var hasPassedBurst = false
+    /// The requests that follow the light ones in the next `promote`.
+    private var favored = Favored.isolated
 
     static let retainedBytesMax = 1 << 20
 
@@ -160,22 +160,46 @@ struct RequestQueue {
         return all
     }
 
+    /// The kinds of requests that take turns after the light ones, so that no kind starves another.
+    private enum Favored {
+        /// The oldest request that is vital, or else not part of a burst, and then the small requests of bursts.
+        case isolated
+        /// The small requests of bursts.
+        case small
+        /// The oldest request that is not small.
+        case oldest
+
+        var next: Favored {
+            switch self {
+            case .isolated: .small
+            case .small: .oldest
+            case .oldest: .isolated
+            }
+        }
+    }
+
     /// Reorders the queue after a heavy batch, so that other clients wait for one such batch and not for all.
     ///
-    /// Light requests move to the front. Every second time, they are followed by the oldest request that is vital or
-    /// else not part of a burst, and by the small requests of bursts. The other half of the batches keeps the order.
+    /// Light requests move to the front, followed by the `Favored` ones.
     mutating func promote() {
+        defer { favored = favored.next }
         // A fence keeps its place among the requests of its sender, which it refuses from then on.
         let movable = items[start...].prefix { !$0.isFence }
-        var heavy = movable.filter { !$0.isLight }
-        hasPassedBurst.toggle()
-        if hasPassedBurst {
-            let place =
-                heavy.firstIndex(where: \.body.kind.isVital) ?? heavy.firstIndex { !$0.isBurst }
-            let passing = place.map { [heavy.remove(at: $0)] } ?? []
-            heavy = passing + heavy.filter(\.isSmall) + heavy.filter { !$0.isSmall }
+        var front = movable.filter(\.isLight)
+        var rest = movable.filter { !$0.isLight }
+        let place: Int? =
+            switch favored {
+            case .isolated:
+                rest.firstIndex(where: \.body.kind.isVital) ?? rest.firstIndex { !$0.isBurst }
+            case .small: nil
+            case .oldest: rest.firstIndex { !$0.isSmall }
+            }
+        if let place { front.append(rest.remove(at: place)) }
+        if favored != .oldest {
+            front += rest.filter(\.isSmall)
+            rest.removeAll(where: \.isSmall)
         }
-        items.replaceSubrange(movable.indices, with: movable.filter(\.isLight) + heavy)
+        items.replaceSubrange(movable.indices, with: front + rest)
     }
 
     /// Takes the requests whose clients have timed out, which could otherwise occupy a leader for hours.

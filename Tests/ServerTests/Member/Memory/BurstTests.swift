@@ -100,6 +100,19 @@ import Testing
         #expect(queue.takeAll().map(\.byteCount) == [2, 1, 50_000])
     }
 
+    @Test("sustained small writes do not starve the large requests of a burst")
+    func starvation() {
+        var queue = RequestQueue()
+        queue.append(contentsOf: [50_000, 60_000].map { Self.put($0, isBurst: true) })
+        var order: [Int] = []
+        for number in 1...6 {
+            queue.append(contentsOf: [number, number].map { Self.put($0, isBurst: true) })
+            queue.promote()
+            order += queue.take(1).map(\.byteCount)
+        }
+        #expect(order == [1, 1, 50_000, 2, 2, 60_000])
+    }
+
     @Test("light requests are forwarded although a burst has filled the window")
     func window() throws {
         var table = ForwardTable(seed: 1)
