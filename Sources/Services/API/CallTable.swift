@@ -130,7 +130,7 @@ package final class KeepAliveStream {
     }
 
     let call: any ServiceCall
-    let load: KeepAliveLoad
+    let load: ConnectionLoad
     var isHalfClosed = false
     /// The leases of keepalives that have arrived and are not submitted yet, and the charge for them.
     private(set) var backlog: [Int64] = []
@@ -140,19 +140,19 @@ package final class KeepAliveStream {
     /// The number of the first of them.
     private var oldest = 0
 
-    init(call: any ServiceCall, load: KeepAliveLoad = KeepAliveLoad()) {
-        (self.call, self.load) = (call, load)
+    init(call: any ServiceCall) {
+        (self.call, load) = (call, call.load ?? ConnectionLoad())
     }
 
     deinit {
-        load.submitted -= questions.count
-        load.postponed -= backlog.count
+        load.submittedKeepAlives -= questions.count
+        load.postponedKeepAlives -= backlog.count
     }
 
     /// Adds a keepalive to the backlog.
     func postpone(_ lease: Int64, chargingTo memory: ClientMemory) {
         backlog.append(lease)
-        load.postponed += 1
+        load.postponedKeepAlives += 1
         let charge = backlogCharge ?? MemoryCharge(0, to: memory)
         charge.bytes = backlog.capacity * MemoryLayout<Int64>.stride
         backlogCharge = charge
@@ -162,7 +162,7 @@ package final class KeepAliveStream {
     func takePostponed() -> Int64? {
         guard !backlog.isEmpty else { return nil }
         defer { if backlog.isEmpty { (backlog, backlogCharge) = ([], nil) } }
-        load.postponed -= 1
+        load.postponedKeepAlives -= 1
         return backlog.removeFirst()
     }
 
@@ -172,7 +172,7 @@ package final class KeepAliveStream {
     /// Notes a question; its number.
     func ask(_ lease: Int64) -> Int {
         questions.append(Question(lease: lease))
-        load.submitted += 1
+        load.submittedKeepAlives += 1
         return oldest + questions.count - 1
     }
 
@@ -193,7 +193,7 @@ package final class KeepAliveStream {
         }
         let done = questions.prefix { $0.isDone }.count
         questions.removeFirst(done)
-        load.submitted -= done
+        load.submittedKeepAlives -= done
         oldest += done
         return ready
     }

@@ -54,7 +54,7 @@ final class LeaseService {
     private func maySubmit(on stream: KeepAliveStream) -> Bool {
         stream.waiting == 0
             || stream.waiting < Self.keepAlivesWaitingMax
-                && stream.load.maySubmit(with: context.memory)
+                && stream.load.maySubmitKeepAlive(with: context.memory)
     }
 
     private func isCongested(_ stream: KeepAliveStream) -> Bool {
@@ -69,7 +69,7 @@ final class LeaseService {
 
     /// Keeps only the lease's ID: a paused client may still use its flow control window, which holds thousands.
     private func postpone(_ lease: Int64, on stream: KeepAliveStream) throws(CallFailure) {
-        guard stream.load.mayPostpone(with: context.memory) else {
+        guard stream.load.mayPostponeKeepAlive(with: context.memory) else {
             throw context.refusal(.requestRefused, of: stream.call)
         }
         stream.postpone(lease, chargingTo: context.memory.memory)

@@ -16,7 +16,6 @@ package final class RequestRouter {
     private let keys: KVService
     private let watches: WatchService
     private let leases: LeaseService
-    private let keepAliveLoads = KeepAliveLoads()
     let logins: LoginService
     let users: AuthService
     private let queries: QueryService
@@ -83,9 +82,7 @@ package final class RequestRouter {
         }
         switch method {
         case .watch: call.work = .watch(WatchStream(call: call))
-        case .leaseKeepAlive:
-            call.work = .keepAlive(
-                KeepAliveStream(call: call, load: keepAliveLoads.load(of: call.load)))
+        case .leaseKeepAlive: call.work = .keepAlive(KeepAliveStream(call: call))
         default: break
         }
     }
