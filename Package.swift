@@ -129,7 +129,11 @@ let package = Package(
             name: "Query", dependencies: ["Storage", "Etcd", "CSQLite"], path: "Sources/Query",
             swiftSettings: strict),
         .target(
-            name: "Services", dependencies: ["Member", "Storage", "Calls", "Etcd", "Query"],
+            name: "Services",
+            dependencies: [
+                "Member", "Storage", "Calls", "Etcd", "Query",
+                .product(name: "DequeModule", package: "swift-collections"),
+            ],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "Settings",

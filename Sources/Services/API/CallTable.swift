@@ -2,6 +2,7 @@
 // Belongs here: tickets and what to do with an answer. Never here: what was asked.
 
 internal import Calls
+internal import DequeModule
 internal import Member
 
 /// Calls by ticket; confined to an event loop.
@@ -133,7 +134,7 @@ package final class KeepAliveStream {
     let load: ConnectionLoad
     var isHalfClosed = false
     /// The leases of keepalives that have arrived and are not submitted yet, and the charge for them.
-    private(set) var backlog: [Int64] = []
+    private(set) var backlog: Deque<Int64> = []
     private var backlogCharge: MemoryCharge?
     /// From the oldest on that the client has no answer to.
     private var questions: [Question] = []
@@ -154,7 +155,8 @@ package final class KeepAliveStream {
         backlog.append(lease)
         load.postponedKeepAlives += 1
         let charge = backlogCharge ?? MemoryCharge(0, to: memory)
-        charge.bytes = backlog.capacity * MemoryLayout<Int64>.stride
+        // A deque keeps its storage as it shrinks, and at most doubles it as it grows.
+        charge.bytes = max(charge.bytes, 2 * backlog.count * MemoryLayout<Int64>.stride)
         backlogCharge = charge
     }
 
