@@ -36,7 +36,7 @@ extension Replica {
             if settings.isFirstRelease { return }
         #endif
         guard !receipts.isEmpty else { return }
-        let expires = now.advanced(milliseconds: settings.requestTimeoutMilliseconds)
+        let expires = requestDeadline
         status.receipts.withLock { table in
             table.removeExpired(now: now)
             for one in receipts {

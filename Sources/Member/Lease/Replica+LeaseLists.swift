@@ -7,12 +7,9 @@ internal import Etcd
 extension Replica {
     /// Queues a list on the leader.
     func queueLeaseList(_ request: ReplicaRequest) {
-        guard Admission.admits(request, count: leaseLists.count, bytes: leaseLists.byteCount) else {
-            return fail(request.origin, .tooManyRequests)
+        if !leaseLists.admit(request, deadline: requestDeadline) {
+            fail(request.origin, .tooManyRequests)
         }
-        var request = request
-        request.expires = min(request.expires, requestDeadline)
-        leaseLists.append(request)
     }
 
     /// Serves queued lists until they have used this turn's time or the memory for responses.

@@ -357,13 +357,10 @@ package final class Replica {
 
     /// Lets a request wait for a batch, or for the way to the leader.
     func queue(_ request: ReplicaRequest) {
-        guard Admission.admits(request, count: backlog.count, bytes: backlog.byteCount) else {
-            return fail(request.origin, .tooManyRequests)
-        }
         if tip == nil, case .member = request.origin { return refuse(request.origin) }
-        var request = request
-        request.expires = min(request.expires, requestDeadline)
-        backlog.append(request)
+        if !backlog.admit(request, deadline: requestDeadline) {
+            fail(request.origin, .tooManyRequests)
+        }
     }
 
     /// When a request that arrives now times out.

@@ -118,6 +118,15 @@ struct RequestQueue {
         note(request)
     }
 
+    /// Appends a request that expires at a deadline or earlier; false if the queue is full.
+    mutating func admit(_ request: ReplicaRequest, deadline: Tick) -> Bool {
+        guard Admission.admits(request, count: count, bytes: byteCount) else { return false }
+        var request = request
+        request.expires = min(request.expires, deadline)
+        append(request)
+        return true
+    }
+
     mutating func append(contentsOf requests: [ReplicaRequest]) {
         for request in requests { append(request) }
     }
