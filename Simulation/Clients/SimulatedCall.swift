@@ -17,6 +17,10 @@ final class SimulatedCall: ServiceCall {
     /// What the services keep with the call.
     var work = CallWork.none
     var charge: MemoryCharge?
+    var load: ConnectionLoad? {
+        guard world.setup.memoryLimits != nil else { return nil }
+        return (owner ?? 0) % 8 == 0 ? ConnectionLoad() : loop?.sharedConnection
+    }
     /// What the client proves itself with.
     let credentials: Credentials
     /// The client wants to be told when there is no leader any more (G9).

@@ -116,6 +116,9 @@ enum Swarm {
         // Congestion would hold the watches back before memory does.
         if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
         // A loop that is low on room for unread events pauses after each step, so tiny steps would take minutes.
+        if setup.memoryLimits != nil, setup.unreadMicroseconds == 0 {
+            setup.watchLimits.untakenBytesMax = WatchLoopLimits().untakenBytesMax
+        }
         let pauses = setup.watchLimits.untakenBytesMax < WatchLoopLimits().untakenBytesMax
         if random.chance(percent: 50), !pauses {
             setup.watchLimits.stepBytesMax = Int(random.within(1...300))

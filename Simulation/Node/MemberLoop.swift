@@ -36,6 +36,8 @@ final class MemberLoop: LoopEnvironment {
     private let parts: LoopParts
     /// What the services, and the connections of clients, charge.
     let memory: MemoryAccount
+    /// The connection that most clients share if memory is limited, so that their requests form bursts.
+    let sharedConnection = ConnectionLoad()
 
     init(_ parts: LoopParts, index: Int) {
         self.parts = parts

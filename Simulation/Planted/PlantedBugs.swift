@@ -52,6 +52,7 @@ public struct PlantedBug: Sendable {
             (["changeUnderway"], ["changes"]),
             (["eventsNotAdmitted", "transferInterleaves", "transferLosesEvent"], ["greedy"]),
             (["versionsUnbounded"], ["memory"]),
+            (["promotedRequestRepeated", "passingRequestRepeated"], ["burst"]),
             (
                 [
                     "archivesUncommitted", "archiveResumeSkips", "baseEndsAtItsStart",
@@ -428,6 +429,11 @@ public struct PlantedBug: Sendable {
                 "Another response is sent in the middle of a streamed revision."
             ),
             ("transferLosesEvent", "A streamed revision loses an event."),
+            ("promotedRequestRepeated", "A small write that passes large ones is executed twice."),
+            (
+                "passingRequestRepeated",
+                "A write that passes the forwarding window is forwarded twice."
+            ),
             ("treeKeyHalved", "An API v2 key expires after half its TTL."),
             (
                 "treeWaitForgetsPast",

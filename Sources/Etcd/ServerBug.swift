@@ -185,6 +185,10 @@
         case transferInterleaves
         /// A revision that is streamed loses its second event.
         case transferLosesEvent
+        /// The small requests of a burst are queued twice when they pass its large ones.
+        case promotedRequestRepeated
+        /// A request that passes the forwarding window also keeps its place in the queue.
+        case passingRequestRepeated
 
         // Set before a world begins, and read by its one thread.
         package nonisolated(unsafe) static var planted: ServerBug?

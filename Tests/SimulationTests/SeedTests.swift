@@ -13,8 +13,8 @@ enum ScenarioFiles {
         .appending(path: "Simulation/Scenarios")
 
     static let names = [
-        "ahead", "archive", "auth", "automatic-membership", "behind", "bootstrap", "changes",
-        "clients",
+        "ahead", "archive", "auth", "automatic-membership", "behind", "bootstrap", "burst",
+        "changes", "clients",
         "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "greedy",
         "kv", "large", "lease", "members", "memory", "network", "processes", "quota", "reelection",
         "repair",

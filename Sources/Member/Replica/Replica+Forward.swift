@@ -45,6 +45,9 @@ extension Replica {
         _ = backlog.takePriority { next in
             guard forwards.admits(next, isPassing: next.isLight) else { return false }
             send(next, isPassing: next.isLight)
+            #if SIMULATION
+                if ServerBug.passingRequestRepeated.isPlanted { return false }
+            #endif
             return true
         }
         guard !requests.isEmpty else { return }

@@ -206,6 +206,9 @@ struct RequestQueue {
         if let place { front.append(rest.remove(at: place)) }
         if favored != .oldest {
             front += rest.filter(\.isSmall)
+            #if SIMULATION
+                if ServerBug.promotedRequestRepeated.isPlanted { front += rest.filter(\.isSmall) }
+            #endif
             rest.removeAll(where: \.isSmall)
         }
         items.replaceSubrange(movable.indices, with: front + rest)
