@@ -115,6 +115,10 @@ package final class ReplicaClient {
         try refuseAtStandstill(call, body)
         guard byteCount + RouterLimits.proposalOverheadBytes <= context.limits.requestBytesMax
         else {
+            // Otherwise the cause is --max-request-bytes, and more memory would not help.
+            if context.limits.requestBytesMax >= context.limits.responseBytesMax {
+                context.note(.tooLarge, of: call)
+            }
             throw CallFailure(.requestTooLarge)
         }
         // A login proves itself by its password: the token that Go's client sends along may have ended.

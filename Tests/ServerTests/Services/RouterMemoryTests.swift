@@ -31,6 +31,18 @@ import Testing
         rig.loop.forget()
     }
 
+    @Test(
+        "an oversized write is a shortage only if the budget sets the maximum",
+        arguments: [true, false])
+    func oversized(isByBudget: Bool) throws {
+        var limits = RouterLimits(requestBytesMax: 40_000)
+        if isByBudget { limits.responseBytesMax = limits.requestBytesMax }
+        let rig = try RouterRig(limits: limits, memory: memory)
+        #expect(put(rig, Self.large).status == EtcdError.requestTooLarge.status)
+        #expect(memory.count(of: .tooLarge) == (isByBudget ? 1 : 0))
+        rig.loop.forget()
+    }
+
     @Test("a large response waits for memory until its deadline", arguments: [true, false])
     func reads(isFreed: Bool) throws {
         let rig = try RouterRig(memory: memory)
