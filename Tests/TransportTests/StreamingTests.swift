@@ -144,7 +144,8 @@ struct StreamingTests {
         try harness.close()
     }
 
-    @Test("stream: a paused call gets no more than a window, and goes on when resumed")
+    @Test(
+        "stream: a paused call gets no message, its client one window, and both go on when resumed")
     func pauseReceiving() throws {
         let harness = try Harness()
         var received = 0
@@ -155,14 +156,35 @@ struct StreamingTests {
         let call = harness.client.request("/test.Echo/Chat", body: messages, ends: false)
 
         try harness.pump()
-        #expect(received > 0)
-        #expect(received <= Int(Limits.streamWindowBytes))
         let serverCall = try #require(harness.rpc.calls.first)
+        #expect(received == 0)
+        #expect((1...Int(Limits.streamWindowBytes)).contains(serverCall.pausedInput.bytes.count))
+        #expect(harness.connection.partialBytes >= serverCall.pausedInput.bytes.count)
         serverCall.resumeReceiving()
         try harness.pump()
 
-        #expect(received == 1_000_000)
+        #expect(received == 1_000_000 && harness.connection.partialBytes == 0)
         harness.client.reset(call.id)
+        try harness.close()
+    }
+
+    @Test("stream: a call that pauses after each message gets them in order, and then the end")
+    func pauseAfterEachMessage() throws {
+        let harness = try Harness()
+        harness.rpc.onReceived = { call, _ in call.pauseReceiving() }
+        let messages: [[UInt8]] = [[1], [], [3]]
+        harness.client.request("/test.Echo/Chat", body: messages.flatMap { framed($0) })
+        try harness.pump()
+
+        for count in 1...2 {
+            harness.rpc.calls.first?.resumeReceiving()
+            #expect(
+                Array(harness.rpc.callEvents.dropFirst())
+                    == messages.prefix(count).map { .received($0) })
+            try harness.pump()
+        }
+        #expect(harness.rpc.callEvents[3...4] == [.received([3]), .halfClosed])
+        #expect(harness.connection.partialBytes == 0)
         try harness.close()
     }
 

@@ -10,6 +10,8 @@ internal import Synchronization
 package final class ClientMemory: Sendable {
     /// A message up to this size is small.
     package static let smallBytesMax = 16 << 10
+    /// A message up to this size is covered by the charge for its call, and never refused.
+    package static let tinyBytesMax = 1 << 10
 
     package let capacity: Int
     private let used = Atomic<Int>(0)

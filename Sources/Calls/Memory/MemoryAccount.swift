@@ -67,7 +67,9 @@ package final class MemoryAccount {
     /// Whether the response to a write may be sent.
     ///
     /// It cannot be produced again, so it goes before those of reads.
-    package func admits(result bytes: Int) -> Bool { bytes <= 1 << 10 || fits(bytes, percent: 95) }
+    package func admits(result bytes: Int) -> Bool {
+        bytes <= ClientMemory.tinyBytesMax || fits(bytes, percent: 95)
+    }
 
     /// Whether a request of this size may begin.
     ///
@@ -75,6 +77,20 @@ package final class MemoryAccount {
     package func admits(request bytes: Int, isModest: Bool) -> Bool {
         bytes > ClientMemory.smallBytesMax || !isModest
             ? admitsLarge(bytes) : fits(bytes, percent: 100)
+    }
+
+    /// Whether a request may continue to arrive, of which so many bytes are charged.
+    package func admits(incomplete bytes: Int) -> Bool {
+        bytes <= ClientMemory.tinyBytesMax
+            || admits(request: 0, isModest: bytes <= ClientMemory.smallBytesMax)
+    }
+
+    /// Whether a paused stream may keep so many charged bytes; those of keepalives go after large requests.
+    ///
+    /// - Parameter connectionBytes: what all streams of its connection keep.
+    package func admits(paused bytes: Int, of connectionBytes: Int) -> Bool {
+        bytes <= ClientMemory.tinyBytesMax || admits(incomplete: connectionBytes)
+            || admitsLarge(-memory.capacity / 20)
     }
 
     /// Whether something lasting may be added.

@@ -7,7 +7,7 @@ internal import Member
 
 extension LoopContext {
     /// A request up to this size is covered by the charge for its call.
-    static let includedRequestBytes = 1 << 10
+    static let includedRequestBytes = ClientMemory.tinyBytesMax
 
     /// Charges a request to its call, or refuses it.
     ///

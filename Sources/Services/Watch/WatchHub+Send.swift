@@ -16,7 +16,7 @@ extension WatchHub {
         #endif
         if isDeferred {
             stream.deferred.append(head)
-            if stream.deferred.count == WatchLimits.deferredResponsesMax {
+            if stream.deferred.count >= WatchLimits.deferredResponsesMax {
                 stream.call.pauseReceiving()
             }
             return

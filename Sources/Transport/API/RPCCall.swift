@@ -60,7 +60,7 @@ public final class RPCCall: @unchecked Sendable {
     var isAboveHighWater = false
     /// Whether the client may send more than it was allowed already: nobody asked it to stop, and it takes its
     /// answers.
-    var mayReceive: Bool { !isPaused && !isAboveHighWater }
+    var mayReceive: Bool { !isPaused && !isAboveHighWater && pausedInput.isEmpty }
     /// Whether the client was not given back its window when it had used enough of it.
     var isHeldBack = false
     /// Whether Transport ended the call: what the handler still says is ignored.
@@ -80,6 +80,7 @@ public final class RPCCall: @unchecked Sendable {
     var progress = ClientProgress()
     // Unchecked as in HTTP2Connection.swift.
     @exclusivity(unchecked) var reader = MessageReader()
+    var pausedInput = PausedInput()
     var request: [UInt8]?
     @exclusivity(unchecked) var output = SendQueue()
     var status: RPCStatus?
@@ -142,20 +143,18 @@ public final class RPCCall: @unchecked Sendable {
         connection.finish(self, status)
     }
 
-    /// Stops granting the client more of the stream's window.
-    ///
-    /// What the client may already send still arrives: at most one window.
+    /// Stops delivering a stream's messages, and granting its client more of the window.
     public func pauseReceiving() {
         connection.loop.eventLoop.preconditionInEventLoop()
         isPaused = true
     }
 
-    /// Grants the client the stream's window again.
+    /// Continues both; no message is delivered before this returns.
     public func resumeReceiving() {
         connection.loop.eventLoop.preconditionInEventLoop()
         guard isPaused else { return }
         isPaused = false
-        connection.grantWindow(self)
+        connection.resumeInput(of: self)
     }
 
     @inline(__always)

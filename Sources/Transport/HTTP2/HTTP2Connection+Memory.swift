@@ -45,7 +45,11 @@ extension HTTP2Connection {
         }
         var hasCanceled = false
         for call in calls where loop.memory.isShort {
-            let bytes = call.bufferedBytes + call.output.retainedBytes + call.partialBytes
+            // The server decides how fast paused input is taken, so only a stream that has nearly stopped is slow.
+            let input =
+                call.pausedInput.isEmpty
+                ? call.partialBytes : min(call.partialBytes, ClientMemory.smallBytesMax)
+            let bytes = call.bufferedBytes + call.output.retainedBytes + input
             guard bytes > 0, call.progress.isSlow(holding: bytes, at: now) else { continue }
             if call.bufferedBytes > 0 {
                 dropAnswers(of: call)

@@ -209,8 +209,21 @@ extension HTTP2Connection {
 
     private func messagesReceived(_ call: RPCCall, _ bytes: UnsafeRawBufferPointer) {
         if call.reader.isBetweenMessages { call.messageBegan = lastReadNanoseconds }
+        let rest = call.pausedInput.isEmpty ? deliverMessages(bytes, to: call) : bytes
+        guard call.phase == .open else { return }
+        guard rest.isEmpty else { return keepPaused(rest, of: call) }
+        if call.kind == .bidi, !call.reader.isBetweenMessages { expectRest() }
+        guard chargeInput(of: call), call.partialBytes > 0 else { return }
+        let held = calls.count >= Limits.fewCalls ? partialBytes : call.partialBytes
+        if !loop.admitsIncomplete(bytes: held, from: peer) { abandon(call, Self.overloaded) }
+    }
+
+    /// Parses messages until the bytes are used up or the stream is paused; returns the rest.
+    func deliverMessages(
+        _ bytes: UnsafeRawBufferPointer, to call: RPCCall
+    ) -> UnsafeRawBufferPointer {
         var rest = bytes
-        reading: while call.phase == .open {
+        reading: while call.phase == .open, !call.isPaused || call.kind != .bidi {
             let next = call.reader.next(
                 &rest, bytesMax: limits.receiveMessageBytesMax, takesPacked: call.isGzipped)
             switch next {
@@ -229,19 +242,19 @@ extension HTTP2Connection {
                     call, RPCStatus(.internal, "grpc: received unexpected payload format \(flag)"))
             }
         }
-        guard call.phase == .open else { return }
-        if call.kind == .bidi, !call.reader.isBetweenMessages { expectRest() }
-        let held = call.reader.partialBytes + (call.request?.count ?? 0)
+        return rest
+    }
+
+    /// Charges what a call has received and not delivered; false if that exceeds the limit and ends the call.
+    func chargeInput(of call: RPCCall) -> Bool {
+        let held =
+            call.reader.partialBytes + (call.request?.count ?? 0) + call.pausedInput.bytes.capacity
         partialBytes += held - call.partialBytes
         call.partialBytes = held
-        if partialBytes > limits.partialBytesMax {
-            let text = "too many incomplete messages on this connection"
-            abandon(call, RPCStatus(.resourceExhausted, text))
-        } else if !loop.admitsIncomplete(
-            bytes: held > 0 && calls.count >= Limits.fewCalls ? partialBytes : held, from: peer)
-        {
-            abandon(call, Self.overloaded)
-        }
+        guard partialBytes > limits.partialBytesMax else { return true }
+        let text = "too many incomplete messages on this connection"
+        abandon(call, RPCStatus(.resourceExhausted, text))
+        return false
     }
 
     private func packedReceived(_ call: RPCCall, _ bytes: [UInt8]) {
@@ -279,9 +292,9 @@ extension HTTP2Connection {
         call.request = message
     }
 
-    private func requestEnded(_ call: RPCCall) {
+    func requestEnded(_ call: RPCCall) {
         call.isRemoteClosed = true
-        guard call.phase == .open else { return }
+        guard call.phase == .open, call.pausedInput.isEmpty else { return }
         if call.http != nil {
             handleHTTP(call)
             return
@@ -318,6 +331,7 @@ extension HTTP2Connection {
     func dropPartial(_ call: RPCCall) {
         call.request = nil
         call.reader = MessageReader()
+        if !call.pausedInput.isEmpty { call.pausedInput = PausedInput() }
         guard call.partialBytes > 0 else { return }
         partialBytes -= call.partialBytes
         call.partialBytes = 0

@@ -34,9 +34,17 @@ extension LoopContext {
 
     /// Whether a request, of which so many bytes have arrived and are charged, may go on.
     func admitsIncomplete(bytes: Int, from peer: PeerInfo) -> Bool {
-        if bytes <= ClientMemory.smallBytesMax || memory.admitsLarge() { return true }
-        memory.memory.note(.requestRefused, client: peer.address)
-        return false
+        admits(memory.admits(incomplete: bytes), from: peer)
+    }
+
+    /// The same for the unparsed bytes of a paused stream, and all that its connection holds of requests.
+    func admitsPaused(bytes: Int, of connectionBytes: Int, from peer: PeerInfo) -> Bool {
+        admits(memory.admits(paused: bytes, of: connectionBytes), from: peer)
+    }
+
+    private func admits(_ hasMemory: Bool, from peer: PeerInfo) -> Bool {
+        if !hasMemory { memory.memory.note(.requestRefused, client: peer.address) }
+        return hasMemory
     }
 
     /// Checks the clients periodically, for as long as any has unread responses or incomplete requests.
