@@ -129,11 +129,7 @@ let package = Package(
             name: "Query", dependencies: ["Storage", "Etcd", "CSQLite"], path: "Sources/Query",
             swiftSettings: strict),
         .target(
-            name: "Services",
-            dependencies: [
-                "Member", "Storage", "Calls", "Etcd", "Query",
-                .product(name: "DequeModule", package: "swift-collections"),
-            ],
+            name: "Services", dependencies: ["Member", "Storage", "Calls", "Etcd", "Query"],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "Settings",

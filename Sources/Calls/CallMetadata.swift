@@ -30,9 +30,7 @@ public final class ConnectionLoad: @unchecked Sendable {
     /// Their encoded size.
     public var byteCount = 0
     /// Keepalives that wait for the replica.
-    package var submittedKeepAlives = 0
-    /// Keepalives that wait to be submitted.
-    package var postponedKeepAlives = 0
+    package var keepAliveCount = 0
     /// Where the server counts what the connection's client does.
     package var account: AnyObject?
 

@@ -175,6 +175,11 @@ package struct MemoryBudget: Equatable, Sendable {
         min(max(clientBytes / loops / (10 << 20), 2), LoopStore.longReadsMax)
     }
 
+    /// Keepalives that wait on one event loop, at 1 KiB each; those of eight loops fit into the replica's queue.
+    package func keepAlivesMax(loops: Int) -> Int {
+        min(4000, max(2000, 16_000 / loops), clientBytes / 10 / loops / 1024)
+    }
+
     /// What one snapshot download is charged for its buffers.
     package var snapshotBytes: Int { min(8 << 20, clientBytes / 6) }
 

@@ -104,6 +104,9 @@ package enum ReplicaLimits {
     static let modestBytesMax = 2 << 20
     /// Requests of one connection that may wait before its further ones count as a burst.
     static let burstRequestsMin = 8
+    /// The same for its keepalives, and the part of `vitalRequestsReserve` that such bursts may use.
+    static let burstKeepAlivesMin = 64
+    static let keepAliveBurstsReserve = 3_000
     /// What a request takes in memory beside its encoded bytes.
     static let requestOverheadBytes = 256
     /// Alarms above which clients can raise no more; every status response lists them all.

@@ -18,7 +18,10 @@ package enum Admission {
         var countMax = ReplicaLimits.queuedRequestsMax
         var bytesMax = ReplicaLimits.queuedBytesMax
         if request.body.kind.isVital {
-            countMax += ReplicaLimits.vitalRequestsReserve
+            // A flood of keepalives must leave slots for those of other clients, and for modest requests.
+            countMax +=
+                request.isBurst
+                ? ReplicaLimits.keepAliveBurstsReserve : ReplicaLimits.vitalRequestsReserve
             bytesMax += ReplicaLimits.vitalBytesReserve
         } else if request.isModest {
             countMax += ReplicaLimits.modestRequestsReserve
@@ -36,6 +39,9 @@ extension ConnectionLoad {
 
     /// Whether the next request of the connection is part of a burst.
     package var isBurst: Bool { requestCount >= ReplicaLimits.burstRequestsMin }
+
+    /// The same for its next keepalive.
+    package var isKeepAliveBurst: Bool { keepAliveCount >= ReplicaLimits.burstKeepAlivesMin }
 }
 
 extension ReplicaRequest {

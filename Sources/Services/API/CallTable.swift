@@ -2,7 +2,6 @@
 // Belongs here: tickets and what to do with an answer. Never here: what was asked.
 
 internal import Calls
-internal import DequeModule
 internal import Member
 
 /// Calls by ticket; confined to an event loop.
@@ -44,6 +43,8 @@ struct CallTable {
 
     /// Calls that wait.
     var count: Int { slots.count - free.count }
+    /// How many of them are keepalives.
+    private(set) var keepAliveCount = 0
 
     /// - Parameters:
     ///   - interregnum: of `SharedStatus`, before the request is handed over.
@@ -65,6 +66,7 @@ struct CallTable {
         let place = Int(slot)
         slots[place].call = call
         slots[place].purpose = purpose
+        if case .stream = purpose { keepAliveCount += 1 }
         slots[place].deadline = deadline
         slots[place].interregnum = interregnum
         slots[place].isProposal = isProposal
@@ -108,6 +110,7 @@ struct CallTable {
     private mutating func release(_ place: Int) {
         precondition(slots[place].call != nil, "place \(place) is free: two calls would share it")
         slots[place].call = nil
+        if case .stream = slots[place].purpose { keepAliveCount -= 1 }
         slots[place].purpose = .unary
         if let load = slots[place].load {
             load.requestCount -= 1
@@ -133,9 +136,6 @@ package final class KeepAliveStream {
     let call: any ServiceCall
     let load: ConnectionLoad
     var isHalfClosed = false
-    /// The leases of keepalives that have arrived and are not submitted yet, and the charge for them.
-    private(set) var backlog: Deque<Int64> = []
-    private var backlogCharge: MemoryCharge?
     /// From the oldest on that the client has no answer to.
     private var questions: [Question] = []
     /// The number of the first of them.
@@ -145,28 +145,7 @@ package final class KeepAliveStream {
         (self.call, load) = (call, call.load ?? ConnectionLoad())
     }
 
-    deinit {
-        load.submittedKeepAlives -= questions.count
-        load.postponedKeepAlives -= backlog.count
-    }
-
-    /// Adds a keepalive to the backlog.
-    func postpone(_ lease: Int64, chargingTo memory: ClientMemory) {
-        backlog.append(lease)
-        load.postponedKeepAlives += 1
-        let charge = backlogCharge ?? MemoryCharge(0, to: memory)
-        // A deque keeps its storage as it shrinks, and at most doubles it as it grows.
-        charge.bytes = max(charge.bytes, 2 * backlog.count * MemoryLayout<Int64>.stride)
-        backlogCharge = charge
-    }
-
-    /// Takes the oldest keepalive of the backlog.
-    func takePostponed() -> Int64? {
-        guard !backlog.isEmpty else { return nil }
-        defer { if backlog.isEmpty { (backlog, backlogCharge) = ([], nil) } }
-        load.postponedKeepAlives -= 1
-        return backlog.removeFirst()
-    }
+    deinit { load.keepAliveCount -= questions.count }
 
     /// Questions since the oldest whose answer the client has yet to get.
     var waiting: Int { questions.count }
@@ -174,7 +153,7 @@ package final class KeepAliveStream {
     /// Notes a question; its number.
     func ask(_ lease: Int64) -> Int {
         questions.append(Question(lease: lease))
-        load.submittedKeepAlives += 1
+        load.keepAliveCount += 1
         return oldest + questions.count - 1
     }
 
@@ -195,7 +174,7 @@ package final class KeepAliveStream {
         }
         let done = questions.prefix { $0.isDone }.count
         questions.removeFirst(done)
-        load.submittedKeepAlives -= done
+        load.keepAliveCount -= done
         oldest += done
         return ready
     }

@@ -42,49 +42,29 @@ final class LeaseService {
             writer.leaseKeepAliveResponse(context.newestHeader, id: request.id, ttl: ttl)
             return stream.call.send(writer.take())
         }
-        if stream.backlog.isEmpty, maySubmit(on: stream) {
-            try submit(request.id, on: stream)
-        } else {
-            try postpone(request.id, on: stream)
-        }
+        try desk.submit(
+            stream.call, .leaseKeepAlive(request), 0,
+            purpose: .stream(stream, question: stream.ask(request.id)))
         if isCongested(stream) { stream.call.pauseReceiving() }
     }
 
-    /// Whether another keepalive of a stream may wait for the replica; one always may.
-    private func maySubmit(on stream: KeepAliveStream) -> Bool {
-        stream.waiting == 0
-            || stream.waiting < Self.keepAlivesWaitingMax
-                && stream.load.maySubmitKeepAlive(with: context.memory)
-    }
-
+    /// Whether a stream has to wait for responses before it is read again.
+    ///
+    /// A connection may have as many keepalives waiting as its event loop has slots left. One connection therefore gets
+    /// half of the slots, and several share them equally.
     private func isCongested(_ stream: KeepAliveStream) -> Bool {
-        stream.waiting >= Self.keepAlivesWaitingMax || !stream.backlog.isEmpty
-    }
-
-    private func submit(_ lease: Int64, on stream: KeepAliveStream) throws(CallFailure) {
-        try desk.submit(
-            stream.call, .leaseKeepAlive(.with { $0.id = lease }), 0,
-            purpose: .stream(stream, question: stream.ask(lease)))
-    }
-
-    /// Keeps only the lease's ID: a paused client may still use its flow control window, which holds thousands.
-    private func postpone(_ lease: Int64, on stream: KeepAliveStream) throws(CallFailure) {
-        guard stream.load.mayPostponeKeepAlive(with: context.memory) else {
-            throw context.refusal(.requestRefused, of: stream.call)
-        }
-        stream.postpone(lease, chargingTo: context.memory.memory)
+        guard stream.waiting > 0 else { return false }
+        guard stream.waiting < Self.keepAlivesPerStreamMax, context.memory.admits(response: 0)
+        else { return true }
+        return stream.load.isKeepAliveBurst
+            && stream.load.keepAliveCount >= context.limits.keepAlivesMax - desk.keepAliveCount
     }
 
     /// An answer of a keep-alive stream has come: the client gets what is its turn (L3).
     func keptAlive(_ stream: KeepAliveStream, _ bytes: [UInt8], to question: Int) {
         guard stream.call.isOpen else { return }
         for answer in stream.take(bytes, to: question) { stream.call.send(answer) }
-        desk.attempt(stream.call) { () throws(CallFailure) in
-            while maySubmit(on: stream), let lease = stream.takePostponed() {
-                try submit(lease, on: stream)
-            }
-            if !isCongested(stream) { stream.call.resumeReceiving() }
-        }
+        if !isCongested(stream) { stream.call.resumeReceiving() }
     }
 
     /// Ends a keep-alive stream whose client is done, once each of its messages has its answer.
@@ -94,7 +74,7 @@ final class LeaseService {
     }
 
     /// Keep-alives of one stream that may wait for their answer; then flow control holds the client back.
-    private static let keepAlivesWaitingMax = 1000
+    private static let keepAlivesPerStreamMax = 1000
 
     /// Lists the leases as this member has them: that needs no quorum (L5).
     private func list(_ call: any ServiceCall) throws(CallFailure) {

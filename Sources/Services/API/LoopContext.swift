@@ -92,6 +92,8 @@ package struct RouterLimits: Sendable {
     var listBytesMax = Int.max
     /// The maximum size of a response that cannot be sent in parts.
     var responseBytesMax = RangeLimits.wholeAnswerBytesMax
+    /// The waiting keepalives that the connections of one event loop share.
+    var keepAlivesMax = MemoryBudget().keepAlivesMax(loops: 1)
     /// What a snapshot download is charged.
     var snapshotBytes = 0
     /// `--martlet-snapshot-format`.
@@ -126,6 +128,7 @@ package struct RouterLimits: Sendable {
         partsGatheredBytesMax = budget.encodedListBytes(loops: loops)
         (listBytesMax, responseBytesMax) = (budget.listBytes, budget.messageBytes)
         snapshotBytes = budget.snapshotBytes
+        keepAlivesMax = budget.keepAlivesMax(loops: loops)
     }
 
     /// The greatest request message in its wire form (G12).

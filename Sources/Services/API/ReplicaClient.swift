@@ -42,6 +42,9 @@ package final class ReplicaClient {
         chargeWaiting()
     }
 
+    /// The keepalives that wait for the replica.
+    var keepAliveCount: Int { table.keepAliveCount }
+
     // MARK: the end of a call
 
     func answer(_ call: any ServiceCall, _ message: [UInt8]) {
@@ -128,7 +131,7 @@ package final class ReplicaClient {
         let kind = body.kind
         let load = kind.isVital ? nil : call.load
         let isModest = load?.isModest ?? false
-        let isBurst = load?.isBurst ?? false
+        let isBurst = (body.isKeepAlive ? call.load?.isKeepAliveBurst : load?.isBurst) ?? false
         if !kind.isVital { try admitWaiting(call) }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline, interregnum: context.status.interregnum,

@@ -77,22 +77,50 @@ import Testing
         rig.loop.forget()
     }
 
+    /// Sends keepalives on a new stream until it is paused, and returns how many were submitted.
+    private func floodKeepAlives(_ rig: RouterRig, on load: ConnectionLoad) -> Int {
+        let call = FakeCall()
+        call.load = load
+        rig.front.start(call, .leaseKeepAlive)
+        for _ in 0..<1500 where !call.isPaused {
+            rig.front.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded())
+        }
+        #expect(call.isOpen)
+        return rig.loop.takeSubmitted().count
+    }
+
     @Test("the keepalives of one connection are bounded over all its streams")
     func keepAlives() throws {
         let rig = try RouterRig(memory: memory)
-        func submittedCount(on load: ConnectionLoad) -> Int {
-            let call = FakeCall()
-            call.load = load
-            rig.front.start(call, .leaseKeepAlive)
-            for _ in 0..<1500 {
-                rig.front.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded())
-            }
-            #expect(call.isOpen)
-            return rig.loop.takeSubmitted().count
-        }
         let busy = ConnectionLoad()
-        #expect([busy, busy, busy, ConnectionLoad()].map(submittedCount) == [1000, 1000, 1, 1000])
+        let counts = [busy, busy, busy, ConnectionLoad()].map { floodKeepAlives(rig, on: $0) }
+        #expect(counts == [1000, 1000, 1, 1000])
         rig.loop.forget()
+    }
+
+    @Test("floods of keepalives are slowed down although there is memory for them")
+    func keepAlivesOfManyConnections() throws {
+        let rig = try RouterRig()
+        let counts = (0..<7).map { _ in floodKeepAlives(rig, on: ConnectionLoad()) }
+        #expect(counts == [1000, 1000, 1000, 500, 250, 125, 64])
+        rig.loop.forget()
+    }
+
+    @Test("the writes of other clients do not slow keepalives down")
+    func keepAlivesBesideWrites() throws {
+        let rig = try RouterRig()
+        for _ in 0..<6000 { _ = rig.call(.put, PutRequest(key: Bytes("k")).encoded()) }
+        #expect(rig.loop.takeSubmitted().count == 6000)
+        #expect(floodKeepAlives(rig, on: ConnectionLoad()) == 1000)
+        rig.loop.forget()
+    }
+
+    @Test("without memory, keepalives are served one at a time and none is refused")
+    func keepAlivesWithoutMemory() throws {
+        let rig = try RouterRig(memory: memory)
+        let held = MemoryCharge(11 << 20, to: memory)
+        #expect(floodKeepAlives(rig, on: ConnectionLoad()) == 1)
+        withExtendedLifetime(held) { rig.loop.forget() }
     }
 
     @Test("a canceled lock's key is removed although the first attempt timed out")

@@ -113,6 +113,19 @@ import Testing
         #expect(order == [1, 1, 50_000, 2, 2, 60_000])
     }
 
+    @Test("bursts of keepalives leave slots for other keepalives and for small writes")
+    func keepAliveFlood() throws {
+        var keepAlive = ReplicaRequest(
+            origin: .replica, body: .leaseKeepAlive(LeaseKeepAliveRequest(id: 7)), byteCount: 0)
+        var burst = keepAlive
+        (burst.isBurst, keepAlive.isBurst) = (true, false)
+        let full = try #require(
+            (0...100_000).first { !Admission.admits(burst, count: $0, bytes: 0) })
+        #expect(full > ReplicaLimits.queuedRequestsMax)
+        #expect(
+            [keepAlive, Self.put(1)].allSatisfy { Admission.admits($0, count: full, bytes: 0) })
+    }
+
     @Test("light requests are forwarded although a burst has filled the window")
     func window() throws {
         var table = ForwardTable(seed: 1)
