@@ -62,13 +62,15 @@ extension Replica {
             guard !chunk.isEmpty || !due.isEmpty else { return }
             inFlight.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
+            let waitingCount = backlog.count
             try runBatch(chunk, due, on: tip)
             let wasHeavy =
                 tip.executor.isBatchFull
                 || chunk.reduce(0) { $0 + $1.byteCount } >= capacity.budget.batchBytes
             if wasHeavy, !isSeparating {
+                let executed = chunk.dropLast(max(0, backlog.count - waitingCount))
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
-                backlog.promote()
+                backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
             }
             // A batch that was void has left another executor behind.
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }

@@ -196,18 +196,25 @@ struct RequestQueue {
     /// Reorders the queue after a heavy batch, so that other clients wait for one such batch and not for all.
     ///
     /// Light requests move to the front, followed by the `Favored` ones.
-    mutating func promote() {
+    ///
+    /// - Parameter afterOnlyLight: whether light requests filled that batch; then the favored ones go before them.
+    mutating func promote(afterOnlyLight: Bool = false) {
         defer { favored = favored.next }
         // A fence keeps its place among the requests of its sender, which it refuses from then on.
         let movable = items[start...].prefix { !$0.isFence }
-        var front = movable.filter(\.isLight)
+        let light = movable.filter(\.isLight)
+        var front: [ReplicaRequest] = []
         var rest = movable.filter { !$0.isLight }
         let place: Int? =
             switch favored {
             case .isolated:
                 rest.firstIndex(where: \.body.kind.isVital) ?? rest.firstIndex { !$0.isBurst }
             case .small: nil
-            case .oldest: rest.firstIndex { !$0.isSmall }
+            // By its deadline, because earlier turns have changed the order.
+            case .oldest:
+                rest.indices.filter { !rest[$0].isSmall }.min {
+                    rest[$0].expires < rest[$1].expires
+                }
             }
         if let place { front.append(rest.remove(at: place)) }
         if favored != .oldest {
@@ -217,7 +224,8 @@ struct RequestQueue {
             #endif
             rest.removeAll(where: \.isSmall)
         }
-        items.replaceSubrange(movable.indices, with: front + rest)
+        items.replaceSubrange(
+            movable.indices, with: (afterOnlyLight ? front + light : light + front) + rest)
     }
 
     /// Takes the requests whose clients have timed out, which could otherwise occupy a leader for hours.

@@ -113,6 +113,20 @@ import Testing
         #expect(order == [1, 1, 50_000, 2, 2, 60_000])
     }
 
+    @Test("light requests that fill every batch do not starve the others")
+    func starvationByLight() {
+        var queue = RequestQueue()
+        queue.append(contentsOf: [Self.put(50_000), Self.put(60_000, isBurst: true)])
+        queue.append(Self.put(2, isBurst: true))
+        var order: [Int] = []
+        for _ in 0..<6 {
+            queue.append(contentsOf: [1, 1].map { Self.put($0) })
+            queue.promote(afterOnlyLight: order.last == 1)
+            order += queue.take(1).map(\.byteCount)
+        }
+        #expect(order == [1, 2, 1, 50_000, 1, 60_000])
+    }
+
     @Test("bursts of keepalives leave slots for other keepalives and for small writes")
     func keepAliveFlood() throws {
         var keepAlive = ReplicaRequest(
