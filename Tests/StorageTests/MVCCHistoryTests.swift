@@ -117,8 +117,8 @@ import Testing
                 }
             }
             count += part.count
-            guard part.rows == 2 else { break }
-            next = part.lastKey + [0]
+            guard let lastKey = part.lastKey else { break }
+            next = lastKey + [0]
         }
         #expect(count == wanted.count, what)
     }

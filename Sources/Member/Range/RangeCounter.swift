@@ -29,6 +29,8 @@ extension KeyReader {
 final class RangeCounter {
     /// Rows that are counted in one go: some 25 pages, if keys are not long.
     private static let rowsPerCall = 1_000
+    /// The same for long keys, whose pages all have to be read.
+    private static let keyBytesPerCall = 4 << 20
 
     private let reader: KeyReader
     private let end: KeyBounds.End
@@ -75,11 +77,12 @@ final class RangeCounter {
         for _ in 0..<RangeLimits.rowsPerStep / Self.rowsPerCall {
             let bounds = KeyBounds(start: next, end: end)
             let part = try bounds.withBounds { (key, end) throws(StorageError) in
-                try reader.countLive(from: key, to: end, limit: Self.rowsPerCall)
+                try reader.countLive(
+                    from: key, to: end, limit: Self.rowsPerCall, keyBytesMax: Self.keyBytesPerCall)
             }
             count += Int64(part.count)
-            guard part.rows == Self.rowsPerCall else { return true }
-            next = Bytes(part.lastKey + [0])
+            guard let lastKey = part.lastKey else { return true }
+            next = Bytes(lastKey + [0])
             if reader.isPast(bound) { break }
         }
         return false

@@ -42,7 +42,9 @@ public final class KeyReader {
     public private(set) var work = 0
     /// Added for each such change to the 8 steps that its row takes.
     private static let passedChangeWork = 60
-    /// Bytes of a value that are decoded in the time of a step.
+    /// Added for each counted row, which SQLite returns to its caller.
+    private static let countedRowWork = 8
+    /// Bytes of a value that are decoded, or of keys that are counted, in the time of a step.
     private static let decodedBytesPerStep = 64
 
     /// What a pass meets that does not find the row on which it rested: the state that it reads does not change.
@@ -72,15 +74,9 @@ public final class KeyReader {
             CROSS JOIN log ON log.rev = cur.rev WHERE cur.key = ? AND cur.\(isLive)
             """)
         countBounded = connection.statement(
-            """
-            SELECT count(*) FILTER (WHERE \(isLive)), count(*), max(key) FROM \
-            (SELECT key, ver FROM cur WHERE key >= ?1 AND key < ?3 ORDER BY key LIMIT ?2)
-            """)
+            "SELECT key, ver FROM cur WHERE key >= ?1 AND key < ?2 ORDER BY key")
         countUnbounded = connection.statement(
-            """
-            SELECT count(*) FILTER (WHERE \(isLive)), count(*), max(key) FROM \
-            (SELECT key, ver FROM cur WHERE key >= ?1 ORDER BY key LIMIT ?2)
-            """)
+            "SELECT key, ver FROM cur WHERE key >= ?1 ORDER BY key")
         lastRevision = connection.statement(
             """
             SELECT max(coalesce((SELECT max(rev) FROM log), 0), \
@@ -214,28 +210,38 @@ public final class KeyReader {
         return body(KeyRecord(selectLive, from: 0), try value(selectLive, 4))
     }
 
-    /// Counts the keys that exist now in the first `limit` rows of a range, and says which was the last row's.
+    /// Counts the keys that exist now in the first `limit` rows of a range, or until their keys have `keyBytesMax`.
     ///
-    /// Deleted keys have rows as well, until they are compacted. Where there are `limit` rows more may follow.
+    /// Deleted keys have rows as well, until they are compacted.
+    ///
+    /// - Returns: with the key of the last row if a limit ended the count.
     public func countLive(
-        from key: UnsafeRawBufferPointer, to end: RangeEnd, limit: Int
-    ) throws(StorageError) -> (count: Int, rows: Int, lastKey: [UInt8]) {
+        from key: UnsafeRawBufferPointer, to end: RangeEnd, limit: Int, keyBytesMax: Int = .max
+    ) throws(StorageError) -> (count: Int, lastKey: [UInt8]?) {
         let statement: Statement
         switch end {
-        case .single:
-            let found = try record(of: key)
-            return (found?.isLive == true ? 1 : 0, found == nil ? 0 : 1, Array(key))
+        case .single: return (try record(of: key)?.isLive == true ? 1 : 0, nil)
         case .unbounded:
             statement = countUnbounded
         case .before(let bytes):
             statement = countBounded
-            statement.bind(3, bytes)
+            statement.bind(2, bytes)
         }
-        defer { finish(statement) }
+        var (count, rows, keyBytes) = (0, 0, 0)
+        defer {
+            finish(statement)
+            work += rows * Self.countedRowWork + keyBytes / Self.decodedBytesPerStep
+        }
         statement.bind(1, key)
-        statement.bind(2, Int64(limit))
-        _ = try statement.step()
-        return (Int(statement.integer(0)), Int(statement.integer(1)), Array(statement.bytes(2)))
+        while try statement.step() {
+            if statement.integer(1) > Schema.versionBias { count += 1 }
+            rows += 1
+            keyBytes += statement.count(0)
+            if rows >= limit || keyBytes >= keyBytesMax {
+                return (count, Array(statement.bytes(0)))
+            }
+        }
+        return (count, nil)
     }
 
     /// What a scan of the key index has to bring along.
