@@ -28,7 +28,10 @@ extension V2Endpoints {
         let (method, body) = (exchange.request.method, exchange.request.body)
         let isRead = method == "GET"
         admit(exchange, isOpen: isRead && account == .checks) { [self] client in
-            guard !isRead else { return exchange.answer(front.readV2(account, by: client)) }
+            guard !isRead else {
+                exchange.call = front.readV2(account, by: client) { exchange.answer($0) }
+                return
+            }
             exchange.call = front.changeV2(account, method == "PUT" ? body : nil, by: client) {
                 exchange.answer($0)
             }

@@ -198,7 +198,7 @@ extension RequestRouter {
     }
 
     /// - Returns: the call that waits for what has to be known first; nil if the answer is given.
-    private func answerV2(
+    func answerV2(
         isLinearizable: Bool, by client: V2Client,
         _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void,
         _ body: @escaping () throws(CallFailure) -> V2Answer

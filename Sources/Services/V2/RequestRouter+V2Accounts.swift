@@ -29,15 +29,15 @@ extension RequestRouter {
 
     /// Answers a question about users, roles, or whether requests are checked; anybody may ask for the last.
     package func readV2(
-        _ account: V2Account, by client: V2Client
-    ) -> Result<V2Answer, RPCStatus> {
-        let answer = { (reader: V2Reader) throws(V2Failure) in try reader.answer(about: account) }
-        do throws(CallFailure) {
-            return .success(
-                account == .checks
-                    ? try readingV2(answer) : try readingV2(.root, by: client, answer))
-        } catch {
-            return .failure(error.status)
+        _ account: V2Account, by client: V2Client,
+        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+    ) -> (any ServiceCall)? {
+        answerV2(isLinearizable: false, by: client, report) { [self] () throws(CallFailure) in
+            let read = { (reader: V2Reader) throws(V2Failure) in try reader.answer(about: account) }
+            let answer =
+                account == .checks ? try readingV2(read) : try readingV2(.root, by: client, read)
+            try admitV2(responseBytes: answer.body.count, for: client)
+            return answer
         }
     }
 
@@ -55,6 +55,12 @@ extension RequestRouter {
             }
             // Nothing is read, and no password hashed, for just anybody.
             let right = try rightV2(.root, by: client)
+            // Parsed, a list of short names takes ten times its size.
+            guard right.refusal != nil || body?.count ?? 0 <= context.limits.responseBytesMax / 8
+            else {
+                context.note(.tooLarge, of: call)
+                throw CallFailure(.requestTooLarge)
+            }
             let change = right.refusal.map { .failure($0) } ?? Self.change(account, body)
             switch change {
             case .failure(let refusal): desk.answer(call, V2Answer(refusal).encoded())
