@@ -100,6 +100,18 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
+    /// The maximum size of a request that carries no keys, values or names of users; nil for the others.
+    ///
+    /// Parsed, the URLs or the version in such a request can take forty times their size.
+    package var requestBytesMax: Int? {
+        switch self {
+        case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
+            .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report:
+            64 << 10
+        default: nil
+        }
+    }
+
     /// The methods by their path.
     package static let byPath = Dictionary(uniqueKeysWithValues: allCases.map { ($0.path, $0) })
 

@@ -90,6 +90,9 @@ package final class RequestRouter {
     /// A message arrived; for unary methods the only one.
     package func receive(_ call: any ServiceCall, _ method: Method, _ message: [UInt8]) {
         do throws(CallFailure) {
+            guard message.count <= method.requestBytesMax ?? .max else {
+                throw CallFailure(.requestTooLarge)
+            }
             if method.kind != .bidi {
                 try context.admit(call, bytes: message.count, isLasting: method.isEndless)
             }
