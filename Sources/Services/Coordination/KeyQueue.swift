@@ -244,7 +244,8 @@ package final class KeyQueue {
         front.ask(.txn, deletion, for: call, with: credentials, isAwaited: false) {
             [self] (result: Result<HeaderAnswer, RPCStatus>) in
             guard case .failure(let status) = result, attempt < Self.leaveAttemptsMax,
-                [EtcdError.timeout.status, EtcdError.tooManyRequests.status].contains(status)
+                [.unavailable, .deadlineExceeded].contains(status.code)
+                    || status == EtcdError.tooManyRequests.status
             else { return }
             front.context.environment.after(milliseconds: 100 << attempt) { [self] in
                 leave(attempt: attempt + 1)
@@ -252,7 +253,7 @@ package final class KeyQueue {
         }
     }
 
-    /// An overloaded leader refuses or drops requests; the deletion is guarded, so it can be repeated.
+    /// Requests fail during an election or under overload; the deletion is guarded, so it can be repeated.
     private static let leaveAttemptsMax: UInt64 = 8
 
     // MARK: requests

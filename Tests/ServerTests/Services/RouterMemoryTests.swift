@@ -123,15 +123,22 @@ import Testing
         withExtendedLifetime(held) { rig.loop.forget() }
     }
 
-    @Test("a canceled lock's key is removed although the first attempt timed out")
-    func canceledLock() throws {
+    @Test(
+        "a canceled lock's key is removed although the first attempt failed",
+        arguments: [EtcdError.timeout, .contextDeadlineExceeded, .leaderChanged, .noLeader])
+    func canceledLock(error: EtcdError) throws {
         let rig = try RouterRig(memory: memory)
         let request = LockRequest.with { $0.name = "n" }.encoded()
         let calls = (0..<2).map { _ in rig.call(.lock, request) }
         rig.settle()
         try #require(try rig.rig.content().keys.count == 2)
         rig.front.cancel(calls[1].work)
-        _ = rig.loop.takeSubmitted()
+        for request in rig.loop.takeSubmitted() {
+            guard case .call(let ticket) = request.origin, case .txn = request.body else {
+                continue
+            }
+            rig.front.take(.failure(ticket, error.status))
+        }
         for _ in 0..<10 {
             rig.loop.pass(milliseconds: 1000)
             rig.settle()
