@@ -17,6 +17,8 @@ package struct KnownCount: Equatable {
 /// Counts that a client which lists by pages will ask for next; confined to an event loop.
 package struct CountCache {
     private static let entriesMax = 64
+    /// The keys of one entry, which nobody is charged for; pages with longer ones are counted again.
+    private static let keyBytesMax = 4 << 10
 
     private struct Entry {
         let revision: Int64
@@ -33,6 +35,14 @@ package struct CountCache {
     package mutating func insert(
         revision: Int64, end: KeyBounds.End, _ continuation: RangeContinuation
     ) {
+        var end = end
+        var keyBytes = continuation.lastKey.count + continuation.nextKey.count
+        if case .before(let key) = end {
+            keyBytes += key.count
+            // A copy, which does not keep the request in memory.
+            end = .before(Bytes(key.array))
+        }
+        guard keyBytes <= Self.keyBytesMax else { return }
         let entry = Entry(revision: revision, continuation: continuation, end: end)
         if entries.count < Self.entriesMax {
             entries.append(entry)

@@ -418,7 +418,9 @@ package final class RangeOperation {
     package var heldBytes: Int { rows.heldBytes }
 
     /// All that it takes in memory.
-    package var chargedBytes: Int { heldBytes + encoded.heldBytes + writer.bytes.capacity }
+    package var chargedBytes: Int {
+        heldBytes + encoded.heldBytes + writer.bytes.capacity + lastKey.count + nextKey.count
+    }
 
     /// Whether the next part is in memory already.
     package var hasEncodedPart: Bool { !encoded.isEmpty }
