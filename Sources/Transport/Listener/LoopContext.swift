@@ -220,6 +220,7 @@ package final class LoopContext: @unchecked Sendable {
             where partialBytes > wanted {
                 reportOverload(
                     connection, "\(connection.partialBytes) bytes of requests are incomplete")
+                memory.memory.note(.requestRefused, client: connection.peer.address)
                 connection.refuseIncomplete(until: wanted)
             }
         }
