@@ -41,6 +41,11 @@ package struct Bytes: Sendable {
     /// A copy of the bytes that does not keep the message alive.
     package var array: [UInt8] { Array(storage[Int(start)..<Int(end)]) }
 
+    /// The same bytes, copied if they would keep much more than their own size alive.
+    package var detached: Bytes {
+        storage.count - count > max(count, 16 << 10) ? Bytes(array) : self
+    }
+
     package subscript(position: Int) -> UInt8 {
         precondition(position >= 0 && position < count, "\(position) is past \(count)")
         return storage[Int(start) + position]

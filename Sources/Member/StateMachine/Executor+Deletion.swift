@@ -149,7 +149,8 @@ extension Executor {
         tombstone.version = 0
         tombstone.lease = 0
         batch.add(
-            ChangeEvent(key: key, value: Bytes(), record: tombstone, previous: record.revision))
+            ChangeEvent(
+                key: key.detached, value: Bytes(), record: tombstone, previous: record.revision))
     }
 
     /// How many changes the deletion of a key counts as.

@@ -55,7 +55,7 @@ extension Executor {
             let previous = former.flatMap { $0.isLive ? $0.revision : nil }
             batch.add(
                 ChangeEvent(
-                    key: request.key, value: value, record: record,
+                    key: request.key.detached, value: value.detached, record: record,
                     previous: previous ?? PackedRevision(rawValue: 0)))
         }
     }
