@@ -35,9 +35,20 @@ def limited():
     flags = [f"--martlet-memory-limit={LIMIT}", "--enable-v2"]
     with Server(flags) as server, Client(server.endpoint, seconds=60) as client:
         yield server, client
-        status = Path(f"/proc/{server.pid}/status").read_text()
-        peak, mapped = (int(re.search(rf"{name}:\s+(\d+)", status)[1]) << 10 for name in ("VmHWM", "RssFile"))
-        assert peak - mapped < LIMIT
+        assert anonymous_peak(server) < LIMIT
+
+
+def anonymous_peak(server):
+    status = Path(f"/proc/{server.pid}/status").read_text()
+    peak, mapped = (int(re.search(rf"{name}:\s+(\d+)", status)[1]) << 10 for name in ("VmHWM", "RssFile"))
+    return peak - mapped
+
+
+class WithoutCredit(Channel):
+    """Reads only what the initial flow control window allows."""
+
+    def _acknowledge(self, stream, consumed, window):
+        return consumed
 
 
 def shortages(server, cause):
@@ -80,10 +91,6 @@ def test_stalled_watches_are_canceled_and_reported(limited):
 
 
 def test_a_response_is_charged_until_its_last_byte_is_sent(limited):
-    class WithoutCredit(Channel):
-        def _acknowledge(self, stream, consumed, window):
-            return consumed
-
     server, client = limited
     client.put(b"k", os.urandom(1_000_000))
     channel = WithoutCredit(server.host, server.port, window=999_000)
@@ -152,6 +159,83 @@ def test_pipelined_keepalives_are_all_served(limited):
         calls = [channel.start("/etcdserverpb.Lease/LeaseKeepAlive", body, responses.append) for _ in range(10)]
         channel.pump()
     assert ([call.error for call in calls], len(responses)) == ([None] * 10, 50_000)
+
+
+def test_watch_requests_behind_a_streamed_revision_are_charged(limited):
+    server, client = limited
+    for number in range(400):
+        client.put(b"p/%04d" % number, b"v" * 30_000)
+    revision = client.delete(b"p/", b"p0").header.revision
+    watch = pb.WatchCreateRequest(key=b"p/", range_end=b"p0", start_revision=revision, prev_kv=True)
+    duplicate = pb.WatchRequest(create_request=pb.WatchCreateRequest(watch_id=1)).SerializeToString()
+    with ExitStack() as stack:
+        streams = []
+        for _ in range(60):
+            channel = stack.enter_context(WithoutCredit(server.host, server.port, window=1000))
+            request = framed(pb.WatchRequest(create_request=watch).SerializeToString())
+            call = channel.start("/etcdserverpb.Watch/Watch", request, half_close=False)
+            channel.pump(lambda call=call: len(call.incoming) > 500)
+            streams.append((channel, call))
+        for channel, call in streams:
+            channel.send_more(call, framed(duplicate) * 40_000)
+            channel.pump(seconds=0.05)
+        client.put(b"k", b"v")
+    wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "all charges are released")
+
+
+@pytest.mark.parametrize("method, message", [
+    ("Cluster/MemberAdd", pb.MemberAddRequest(peerURLs=["http://[" + ":" * 2_000_000 + "]:1"])),
+    ("Cluster/MemberUpdate", pb.MemberUpdateRequest(peerURLs=[""] * 1_000_000)),
+    ("Maintenance/Downgrade", pb.DowngradeRequest(version="." * 2_000_000)),
+], ids=["add", "update", "downgrade"])
+def test_a_large_administrative_request_is_refused_unparsed(limited, method, message):
+    server, _ = limited
+    with Channel(server.host, server.port) as channel, pytest.raises(CallError, match="request is too large"):
+        channel.unary(f"/etcdserverpb.{method}", message.SerializeToString())
+
+
+def test_a_count_of_long_keys_lets_other_calls_run(limited):
+    server, client = limited
+    for number in range(60):
+        client.put(b"k%02d" % number + b"x" * 1_000_000)
+    count = pb.RangeRequest(key=b"k", range_end=b"l", count_only=True, serializable=True)
+    responses = []
+    with Channel(server.host, server.port) as channel:
+        channel.start("/etcdserverpb.KV/Range", framed(count.SerializeToString()), responses.append)
+        channel.pump(seconds=0.001)
+        channel.start("/grpc.health.v1.Health/Check", framed(b""), lambda _: responses.append("health"))
+        channel.pump()
+    assert (responses[0], pb.RangeResponse.FromString(responses[1]).count) == ("health", 60)
+
+
+@pytest.mark.parametrize("key_bytes, padding_bytes", [(1_400_000, 0), (1, 1_900_000)], ids=["keys", "padding"])
+def test_pages_of_lists_leave_nothing_large_behind(key_bytes, padding_bytes):
+    with Server([f"--martlet-memory-limit={LIMIT}"]) as server, Client(server.endpoint) as client:
+        for key in (b"k1", b"k2"):
+            client.put(key + b"x" * key_bytes)
+        # The tag of an unknown field, number 15, replaces that of the key.
+        padding = b"\x7a" + pb.PutRequest(key=b"p" * padding_bytes).SerializeToString()[1:] if padding_bytes else b""
+        request = pb.RangeRequest(key=b"k", range_end=b"l", limit=1, keys_only=True).SerializeToString() + padding
+        with Channel(server.host, server.port) as channel:
+            for _ in range(70):
+                assert pb.RangeResponse.FromString(channel.unary("/etcdserverpb.KV/Range", request)).count == 2
+        assert anonymous_peak(server) < LIMIT // 2
+
+
+def test_unread_v2_roles_are_refused(limited):
+    server, client = limited
+    url = f"{server.url}/v2/auth/roles/r"
+    for names, status in (([""] * 500_000, 400), (["/" + "a" * 500_000], 201)):
+        role = {"role": "r", "permissions": {"kv": {"read": names}}}
+        assert requests.put(url, json=role, timeout=20).status_code == status
+    with ExitStack() as stack:
+        for _ in range(300):
+            connection = stack.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            connection.connect((server.host, server.port))
+            connection.sendall(b"GET /v2/auth/roles/r HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        wait_until(lambda: "request-refused" in server.log(), "the refusal is logged")
+        client.put(b"k", b"v")
 
 
 def test_unread_metrics_are_refused(limited):

@@ -90,6 +90,11 @@ class Channel(Connection):
             self._fail_all()
         return call
 
+    def send_more(self, call: Call, body: bytes) -> None:
+        """Queues further messages of a stream that has sent all earlier ones, unless it has ended."""
+        if not call.is_done:
+            call.outgoing, self._sending[call.stream] = memoryview(body), call
+
     def unary(self, path: str, message: bytes) -> memoryview:
         responses: list[memoryview] = []
         call = self.start(path, framed(message), responses.append)
