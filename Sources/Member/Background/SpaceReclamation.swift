@@ -41,7 +41,8 @@ struct SpaceReclamation {
             orderedRange = free - Int64(Self.orderedPages) * 3 / 4...free + Self.unorderedPagesMax
             needsOrder = true
         } else {
-            try space.reclaim(pages: Self.pagesPerStep)
+            try space.reclaim(
+                pages: min(Self.pagesPerStep, executor.batch.budget.reclamationStepMax))
         }
         // On a full disk writes wait for this.
         let pauses = executor.batch.isDiskFull ? 1 : Self.pausesPerStep

@@ -123,6 +123,9 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The most rows that one step of compaction removes: each may change a page of its own in several trees.
     var compactionStepMax: Int { batchPageBytes / (4 * PageLimits.pageBytes) }
 
+    /// The most pages that one step moves to shrink the file: each changes its parent and its pointer map too.
+    var reclamationStepMax: Int { batchPageBytes / (6 * PageLimits.pageBytes) }
+
     /// The most leases, which the leader keeps in memory.
     var leasesMax: Int { share(2048) }
     private static let bytesPerLease = 160
