@@ -20,7 +20,7 @@ from client import Client, op_put, op_txn, prefix_end
 from cluster import wait_until
 from greedy.channel import CallError, Channel, framed
 from raw_http2 import END_HEADERS, END_STREAM, HEADERS, Connection
-from schema import lock, pb
+from schema import election, lock, pb
 from server import Server
 from status import finding
 from test_metrics import Scrape
@@ -220,6 +220,20 @@ def test_pages_of_lists_leave_nothing_large_behind(key_bytes, padding_bytes):
             for _ in range(70):
                 assert pb.RangeResponse.FromString(channel.unary("/etcdserverpb.KV/Range", request)).count == 2
         assert anonymous_peak(server) < LIMIT // 2
+
+
+def test_a_proclamation_is_not_held_twice_for_its_observers(limited):
+    server, client = limited
+    client.put(b"e/1", b"v")
+    request, sizes = framed(election.LeaderRequest(name=b"e").SerializeToString()), []
+    with Channel(server.host, server.port) as channel:
+        for _ in range(300):
+            channel.start("/v3electionpb.Election/Observe", request, lambda message: sizes.append(len(message)))
+        channel.pump(lambda: len(sizes) >= len(channel.calls))
+        client.put(b"e/1", os.urandom(1_000_000))
+        channel.pump(lambda: sum(sizes) // 1_000_000 >= len(channel.calls))
+    assert max(sizes) > 1_000_000
+    assert anonymous_peak(server) < LIMIT // 2
 
 
 def test_unread_v2_roles_are_refused(limited):

@@ -83,9 +83,11 @@ final class InnerWatch: ServiceCall {
 
     func send(_ message: consuming [UInt8]) {
         let bytes = message
-        let charge = MemoryCharge(bytes.count, to: memory)
+        var pending = Optional((bytes, MemoryCharge(bytes.count, to: memory)))
         // The hub is in the middle of its work, and what follows may close this watch.
         environment.later { [weak self] in
+            // An event loop frees its tasks only after all have run, and by then each message has been copied.
+            guard let (bytes, charge) = pending.take() else { return }
             withExtendedLifetime(charge) { self?.received?(.success(bytes)) }
         }
     }
