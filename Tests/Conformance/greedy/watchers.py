@@ -97,12 +97,16 @@ class Watchers:
             return "has been compacted" in refusal.text
         return False
 
-    def follow(self, revision: int, events: int) -> None:
-        """Reads up to `revision`. Each watch must then have exactly `events` events, unless it was canceled."""
+    def follow(self, revision: int, events: int, was_slow: bool = False) -> None:
+        """Reads up to `revision`. Each watch must then have exactly `events` events, unless it was canceled.
+
+        The server may have reset the streams of a client that `was_slow` (Memory.md).
+        """
         self._pump_until(revision)
         for call, watches in self.streams:
             if call.error:
-                self.job.count(call.error, is_explained=self._was_compacted(call.error, watches))
+                was_canceled = was_slow and call.error.text == "RST_STREAM with code 2"
+                self.job.count(call.error, is_explained=was_canceled or self._was_compacted(call.error, watches))
             for watch in watches:
                 if watch.revision >= revision or not (watch.is_canceled or call.error):
                     expect("events of a watch that was not canceled", watch.events, events)

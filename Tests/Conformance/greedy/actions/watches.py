@@ -62,7 +62,7 @@ def stalled_watches(job: Job) -> None:
     time.sleep(seconds)
     for group in groups[1:]:
         group.channel.socket.close()
-    groups[0].follow(last, 30)
+    groups[0].follow(last, 30, was_slow=True)
 
 
 def slow_watches(job: Job) -> None:
@@ -78,7 +78,7 @@ def slow_watches(job: Job) -> None:
 
     with job.in_background(read_slowly, groups):
         last = job.write(keys)
-    job.in_parallel(lambda group: group.follow(last, keys.count), groups)
+    job.in_parallel(lambda group: group.follow(last, keys.count, was_slow=True), groups)
 
 
 ACTIONS = [watch_history, watch_mass_deletion, many_watches, stalled_watches, slow_watches]
