@@ -62,13 +62,11 @@ extension Replica {
             guard !chunk.isEmpty || !due.isEmpty else { return }
             inFlight.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
-            let waitingCount = backlog.count
-            try runBatch(chunk, due, on: tip)
+            let executed = try runBatch(chunk, due, on: tip)
             let wasHeavy =
                 tip.executor.isBatchFull
                 || chunk.reduce(0) { $0 + $1.byteCount } >= capacity.budget.batchBytes
             if wasHeavy, !isSeparating {
-                let executed = chunk.dropLast(max(0, backlog.count - waitingCount))
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
                 backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
             }
@@ -121,9 +119,12 @@ extension Replica {
     private var isSeparating: Bool { part.leadership?.singleCount ?? 0 > 0 }
 
     /// Carries out requests, as far as one batch may change and read, and the leader's own work; the rest waits again.
+    ///
+    /// - Returns: the requests that it began to execute.
+    @discardableResult
     private func runBatch(
         _ chunk: ArraySlice<ReplicaRequest>, _ due: DueWork, on tip: Tip
-    ) throws(StorageError) {
+    ) throws(StorageError) -> ArraySlice<ReplicaRequest> {
         let executor = tip.executor
         executor.beginBatch(
             now: now, term: node.term.rawValue, bytesInUse: status.bytesInUse,
@@ -146,12 +147,12 @@ extension Replica {
             if wasOverdue { tip.connection.isOverdue = true }
             payloads = try storing { () throws(StorageError) in try commit(tip) }
         } catch {
-            return try abandonBatch(
-                chunk, begun: chunk.count - rest.count, due, answers, after: error)
+            try abandonBatch(chunk, begun: chunk.count - rest.count, due, answers, after: error)
+            return chunk.dropLast(rest.count)
         }
         backlog.putBack(rest)
+        let begun = chunk.dropLast(rest.count)
         if let payloads {
-            let begun = chunk.dropLast(rest.count)
             // Before the proposal, which may end this leadership.
             begun.forEach(keepForRetry)
             let isTaken = try propose(payloads, answers, from: executor)
@@ -160,6 +161,7 @@ extension Replica {
             status.counts.add(executor.takeOperations())
             answer(answers)
         }
+        return begun
     }
 
     private func restartDeadline(on tip: Tip) {
