@@ -56,12 +56,15 @@ package final class MemoryAccount {
         return admitsLarge(min(bytes, memory.capacity / 5) - charged)
     }
 
+    /// What a call that is already under way may use beyond the bound for large messages.
+    private var reserveBytes: Int { memory.capacity / 20 }
+
     /// Whether the next part of a list may be read.
     ///
     /// A list holds memory while it waits for more, so lists could wait for each other. One whose client has read
     /// everything may therefore use a reserve.
     package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
-        admits(response: bytes) || admitsLarge(bytes - (isDrained ? memory.capacity / 20 : 0))
+        admits(response: bytes) || admitsLarge(bytes - (isDrained ? reserveBytes : 0))
     }
 
     /// Whether the response to a write may be sent.
@@ -90,7 +93,7 @@ package final class MemoryAccount {
     /// - Parameter connectionBytes: what all streams of its connection keep.
     package func admits(paused bytes: Int, of connectionBytes: Int) -> Bool {
         bytes <= ClientMemory.tinyBytesMax || admits(incomplete: connectionBytes)
-            || admitsLarge(-memory.capacity / 20)
+            || admitsLarge(-reserveBytes)
     }
 
     /// Whether something lasting may be added.

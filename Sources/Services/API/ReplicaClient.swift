@@ -59,7 +59,7 @@ package final class ReplicaClient {
         to call: any ServiceCall, with message: [UInt8], orLater retry: @escaping ReadPacer.Read
     ) {
         let bytes = message.count
-        if bytes <= LoopContext.includedRequestBytes || context.memory.admits(response: bytes) {
+        if bytes <= ClientMemory.tinyBytesMax || context.memory.admits(response: bytes) {
             return answer(call, message)
         }
         whenMemoryAdmits(response: bytes, to: call, retry)

@@ -6,14 +6,11 @@ internal import Etcd
 internal import Member
 
 extension LoopContext {
-    /// A request up to this size is covered by the charge for its call.
-    static let includedRequestBytes = ClientMemory.tinyBytesMax
-
-    /// Charges a request to its call, or refuses it.
+    /// Charges a request to its call, or refuses it; the charge for the call covers a tiny one.
     ///
     /// - Parameter isLasting: whether the client decides how long the call lasts, as with a lock.
     func admit(_ call: any ServiceCall, bytes: Int, isLasting: Bool = false) throws(CallFailure) {
-        guard bytes > Self.includedRequestBytes else { return }
+        guard bytes > ClientMemory.tinyBytesMax else { return }
         let isModest = call.load?.isModest ?? true
         let fits =
             isLasting
@@ -29,12 +26,12 @@ extension LoopContext {
 
     /// Charges an HTTP request that the transport has admitted and a handler keeps; nil if it is small.
     package func charge(request bytes: Int) -> MemoryCharge? {
-        bytes > Self.includedRequestBytes ? MemoryCharge(bytes, to: memory.memory) : nil
+        bytes > ClientMemory.tinyBytesMax ? MemoryCharge(bytes, to: memory.memory) : nil
     }
 
     /// Admits and charges an HTTP request whose client decides how long it lasts; nil if it is small.
     package func charge(lasting bytes: Int, client: String) throws(CallFailure) -> MemoryCharge? {
-        guard bytes > Self.includedRequestBytes else { return nil }
+        guard bytes > ClientMemory.tinyBytesMax else { return nil }
         guard memory.admits(lasting: bytes, isModest: false) else {
             memory.memory.note(.watchRefused, client: client)
             throw CallFailure(.tooManyRequests)
