@@ -35,14 +35,12 @@ package struct CountCache {
     package mutating func insert(
         revision: Int64, end: KeyBounds.End, _ continuation: RangeContinuation
     ) {
-        var end = end
-        var keyBytes = continuation.lastKey.count + continuation.nextKey.count
-        if case .before(let key) = end {
-            keyBytes += key.count
-            // A copy, which does not keep the request in memory.
-            end = .before(Bytes(key.array))
-        }
+        let endKey: Bytes? = if case .before(let key) = end { key } else { nil }
+        let keyBytes =
+            continuation.lastKey.count + continuation.nextKey.count + (endKey?.count ?? 0)
         guard keyBytes <= Self.keyBytesMax else { return }
+        // A copy, which does not keep the request in memory.
+        let end = endKey.map { KeyBounds.End.before(Bytes($0.array)) } ?? end
         let entry = Entry(revision: revision, continuation: continuation, end: end)
         if entries.count < Self.entriesMax {
             entries.append(entry)
