@@ -182,7 +182,18 @@ class Job:
 
     def write(self, keys: KeySet, lease: int = 0, is_idempotent: bool = False) -> int:
         """Writes each key once, and returns the last revision."""
-        return max(self.retry("KV/Txn", request, is_idempotent).revision for request in keys.writes(lease))
+        return max(self._write_chunk(keys, chunk, lease, is_idempotent) for chunk in keys.write_chunks())
+
+    def _write_chunk(self, keys: KeySet, numbers: range, lease: int, is_idempotent: bool) -> int:
+        """Next to another job's keys of 1 MB, many puts exceed the CPU limit of a request, so they are split."""
+        try:
+            return self.retry("KV/Txn", keys.puts(numbers, lease), is_idempotent).revision
+        except SetupFailed as failure:
+            if len(numbers) == 1 or "request is too large" not in str(failure.__cause__):
+                raise
+        step = (len(numbers) + 9) // 10
+        parts = (numbers[start:start + step] for start in range(0, len(numbers), step))
+        return max(self._write_chunk(keys, part, lease, is_idempotent) for part in parts)
 
     def filled(self, shape: Shape) -> KeySet:
         keys = self.keys(shape)

@@ -67,11 +67,14 @@ class KeySet:
         step = min(max(bytes_max // size, 1), 1000)
         return (range(start, min(start + step, self.count)) for start in range(0, self.count, step))
 
-    def writes(self, lease: int = 0) -> Iterator[pb.TxnRequest]:
-        """Transactions of about 1 MB at most. Nesting fits 1,000 puts into the default limit of operations."""
-        for chunk in self._chunks(MB):
-            puts = [op_put(self.key(number), self.value(number), lease=lease) for number in chunk]
-            yield pb.TxnRequest(success=[op_txn(success=puts[at:at + 100]) for at in range(0, len(puts), 100)])
+    def write_chunks(self) -> Iterator[range]:
+        """The numbers of the keys, in parts of about 1 MB at most."""
+        return self._chunks(MB)
+
+    def puts(self, numbers: range, lease: int) -> pb.TxnRequest:
+        """Nesting fits 1,000 puts into the default limit of operations."""
+        puts = [op_put(self.key(number), self.value(number), lease=lease) for number in numbers]
+        return pb.TxnRequest(success=[op_txn(success=puts[at:at + 100]) for at in range(0, len(puts), 100)])
 
     def removals(self) -> Iterator[pb.DeleteRangeRequest]:
         """Deletions that are too small to count as mass deletions."""
