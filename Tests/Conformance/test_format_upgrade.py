@@ -6,7 +6,6 @@ needs that release's binary in MARTLET_OLD, so it is no part of the gate. Never 
 
 from __future__ import annotations
 
-import os
 import signal
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from client import Client
 from cluster import Cluster, Member, wait_until
 from migration import martlet, refused
 from objects import ObjectLoad, check, fill, format_of
+from releases import older_release, skip_if_reads_version_2
 from server import Server, binary
 
 pytestmark = [pytest.mark.martlet, pytest.mark.slow]
@@ -23,8 +23,8 @@ pytestmark = [pytest.mark.martlet, pytest.mark.slow]
 
 @pytest.fixture
 def old() -> Path:
-    assert os.environ.get("MARTLET_OLD"), "MARTLET_OLD has to name the binary of an older release"
-    return Path(os.environ["MARTLET_OLD"]).resolve()
+    skip_if_reads_version_2(older_release())
+    return older_release()
 
 
 def switch(cluster: Cluster, member: Member, release: Path) -> None:

@@ -6,7 +6,6 @@ binary in MARTLET_OLD, so it is no part of the gate. Never here: interrupted upg
 
 from __future__ import annotations
 
-import os
 import subprocess
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from failovers import FAULTS, Failovers
 from history import Load
 from layout import served, write
 from migration import martlet
+from releases import older_release, reads_version_2, skip_if_reads_version_2
 from server import Server, binary
 from test_takeover import cluster_of_etcd
 
@@ -25,8 +25,7 @@ pytestmark = [pytest.mark.martlet, pytest.mark.slow]
 
 @pytest.fixture
 def old() -> Path:
-    assert os.environ.get("MARTLET_OLD"), "MARTLET_OLD has to name the binary of an older release"
-    return Path(os.environ["MARTLET_OLD"]).resolve()
+    return older_release()
 
 
 def needs_later_release(old: Path, flag: str) -> None:
@@ -50,7 +49,7 @@ def test_nothing_is_lost(old, has_wal_dir):
                 for member in cluster.members:
                     load.warm_up()
                     member.stop()
-                    if release == old:
+                    if release == old and not reads_version_2(old):
                         martlet("downgrade", f"--data-dir={member.data_dir}")
                     member.executable = release
                     member.start()
@@ -80,6 +79,7 @@ def test_no_request_is_executed_twice_while_leaders_of_both_releases_fail(old, o
 @pytest.mark.parametrize("has_wal_dir", [False, True])
 @pytest.mark.parametrize("kill", [False, True])
 def test_the_older_release_refuses_the_new_layout(old, has_wal_dir, kill):
+    skip_if_reads_version_2(old)
     if has_wal_dir:
         needs_later_release(old, "--wal-dir")
     with Server(start=False) as server:

@@ -1,0 +1,28 @@
+"""releases.py: the older release that the upgrade tests run against.
+
+Belongs here: finding its binary, and what it supports. Never here: tests.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+
+def older_release() -> Path:
+    assert os.environ.get("MARTLET_OLD"), "MARTLET_OLD has to name the binary of an older release"
+    return Path(os.environ["MARTLET_OLD"]).resolve()
+
+
+def reads_version_2(release: Path) -> bool:
+    """Whether it reads storage format 2 and layout 2, which were released together with `martlet format`."""
+    result = subprocess.run([release, "format", "--help"], capture_output=True, text=True, check=False)
+    return "usage: martlet format" in result.stdout
+
+
+def skip_if_reads_version_2(release: Path) -> None:
+    if reads_version_2(release):
+        pytest.skip("the older release reads storage format 2 and layout 2")
