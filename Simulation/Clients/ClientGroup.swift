@@ -122,6 +122,11 @@ public final class ClientGroup {
         }
     }
 
+    /// A number that grows whenever a watch advances.
+    var watchPosition: Int64 {
+        clients.reduce(0) { $0 + (($1 as? WatchClient)?.position ?? 0) }
+    }
+
     /// Whether a watch was not told yet.
     var awaitsProgress: Bool {
         clients.contains { ($0 as? WatchClient)?.awaitsProgress ?? false }

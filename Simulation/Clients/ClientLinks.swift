@@ -21,7 +21,7 @@ final class ClientLinks {
     }
 
     private unowned(unsafe) let world: World
-    /// Whether the scenario has such faults: only then anybody asks who does what.
+    /// Whether calls need to know their client: for such faults, and for the behaviors under a memory limit.
     private let isWanted: Bool
     /// By the order in which clients were added.
     private var lots: [Lot] = []
@@ -30,7 +30,8 @@ final class ClientLinks {
 
     init(world: World) {
         self.world = world
-        isWanted = world.setup.rules.contains { $0.word.isOfClients }
+        isWanted =
+            world.setup.memoryLimits != nil || world.setup.rules.contains { $0.word.isOfClients }
     }
 
     /// How many clients there are to choose from.

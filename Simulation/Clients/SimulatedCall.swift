@@ -211,7 +211,8 @@ final class SimulatedCall: ServiceCall {
         if method == .watch, world.chances.strikes(.idleWatcher) {
             delay += world.chances.draw(0...UInt64.seconds(4))
         }
-        if world.setup.unreadMicroseconds > 0, method == .watch || isPart, (owner ?? 0) % 2 == 1 {
+        let isSlowReader = (owner ?? 0) % 2 == 1 && !world.chances.isOver
+        if world.setup.unreadMicroseconds > 0, method == .watch || isPart, isSlowReader {
             delay += world.clientDice.within(0...world.setup.unreadMicroseconds)
         }
         arrive(after: delay) { [self] in

@@ -41,6 +41,9 @@ final class WatchClient: SimulatedClient {
 
     var isBusy: Bool { isStopped && !wishes.allSatisfy(\.isCreated) }
 
+    /// The sum of the revisions that its watches expect next.
+    var position: Int64 { wishes.reduce(0) { $0 + $1.next } }
+
     private static let watchesMax = 3
 
     /// A watch on every change of every key: what a lost call or a lease did may leave no other trace.

@@ -27,8 +27,13 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     }
 
     var faults = DiskFaults() {
-        didSet { isSuspect = isSuspect || faults.hasErrors }
+        didSet {
+            isSuspect = isSuspect || faults.hasErrors
+            syncMicrosecondsMax = max(syncMicrosecondsMax, faults.syncMicroseconds)
+        }
     }
+    /// The longest sync time that it has had so far.
+    private(set) var syncMicrosecondsMax: UInt64 = 0
     /// Whether it could fail at any time so far, had no space, or had its bytes changed.
     private var isSuspect = false
     /// Whether it has always done what was asked of it, and no power is about to go.

@@ -21,10 +21,11 @@ extension Invariants {
     func checkMemory(_ process: MemberProcess) {
         guard let limits = world.setup.memoryLimits else { return }
         let (budget, clients) = (process.settings.memory, process.clientMemory)
-        // Each loop may have begun one step of its watches and one part of a list when the memory ran out.
+        // Each loop may have begun one step of its watches and one of a list when the memory ran out. That of a
+        // list fills one part, and allocates the next.
         let excess =
             process.loops.count
-            * (budget.watchStepBytes(loops: process.loops.count) + RangeLimits.partBytes)
+            * (budget.watchStepBytes(loops: process.loops.count) + 2 * RangeLimits.partBytes)
         if clients.usedBytes > clients.capacity + excess {
             world.fail(
                 "memory",

@@ -71,11 +71,16 @@ extension World {
 
     /// Every watch has caught up by now, and is to be told so.
     func askWatches() {
-        let end = now.after(microseconds: .seconds(5) + delayMax)
+        var end = now.after(microseconds: .seconds(5) + delayMax)
         repeat {
+            let position = clients.watchPosition
             // A member that lags does not answer for a watch that is ahead of it: clients repeat the question (W15).
             clients.askForProgress(reaching: finalRevision)
             run(until: min(end, now.after(microseconds: .seconds(1)))) { !clients.awaitsProgress }
+            // With the simulator's tiny memory limits, watches catch up by a few revisions at a time.
+            if setup.memoryLimits != nil, clients.watchPosition > position {
+                end = now.after(microseconds: .seconds(5) + delayMax)
+            }
         } while clients.awaitsProgress && now < end
         guard clients.awaitsProgress else { return }
         fail("service", "a watch on an idle cluster got no response to a progress request")

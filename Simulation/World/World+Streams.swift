@@ -21,6 +21,9 @@ extension World {
     func judgeEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
         // A compaction may overtake a revision that is streamed.
         if status == WatchHub.transferInterrupted, process.status.compactedRevision > 0 { return }
+        // A slow disk may stall a member that has little memory for pages. It stays stalled until it catches up.
+        let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
+        if process.status.standsStill, setup.memoryLimits != nil, wasSlow { return }
         let isLeaderMissing = needsLeader && process.status.leader == 0
         guard process.takesCalls, !process.status.isLearner, process.node.disk.isSound,
             !isLeaderMissing
