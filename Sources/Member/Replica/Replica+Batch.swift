@@ -151,6 +151,7 @@ extension Replica {
             return chunk.dropLast(rest.count)
         }
         backlog.putBack(rest)
+        if !repeatedPages.isEmpty { repeatedPages = [] }
         let begun = chunk.dropLast(rest.count)
         if let payloads {
             // Before the proposal, which may end this leadership.
@@ -319,8 +320,10 @@ extension Replica {
         guard case .store(let error) = failure else {
             preconditionFailure("a refused request got out of its batch: \(failure)")
         }
-        if case .changedInMemory = error {
-            // The requests are not at fault, and the page is read from the file this time.
+        if case .changedInMemory(let page) = error, !repeatedPages.contains(page) {
+            // The requests are not at fault, and the page is read from the file this time. If that does not help,
+            // they fail, or this turn would never end.
+            repeatedPages.append(page)
             output.report(.batchRepeated(error))
             return try separate(requests, due)
         }

@@ -154,6 +154,8 @@ package final class Replica {
     var wantsCheckpoint = false
     /// How many milliseconds into its turn the open batch becomes overdue.
     var batchDeadline: UInt64 = 0
+    /// The pages for which a batch was executed again since the last one that succeeded.
+    var repeatedPages: [UInt32] = []
     /// Tells when the quota comes near.
     var quotaWatch = QuotaWatch()
 
