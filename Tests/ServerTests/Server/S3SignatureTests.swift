@@ -62,13 +62,15 @@ import Testing
     func access() throws {
         let key = ["AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"]
         let plain = try BucketAccess(key)
-        #expect(plain.region == "us-east-1" && plain.endpoint == nil)
+        #expect(
+            plain.region == "us-east-1" && plain.endpoint.url.host == "s3.us-east-1.amazonaws.com")
         #expect(plain.source == .key(AccessKey(id: "a", secret: "b", sessionToken: "")))
         let other = try BucketAccess(
             key.merging([
                 "AWS_DEFAULT_REGION": "eu-west-1", "AWS_ENDPOINT_URL": "http://minio:9000/",
             ]) { $1 })
-        #expect(other.region == "eu-west-1" && other.endpoint?.description == "http://minio:9000")
+        #expect(
+            other.region == "eu-west-1" && other.endpoint.url.description == "http://minio:9000")
         #expect(throws: ConfigurationError.self) { try BucketAccess(["AWS_ACCESS_KEY_ID": "a"]) }
         #expect(throws: ConfigurationError.self) {
             try BucketAccess(key.merging(["AWS_ENDPOINT_URL_S3": "minio"]) { $1 })

@@ -27,8 +27,20 @@ import Testing
             "/h/.aws/credentials": "[b]\naws_access_key_id=id\n  aws_secret_access_key = s=\n",
         ]
         let access = try BucketAccess(["HOME": "/h", "AWS_PROFILE": "b"]) { files[$0] }
-        #expect(access.source == .key(AccessKey(id: "id", secret: "s=", sessionToken: "")))
+        #expect(access.source == .profileKey(AccessKey(id: "id", secret: "s=", sessionToken: "")))
         #expect(access.region == "eu-west-1")
+    }
+
+    @Test("credentials: the addresses of the metadata services")
+    func metadata() throws {
+        let ecs = try BucketAccess(["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/a/?b=c"])
+        let host = try WebURL("http://169.254.170.2")
+        #expect(ecs.source == .container(host, path: "/v2/a/?b=c", token: "", tokenFile: ""))
+        let ec2 = try BucketAccess([
+            "AWS_EC2_METADATA_DISABLED": "false", "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE": "IPv6",
+        ])
+        let address = try WebURL("http://[fd00:ec2::254]")
+        #expect(ec2.source == .instance(address))
     }
 
     @Test("proxy: loopback and what NO_PROXY names are reached directly")

@@ -10,30 +10,73 @@ internal import Settings
 internal import Transport
 
 extension BucketAccess {
-    func fetchKey(stopping: StopSignal) throws(S3Fault) -> AccessKey {
+    private static let process = "credential_process"
+
+    func fetchKey(from source: CredentialSource, stopping: StopSignal) throws(S3Fault) -> AccessKey
+    {
         switch source {
-        case .key(let key): return key
-        case .webIdentity(let role, let tokenFile, let session, let service):
-            let form = S3Signature.encoded([
-                ("Action", "AssumeRoleWithWebIdentity"), ("Version", "2011-06-15"),
-                ("RoleArn", role),
-                ("RoleSessionName", session), ("WebIdentityToken", try token(in: tokenFile)),
-            ])
-            let body = try ask(
-                service, "POST", "/", [("content-type", "application/x-www-form-urlencoded")],
-                body: form, isProxied: true, stopping)
-            return try key(from: "\(service)", token: "SessionToken") {
-                S3Bucket.element($0, of: body)
+        case .key(let key), .profileKey(let key): return key
+        case .role(let role, let signer):
+            var fields = [("Action", "AssumeRole")]
+            if let id = role.externalID { fields.append(("ExternalId", id)) }
+            if let seconds = role.durationSeconds {
+                fields.append(("DurationSeconds", "\(seconds)"))
             }
-        case .container(let url, let given, let tokenFile):
+            let key = try fetchKey(from: signer, stopping: stopping)
+            return try assume(role, fields, signedWith: key, stopping)
+        case .webIdentity(let role, let tokenFile):
+            let fields = [
+                ("Action", "AssumeRoleWithWebIdentity"),
+                ("WebIdentityToken", try token(in: tokenFile)),
+            ]
+            return try assume(role, fields, signedWith: nil, stopping)
+        case .container(let url, let path, let given, let tokenFile):
             let token = tokenFile.isEmpty ? given : try token(in: tokenFile)
             let headers = token.isEmpty ? [] : [("authorization", token)]
-            let body = try ask(url, "GET", url.path.isEmpty ? "/" : "", headers, stopping)
+            let body = try ask(url, "GET", path, headers, stopping)
             return try key(inJSON: body, from: "\(url.host)", token: "Token")
         case .instance(let url): return try instanceKey(at: url, stopping)
         case .process(let command):
             let output = try CredentialProcess.run(command, stopping: stopping)
-            return try key(inJSON: output, from: "credential_process", token: "SessionToken")
+            return try key(inJSON: output, from: Self.process, token: "SessionToken")
+        }
+    }
+
+    /// Requests a role's key from STS.
+    private func assume(
+        _ role: AssumedRole, _ fields: [(String, String)], signedWith signer: AccessKey?,
+        _ stopping: StopSignal
+    ) throws(S3Fault) -> AccessKey {
+        let common = [
+            ("Version", "2011-06-15"), ("RoleArn", role.arn), ("RoleSessionName", role.session),
+        ]
+        let form = S3Signature.encoded(fields + common)
+        var headers = [("content-type", "application/x-www-form-urlencoded")]
+        if let signer {
+            let now = LogTimestamp.now().compact
+            headers += [("host", target(role.service).hostHeader), ("x-amz-date", now)]
+            if !signer.sessionToken.isEmpty {
+                headers.append(("x-amz-security-token", signer.sessionToken))
+            }
+            let digest = SHA256()
+            digest.update(Array(form.utf8))
+            // Services other than S3 sign the path encoded a second time.
+            let request = S3Signature.Request(
+                method: "POST", path: S3Signature.encoded("\(role.service.path)/", sparing: "/"),
+                headers: headers, bodyDigest: SHA256.text(digest.finish()))
+            let signature = S3Signature(
+                keyID: signer.id, secret: signer.secret, region: region, service: "sts")
+            headers.append(("authorization", signature.authorization(of: request, at: now)))
+            headers.removeAll { $0.0 == "host" }
+        }
+        let body: [UInt8]
+        do throws(S3Fault) {
+            body = try ask(role.service, "POST", "/", headers, body: form, isSTS: true, stopping)
+        } catch .credentials(let reason) {
+            throw .credentials("cannot assume the role \(role.arn): \(reason)")
+        }
+        return try key(from: "\(role.service)", token: "SessionToken") {
+            S3Bucket.element($0, of: body)
         }
     }
 
@@ -64,13 +107,15 @@ extension BucketAccess {
 
     private func ask(
         _ url: WebURL, _ method: String, _ path: String, _ headers: [(String, String)],
-        body: String = "", isProxied: Bool = false, _ stopping: StopSignal
+        body: String = "", isSTS: Bool = false, _ stopping: StopSignal
     ) throws(S3Fault) -> [UInt8] {
+        var server = target(url)
+        if !isSTS { server.tls?.trustedCAFile = metadataCAFile }
         let answer: HTTPClient.Answer
         do throws(ClientError) {
             answer = try HTTPClient.ask(
-                target(url), method, url.path + path, headers: headers, body: Array(body.utf8),
-                through: isProxied ? proxyTarget(for: target(url)) : nil, waits: 2
+                server, method, url.path + path, headers: headers, body: Array(body.utf8),
+                through: isSTS ? proxyTarget(for: server) : nil, waits: 2
             ) { !stopping.wasGiven }
         } catch {
             throw stopping.wasGiven ? .stopped : .credentials("\(error)")
@@ -91,6 +136,9 @@ extension BucketAccess {
             value = try JSONValue(bytes)
         } catch {
             throw .credentials("\(origin) did not return JSON")
+        }
+        if case .number(let version)? = value["Version"], version != "1", origin == Self.process {
+            throw .credentials("\(origin) returned a Version other than 1")
         }
         return try key(from: origin, token: token) { value[$0]?.text }
     }

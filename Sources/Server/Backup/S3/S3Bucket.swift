@@ -50,7 +50,7 @@ struct S3Bucket {
     private let region: String
     private let credentials: S3Credentials
     let place: BucketLocation
-    /// Which variables of the environment are ignored, and why.
+    /// Which settings are ignored, and why.
     let warnings: [String]
     /// How fast files are sent; nil for as fast as they are taken.
     var bytesPerSecond: Int64?
@@ -65,20 +65,12 @@ struct S3Bucket {
     private static let partsMax = 10_000
 
     init(_ place: BucketLocation, _ access: BucketAccess) {
-        (self.place, warnings) = (place, access.proxies.warnings)
+        (self.place, warnings) = (place, access.warnings(for: place.bucket))
         (region, credentials) = (access.region, S3Credentials(access))
-        if let endpoint = access.endpoint {
-            (target, root) = (access.target(endpoint), "\(endpoint.path)/\(place.bucket)")
-        } else {
-            var tls = ClientTLS()
-            tls.trustedCAFile = access.trustedCAFile
-            let host = BucketAccess.host(of: "s3", in: access.region)
-            // No certificate is for a name with more dots.
-            let isPath = place.bucket.contains(".")
-            target = ClientTarget(
-                host: isPath ? host : "\(place.bucket).\(host)", port: 443, tls: tls)
-            root = isPath ? "/\(place.bucket)" : ""
-        }
+        let address = access.endpoint.address(of: place.bucket)
+        var server = access.target(access.endpoint.url)
+        server.host = address.host
+        (target, root) = (server, address.path)
         proxy = access.proxyTarget(for: target)
     }
 
@@ -221,11 +213,14 @@ struct S3Bucket {
     private func askOnce(
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
         body: [UInt8] = [], isFirstByte: Bool = false, waits: Int = S3Bucket.waits,
-        stopping: StopSignal
+        replacementKey: AccessKey? = nil, stopping: StopSignal
     ) throws(S3Fault) -> HTTPClient.Answer {
         let path =
             root + "/" + S3Signature.encoded(name.map { place.prefix + $0 } ?? "", sparing: "/")
-        let key = try credentials.key(stopping: stopping)
+        let key =
+            if let replacementKey { replacementKey } else {
+                try credentials.key(stopping: stopping)
+            }
         let digest = SHA256()
         digest.update(body)
         let (now, bodyDigest) = (LogTimestamp.now().compact, SHA256.text(digest.finish()))
@@ -262,8 +257,17 @@ struct S3Bucket {
         let hasError = method != "GET" && Self.element("Code", of: answer.body) != nil
         guard (200..<300).contains(answer.status), !hasError else {
             let code = Self.element("Code", of: answer.body) ?? ""
-            if Self.staleKeyCodes.contains(code) { credentials.invalidate() }
-            throw Self.refusal(answer)
+            if Self.staleKeyCodes.contains(code), replacementKey == nil {
+                // A key that was rotated or revoked need not fail a whole upload.
+                credentials.invalidate()
+                let fresh = try credentials.key(stopping: stopping)
+                if fresh != key {
+                    return try askOnce(
+                        method, name, query, body: body, isFirstByte: isFirstByte, waits: waits,
+                        replacementKey: fresh, stopping: stopping)
+                }
+            }
+            throw Self.refusal(answer, note: credentials.reloadNote)
         }
         return answer
     }
@@ -273,9 +277,10 @@ struct S3Bucket {
     private static let shortWaits = 3
     private static let staleKeyCodes = [
         "ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "TokenRefreshRequired",
+        "SignatureDoesNotMatch",
     ]
 
-    private static func refusal(_ answer: HTTPClient.Answer) -> S3Fault {
+    private static func refusal(_ answer: HTTPClient.Answer, note: String = "") -> S3Fault {
         var words = ["Code", "Message"].compactMap { element($0, of: answer.body) }
         if let region = answer.header("x-amz-bucket-region") {
             words.append("the bucket is in \(region)")
@@ -285,7 +290,7 @@ struct S3Bucket {
             answer.status >= 500 || [408, 429].contains(answer.status)
             || transientCodes.contains(element("Code", of: answer.body) ?? "")
         return .refused(
-            status: answer.status, reason: String(reason.prefix(reasonLettersMax)),
+            status: answer.status, reason: String(reason.prefix(reasonLettersMax)) + note,
             isTransient: isTransient)
     }
 

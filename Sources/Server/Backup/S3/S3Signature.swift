@@ -1,4 +1,4 @@
-// S3Signature.swift: what proves to a server for S3 who makes a request.
+// S3Signature.swift: what proves to a server for S3 or STS who makes a request.
 // Belongs here: version 4 of AWS's signatures. Never here: requests (S3Bucket.swift).
 // Source: AWS, "Signature Calculations for the Authorization Header", whose examples the tests have.
 
@@ -10,6 +10,7 @@ struct S3Signature {
     let keyID: String
     let secret: String
     let region: String
+    var service = "s3"
 
     /// A request, as far as it is signed.
     struct Request {
@@ -33,11 +34,11 @@ struct S3Signature {
             [request.method, request.path, Self.encoded(request.query)]
             + request.headers.map { "\($0.name):\($0.value)" } + ["", names, request.bodyDigest]
         let day = String(time.prefix(8))
-        let scope = "\(day)/\(region)/s3/aws4_request"
+        let scope = "\(day)/\(region)/\(service)/aws4_request"
         let digest = SHA256.text(SecretDigest.of(Array(lines.joined(separator: "\n").utf8)))
         let text = "AWS4-HMAC-SHA256\n\(time)\n\(scope)\n\(digest)"
         var key = Array("AWS4\(secret)".utf8)
-        for word in [day, region, "s3", "aws4_request", text] {
+        for word in [day, region, service, "aws4_request", text] {
             key = SecretDigest.of(Array(word.utf8), key: key)
         }
         return "AWS4-HMAC-SHA256 Credential=\(keyID)/\(scope), SignedHeaders=\(names), "
