@@ -51,7 +51,8 @@ class Issuing(BaseHTTPRequestHandler):
     def identity(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if self.command != "POST":
-            return {CONTAINER_PATH: "container", "/latest/meta-data/iam/security-credentials/x": "instance"}.get(self.path)
+            names = {CONTAINER_PATH: "container", "/latest/meta-data/iam/security-credentials/x": "instance"}
+            return names.get(self.path)
         form = dict(parse_qsl(body.decode()))
         self.server.forms.append(form)
         role = form["RoleArn"].rpartition("/")[2]
@@ -94,7 +95,7 @@ class Machine:
         self.home, self.monkeypatch, self.bucket, self.issuer = home, monkeypatch, bucket, issuer
         self.names = {"s3": bucket.url, "sts": f"http://127.0.0.1:{issuer.server_port}", "home": home}
         (home / ".aws").mkdir()
-        (home / "token").write_text("web")
+        (home / "token").write_text("token")
         for name, version in [("process", 1), ("future", 2)]:
             (home / name).write_text(json.dumps({"Version": version, "AccessKeyId": name, "SecretAccessKey": SECRET}))
         for name in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
@@ -125,11 +126,14 @@ class Machine:
 
 @pytest.fixture
 def machine(tmp_path, monkeypatch):
-    with Bucket("key", SECRET) as bucket, ThreadingHTTPServer(("127.0.0.1", 0), Issuing) as issuer:
+    bucket = Bucket("key", SECRET)
+    with bucket.server, ThreadingHTTPServer(("127.0.0.1", 0), Issuing) as issuer:
         issuer.forms = []
-        threading.Thread(target=issuer.serve_forever, args=(0.02,), daemon=True).start()
+        for server in (bucket.server, issuer):
+            threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield Machine(tmp_path, monkeypatch, bucket, issuer)
-        issuer.shutdown()
+        for server in (bucket.server, issuer):
+            server.shutdown()
 
 
 KEY_VARIABLES = {"AWS_ACCESS_KEY_ID": "variable", "AWS_SECRET_ACCESS_KEY": SECRET}
@@ -148,7 +152,7 @@ USED = {
     "credentials before process": (f"[default]\n{PROCESS}", f"[default]\n{key('file')}", {}, "file"),
     "process before config": (f"[default]\n{key('config')}{PROCESS}", "", {}, "process"),
     "continued line": ("[default]\ncredential_process = cat\n  $home/process\n", "", {}, "process"),
-    "web identity before key": ("", f"[default]\n{key('file')}", WEB_VARIABLES, "web+pod"),
+    "web identity before key": ("", f"[default]\n{key('file')}", WEB_VARIABLES, "token+pod"),
     "role before web identity": (f"[default]\n{ROLE}a\nsource_profile = base\n", BASE, WEB_VARIABLES, "base+a"),
     "role chain": (f"[default]\n{ROLE}b\nsource_profile = a\n[profile a]\n{ROLE}a\nsource_profile = base\n", BASE, {},
                    "base+a+b"),
@@ -156,9 +160,9 @@ USED = {
     "source key before its role": (f"[default]\n{ROLE}a\nsource_profile = base\n[profile base]\n{ROLE}x\n", BASE, {},
                                    "base+a"),
     "source process": (f"[default]\n{ROLE}a\nsource_profile = p\n[profile p]\n{PROCESS}", "", {}, "process+a"),
-    "profile web identity": (f"[default]\n{ROLE}a\nweb_identity_token_file = $home/token\n", "", {}, "web+a"),
+    "profile web identity": (f"[default]\n{ROLE}a\nweb_identity_token_file = $home/token\n", "", {}, "token+a"),
     "source web identity": (f"[default]\n{ROLE}b\nsource_profile = p\n[profile p]\n{ROLE}a\n"
-                            "web_identity_token_file = $home/token\n", "", WEB_VARIABLES, "web+a+b"),
+                            "web_identity_token_file = $home/token\n", "", WEB_VARIABLES, "token+a+b"),
     "container source": (f"[default]\n{ROLE}a\ncredential_source = EcsContainer\n", "", {}, "container+a"),
     "instance source": (f"[default]\n{ROLE}a\ncredential_source = Ec2InstanceMetadata\n", "",
                         {"AWS_EC2_METADATA_DISABLED": None}, "instance+a"),
@@ -166,7 +170,8 @@ USED = {
     "syntax": (f"# note\r\n[profile 'a b'] ; note\r\n; note\r\nAWS_ACCESS_KEY_ID: k\r\n\r\n"
                f"aws_secret_access_key={SECRET}\r\ns3 =\r\n  aws_access_key_id = nested\r\n", "",
                {"AWS_PROFILE": "a b"}, "k"),
-    "inherited": ("[DEFAULT]\nendpoint_url = $s3\n[profile base]\n", BASE, {"AWS_PROFILE": "base"} | NO_ENDPOINTS, "base"),
+    "inherited": ("[DEFAULT]\nendpoint_url = $s3\n[profile base]\n", BASE, {"AWS_PROFILE": "base"} | NO_ENDPOINTS,
+                  "base"),
     "expanded paths": (f"[profile p]\n{ROLE}a\nsource_profile = base\n", BASE,
                        {"AWS_PROFILE": "p", "AWS_CONFIG_FILE": "~/.aws/config",
                         "AWS_SHARED_CREDENTIALS_FILE": "${HOME}/.aws/credentials"}, "base+a"),
@@ -191,7 +196,8 @@ REFUSED = {
     "login": ("[default]\nlogin_session = s\n", {}, "login_session"),
     "MFA": (f"[default]\n{ROLE}a\nsource_profile = base\nmfa_serial = m\n", {}, "mfa_serial"),
     "role alone": (f"[default]\n{ROLE}a\n", {}, "role_arn needs"),
-    "two sources": (f"[default]\n{ROLE}a\nsource_profile = base\ncredential_source = EcsContainer\n", {}, "exactly one"),
+    "two sources": (f"[default]\n{ROLE}a\nsource_profile = base\ncredential_source = EcsContainer\n", {},
+                    "exactly one"),
     "missing source": (f"[default]\n{ROLE}a\nsource_profile = gone\n", {}, 'source_profile .* "gone"'),
     "empty source": (f"[default]\n{ROLE}a\nsource_profile = p\n[profile p]\n", {}, "has no credentials"),
     "cycle": (f"[default]\n{ROLE}a\nsource_profile = p\n[profile p]\n{ROLE}b\nsource_profile = default\n", {}, "cycle"),
@@ -240,6 +246,12 @@ def test_a_role_is_requested_with_its_settings(machine):
         "Action": "AssumeRole", "Version": "2011-06-15", "RoleArn": "arn:aws:iam::123456789012:role/a",
         "ExternalId": "x+y=", "RoleSessionName": "etcd", "DurationSeconds": "900"}
     assert "/eu-north-1/s3/" in machine.bucket.headers[0]["Authorization"]
+
+
+def test_variables_that_override_a_named_profile_cause_a_warning(machine):
+    machine.write(credentials=BASE)
+    machine.set(AWS_PROFILE="base", **WEB_VARIABLES)
+    assert "AWS_WEB_IDENTITY_TOKEN_FILE takes precedence" in machine.list()
 
 
 def test_a_session_token_stays_with_the_key_of_its_file(machine):

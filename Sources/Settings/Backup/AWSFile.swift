@@ -9,7 +9,9 @@ struct AWSFile {
     struct Section {
         /// The words between the brackets, without quotes.
         let header: [String]
-        /// By name in lower case. A nested setting has a name such as `s3.addressing_style`.
+        /// By name in lower case.
+        ///
+        /// A nested setting has a name such as `s3.addressing_style`.
         var settings: [String: String] = [:]
         /// The number of the first line that could not be parsed.
         var invalidLine: Int?
@@ -63,7 +65,9 @@ struct AWSFile {
         return chosen.map { Self.merged($0.settings, over: inherited?.settings ?? [:]) }
     }
 
-    /// Combines two sections. A nested block replaces the other section's block as a whole.
+    /// Combines two sections.
+    ///
+    /// A nested block replaces the other section's block as a whole.
     static func merged(_ upper: [String: String], over lower: [String: String]) -> [String: String]
     {
         upper.merging(lower.filter { upper[String($0.key.prefix { $0 != "." })] == nil }) {

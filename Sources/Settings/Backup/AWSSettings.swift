@@ -13,13 +13,17 @@ struct AWSProfile {
     var config: [String: String] = [:]
     var credentials: [String: String] = [:]
 
-    /// All settings, also those with an empty value. The credentials file takes precedence.
+    /// All settings, also those with an empty value.
+    ///
+    /// The credentials file takes precedence.
     var settings: [String: String] { AWSFile.merged(credentials, over: config) }
 
     /// The value of a setting, unless it is missing or empty.
     subscript(setting: String) -> String? { settings[setting].flatMap { $0.isEmpty ? nil : $0 } }
 
-    /// An error about this profile. `problem` must not quote a value that may be secret.
+    /// An error about this profile.
+    ///
+    /// `problem` must not quote a value that may be secret.
     func refusal(_ problem: String) -> ConfigurationError {
         .conflict(text: "AWS profile \"\(name)\": \(problem)")
     }
@@ -86,7 +90,9 @@ struct AWSSettings {
         }
     }
 
-    /// Whether a switch is `true`, in any case. Its variable is its name in upper case, after `AWS_`.
+    /// Whether a switch is `true`, in any case.
+    ///
+    /// Its variable is its name in upper case, after `AWS_`.
     func isOn(_ setting: String) -> Bool {
         value("AWS_\(setting.uppercased())", or: setting)?.text.lowercased() == "true"
     }
@@ -148,7 +154,9 @@ struct AWSSettings {
         return "\(home)\(result.dropFirst())"
     }
 
-    /// The user's home directory in the password database. A service may have no `HOME`.
+    /// The user's home directory in the password database.
+    ///
+    /// A service may have no `HOME`.
     private static var accountHome: String? {
         var entry = passwd()
         var found: UnsafeMutablePointer<passwd>?

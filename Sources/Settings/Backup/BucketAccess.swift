@@ -12,7 +12,7 @@ package struct BucketAccess: Sendable {
     /// The CAs for container and instance credentials, to which a profile's `ca_bundle` does not apply.
     package let metadataCAFile: String
     package let proxies: ProxySettings
-    private let fileWarnings: [String]
+    private let profileWarnings: [String]
     private let wantsAcceleration: Bool
     private let environment: [String: String]
     private let read: @Sendable (String) -> String?
@@ -30,8 +30,8 @@ package struct BucketAccess: Sendable {
         let settings = try AWSSettings(environment, read: read)
         let endpoints = try AWSEndpoints(settings)
         endpoint = try endpoints.s3()
-        guard let source = try CredentialChain(settings: settings, endpoints: endpoints).source()
-        else {
+        let chain = CredentialChain(settings: settings, endpoints: endpoints)
+        guard let source = try chain.source() else {
             let text = """
                 \(subject) needs credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a web identity, \
                 container credentials or an AWS profile. For an instance role, set AWS_EC2_METADATA_DISABLED=false
@@ -43,7 +43,7 @@ package struct BucketAccess: Sendable {
         trustedCAFile = settings.value("AWS_CA_BUNDLE", or: "ca_bundle")?.text ?? ""
         metadataCAFile = settings.variable("AWS_CA_BUNDLE") ?? ""
         proxies = ProxySettings(environment)
-        fileWarnings = settings.warnings
+        profileWarnings = settings.warnings + chain.warnings
         wantsAcceleration = endpoints.isAccelerated
         self.environment = environment
         self.read = read
@@ -51,7 +51,7 @@ package struct BucketAccess: Sendable {
 
     /// Which settings are ignored for a bucket, and why.
     package func warnings(for bucket: String) -> [String] {
-        let warnings = proxies.warnings + fileWarnings
+        let warnings = proxies.warnings + profileWarnings
         guard wantsAcceleration, endpoint.acceleratedHost == nil || bucket.contains(".") else {
             return warnings
         }

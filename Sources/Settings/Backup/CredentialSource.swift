@@ -92,6 +92,19 @@ struct CredentialChain {
         return try instance(isRequested: false)
     }
 
+    /// A warning if variables take the place of the credentials of a profile that was named.
+    var warnings: [String] {
+        let profile = settings.profile
+        let names =
+            ["AWS_ACCESS_KEY_ID"]
+            + (Self.assumesRole(profile) ? [] : ["AWS_WEB_IDENTITY_TOKEN_FILE"])
+        guard settings.value("AWS_PROFILE", "AWS_DEFAULT_PROFILE") != nil,
+            Self.identitySettings.contains(where: { profile[$0] != nil }),
+            let name = names.first(where: { settings.variable($0) != nil })
+        else { return [] }
+        return ["\(name) takes precedence over the credentials of AWS profile \"\(profile.name)\""]
+    }
+
     private func environmentKey() throws(ConfigurationError) -> CredentialSource? {
         guard let id = settings.variable("AWS_ACCESS_KEY_ID") else { return nil }
         guard let secret = settings.variable("AWS_SECRET_ACCESS_KEY") else {
@@ -138,7 +151,9 @@ struct CredentialChain {
         return try key(in: profile.config, of: profile)
     }
 
-    /// The key in one file's section. A session token in the other file belongs to another key.
+    /// The key in one file's section.
+    ///
+    /// A session token in the other file belongs to another key.
     private func key(
         in section: [String: String], of profile: AWSProfile
     ) throws(ConfigurationError) -> CredentialSource? {
@@ -184,7 +199,9 @@ struct CredentialChain {
         return .role(role, signedBy: signer)
     }
 
-    /// The credentials of a source profile. Here a key takes precedence over a role, so a profile may name itself.
+    /// The credentials of a source profile.
+    ///
+    /// Here a key takes precedence over a role, so a profile may name itself.
     private func source(
         in profile: AWSProfile, for parent: AWSProfile, visited: [String]
     ) throws(ConfigurationError) -> CredentialSource {
