@@ -14,11 +14,11 @@ final class ClusterClient {
     /// How long a call is repeated: an election and a restart fit in.
     private static let patienceNanoseconds: UInt64 = 12_000_000_000
     private static let pauseMicroseconds: UInt32 = 200_000
+    /// After this many pipelined attempts, the remaining calls are made one at a time.
+    private static let pipelineRoundsMax = 4
 
     private let endpoints: EndpointFlags
     private var connection: (client: GRPCClient, token: String)?
-    /// Further connections to the same member, for calls that run together.
-    private var pool: [GRPCClient] = []
     /// The endpoint that is tried first.
     private var position = 0
     private var hasConnected = false
@@ -71,34 +71,61 @@ final class ClusterClient {
         }
     }
 
-    /// Makes calls at the same time, once each; returns the responses up to the first call that fails.
+    /// Pipelines calls on one connection; returns each one's response, or the status with which it was refused.
     ///
-    /// The caller repeats the others with `attempt`, which also reports the error.
-    func attemptTogether<Response: WireDecodable>(_ method: Method, _ requests: [[UInt8]])
-        -> [Response]
-    {
-        guard let token = connection?.token, requests.count > 1 else { return [] }
-        var responses: [Response] = []
-        do throws(ClientError) {
-            let target = endpoints.target(currentURL)
-            while pool.count < requests.count { pool.append(try GRPCClient(to: target)) }
-            for (client, request) in zip(pool, requests) {
-                try client.begin(
-                    method.path, request, token: token, timeoutMilliseconds: Self.callMilliseconds)
-                try client.flush()
+    /// The server may execute them in any order. Those that fail for a transient reason are repeated.
+    func attemptTogether<Response: WireDecodable>(
+        _ method: Method, _ requests: [[UInt8]]
+    ) throws(ClientError) -> [Result<Response, ClientError>] {
+        var results = [Result<Response, ClientError>?](repeating: nil, count: requests.count)
+        var open = Array(requests.indices)
+        for round in 0... {
+            if round < Self.pipelineRoundsMax {
+                for (index, result) in zip(open, pipeline(method, open.map { requests[$0] })) {
+                    results[index] = Self.settled(result)
+                }
+                open.removeAll { results[$0] != nil }
             }
-            for client in pool.prefix(requests.count) {
-                responses.append(try client.response(to: method))
+            guard !open.isEmpty else { break }
+            // A single call finds a member that works, or reports why there is none.
+            let index = open.removeFirst()
+            do throws(ClientError) {
+                results[index] = .success(try attempt(method, requests[index]))
+            } catch .refused(let status) {
+                results[index] = .failure(.refused(status))
             }
-        } catch {
-            pool = []
         }
-        return responses
+        return results.compactMap { $0 }
+    }
+
+    /// The results of one attempt of each call; none without a working connection.
+    private func pipeline(_ method: Method, _ requests: [[UInt8]]) -> [Result<[UInt8], ClientError>]
+    {
+        guard let (client, token) = connection else { return [] }
+        do throws(ClientError) {
+            return try client.pipeline(
+                method.path, requests, token: token, timeoutMilliseconds: Self.callMilliseconds)
+        } catch {
+            skipMember()
+            return []
+        }
+    }
+
+    /// Nil if the call has to be repeated.
+    private static func settled<Response: WireDecodable>(
+        _ result: Result<[UInt8], ClientError>
+    ) -> Result<Response, ClientError>? {
+        switch result {
+        case .success(let message): return Response(valid: message).map { .success($0) }
+        case .failure(let error):
+            guard case .refused = error, !isTransient(error) else { return nil }
+            return .failure(error)
+        }
     }
 
     /// Has the next call go to the next endpoint.
     func skipMember() {
-        (connection, pool) = (nil, [])
+        connection = nil
         position += 1
     }
 

@@ -1,4 +1,4 @@
-// GRPCClient.swift: calls of a command to a server, one after the other on one connection.
+// GRPCClient.swift: calls of a command to a server on one connection, one at a time or pipelined.
 // Belongs here: HTTP/2 as a client, messages, the status. Never here: sockets (ClientSocket.swift), what is asked.
 // Source: gRPC over HTTP/2; nghttp2.org, client sessions.
 
@@ -14,19 +14,25 @@ public final class GRPCClient {
     /// After so many waits in which not even a ping was answered the server counts as gone.
     private static let silencesMax = 3
 
+    /// One HTTP/2 stream.
+    private final class OpenCall {
+        var body: ArraySlice<UInt8> = []
+        var reader = MessageReader()
+        var messages: [[UInt8]] = []
+        var fields: [String: String] = [:]
+        var isClosed = false
+    }
+
     private let socket: ClientSocket
     private let authority: String
     private let scheme: String
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
         byteCount: GRPCClient.readBytes, alignment: 16)
     private var session: OpaquePointer?
-    // Of the call that is open.
-    private var stream: Int32 = 0
-    private var body: [UInt8] = []
-    private var reader = MessageReader()
-    private var messages: [[UInt8]] = []
-    private var fields: [String: String] = [:]
-    private var isClosed = true
+    /// The calls that have not ended, by stream ID.
+    private var calls: [Int32: OpenCall] = [:]
+    /// The call that `begin` started.
+    private var current = OpenCall()
     private var fault: String?
 
     /// Connects.
@@ -74,42 +80,80 @@ public final class GRPCClient {
     public func begin(
         _ path: String, _ message: [UInt8], token: String = "", timeoutMilliseconds: Int? = nil
     ) throws(ClientError) {
-        precondition(isClosed, "a call while another one is open")
+        precondition(calls.isEmpty, "a call while another one is open")
+        current = try start(path, message, token: token, timeoutMilliseconds: timeoutMilliseconds)
+    }
+
+    /// Makes unary calls concurrently, and returns their results in the order of the messages.
+    ///
+    /// The server may execute them in any order. Calls beyond its limit of streams wait for earlier ones.
+    ///
+    /// - Throws: if the connection fails, in which case any of the calls may have been executed.
+    package func pipeline(
+        _ path: String, _ messages: [[UInt8]], token: String, timeoutMilliseconds: Int
+    ) throws(ClientError) -> [Result<[UInt8], ClientError>] {
+        precondition(calls.isEmpty, "a call while another one is open")
+        let started = try messages.map { (message) throws(ClientError) in
+            try start(path, message, token: token, timeoutMilliseconds: timeoutMilliseconds)
+        }
+        while !calls.isEmpty { try exchange() }
+        return started.map { call in
+            do throws(ClientError) {
+                try checkStatus(of: call)
+            } catch {
+                return .failure(error)
+            }
+            return call.messages.count == 1
+                ? .success(call.messages[0])
+                : .failure(.foreign(reason: "there is not exactly one response to \(path)"))
+        }
+    }
+
+    private func start(
+        _ path: String, _ message: [UInt8], token: String, timeoutMilliseconds: Int?
+    ) throws(ClientError) -> OpenCall {
         let count = UInt32(message.count).bigEndian
-        body = [0] + withUnsafeBytes(of: count) { Array($0) } + message
-        (reader, messages, fields, isClosed) = (MessageReader(), [], [:], false)
+        let body: [UInt8] = [0] + withUnsafeBytes(of: count) { Array($0) } + message
+        let call = OpenCall()
+        call.body = body[...]
         var lines = [
             (":method", "POST"), (":scheme", scheme), (":path", path), (":authority", authority),
             ("content-type", "application/grpc"), ("te", "trailers"),
         ]
         if !token.isEmpty { lines.append(("token", token)) }
         if let timeoutMilliseconds { lines.append(("grpc-timeout", "\(timeoutMilliseconds)m")) }
-        stream = submit(lines)
+        let stream = submit(lines)
         guard stream > 0 else { throw .foreign(reason: HTTP2Session.text(of: Int(stream))) }
+        calls[stream] = call
+        return call
     }
 
     /// The next message of the answer; nil at its end.
     ///
     /// - Throws: `refused` if the server ends the call with another status than OK.
     public func next() throws(ClientError) -> [UInt8]? {
-        while messages.isEmpty {
-            if isClosed {
-                let status = try status()
-                guard status.code == .ok else { throw .refused(status) }
+        while current.messages.isEmpty {
+            if current.isClosed {
+                try checkStatus(of: current)
                 return nil
             }
-            try flush()
-            let count = try read()
-            let taken = nghttp2_session_mem_recv(
-                session, buffer.baseAddress?.assumingMemoryBound(to: UInt8.self), count)
-            if let fault { throw .foreign(reason: fault) }
-            guard taken == count else {
-                throw .foreign(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
-            }
-            // Room that was given back has to be told before the server waits for it.
-            try flush()
+            try exchange()
         }
-        return messages.removeFirst()
+        return current.messages.removeFirst()
+    }
+
+    /// Sends what can be sent, and processes the next bytes from the server.
+    private func exchange() throws(ClientError) {
+        try flush()
+        let count = try read()
+        let taken = nghttp2_session_mem_recv(
+            session, buffer.baseAddress?.assumingMemoryBound(to: UInt8.self), count)
+        if let fault { throw .foreign(reason: fault) }
+        guard taken == count else {
+            throw .foreign(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
+        }
+        // Room that was given back has to be told before the server waits for it.
+        try flush()
     }
 
     /// Reads at least one byte; a server that is silent is asked whether it is there.
@@ -128,13 +172,15 @@ public final class GRPCClient {
         throw .connection(reason: "the connection is open, but the server does not respond")
     }
 
-    private func status() throws(ClientError) -> RPCStatus {
+    private func checkStatus(of call: OpenCall) throws(ClientError) {
+        let fields = call.fields
         guard let text = fields["grpc-status"] else {
             let code = fields[":status"].map { "HTTP status \($0)" } ?? "the call was reset"
             throw .foreign(reason: "there is no gRPC status in the response: \(code)")
         }
         let code = UInt8(text).flatMap(GRPCCode.init(rawValue:)) ?? .unknown
-        return RPCStatus(code, StatusMessage.decode(fields["grpc-message"] ?? ""))
+        guard code != .ok else { return }
+        throw .refused(RPCStatus(code, StatusMessage.decode(fields["grpc-message"] ?? "")))
     }
 
     /// Sends what it can of the open call, without waiting for the answer.
@@ -152,12 +198,12 @@ public final class GRPCClient {
         for (name, value) in lines { text += Array(name.utf8) + Array(value.utf8) }
         var provider = nghttp2_data_provider(
             source: nghttp2_data_source(ptr: nil),
-            read_callback: { _, _, buffer, countMax, flags, _, owner in
-                guard let buffer, let flags else {
+            read_callback: { _, stream, buffer, countMax, flags, _, owner in
+                guard let buffer, let flags, let call = GRPCClient.of(owner).calls[stream] else {
                     return Int(NGHTTP2_ERR_CALLBACK_FAILURE.rawValue)
                 }
-                return GRPCClient.of(owner).takeBody(
-                    UnsafeMutableRawBufferPointer(start: buffer, count: countMax), flags)
+                return GRPCClient.takeBody(
+                    of: call, UnsafeMutableRawBufferPointer(start: buffer, count: countMax), flags)
             })
         return text.withUnsafeMutableBufferPointer { bytes in
             var offset = 0
@@ -176,22 +222,24 @@ public final class GRPCClient {
 
     // MARK: what nghttp2 calls
 
-    private func takeBody(
-        _ buffer: UnsafeMutableRawBufferPointer, _ flags: UnsafeMutablePointer<UInt32>
+    private static func takeBody(
+        of call: OpenCall, _ buffer: UnsafeMutableRawBufferPointer,
+        _ flags: UnsafeMutablePointer<UInt32>
     ) -> Int {
-        let count = min(buffer.count, body.count)
-        buffer.copyBytes(from: body.prefix(count))
-        body.removeFirst(count)
-        if body.isEmpty { flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
+        let count = min(buffer.count, call.body.count)
+        call.body.prefix(count).withUnsafeBytes { buffer.copyMemory(from: $0) }
+        call.body.removeFirst(count)
+        if call.body.isEmpty { flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
         return count
     }
 
-    private func take(_ bytes: UnsafeRawBufferPointer) {
+    private func take(_ bytes: UnsafeRawBufferPointer, on stream: Int32) {
+        guard let call = calls[stream] else { return }
         var rest = bytes
         while !rest.isEmpty, fault == nil {
-            switch reader.next(&rest, bytesMax: Self.messageBytesMax) {
+            switch call.reader.next(&rest, bytesMax: Self.messageBytesMax) {
             case .needsMore: return
-            case .message(let message): messages.append(message)
+            case .message(let message): call.messages.append(message)
             case .tooLarge(let count): fault = "a message of \(count) bytes"
             case .packed, .unannounced: fault = "a compressed message, which was not asked for"
             case .badFlag(let flag): fault = "a message with the flag \(flag)"
@@ -206,19 +254,21 @@ public final class GRPCClient {
 
     private static func install(in callbacks: OpaquePointer?) {
         nghttp2_session_callbacks_set_on_header_callback(callbacks) {
-            _, _, name, nameCount, value, valueCount, _, owner in
+            _, frame, name, nameCount, value, valueCount, _, owner in
+            guard let stream = frame?.pointee.hd.stream_id else { return 0 }
             let name = UnsafeRawBufferPointer(start: name, count: nameCount).text
-            GRPCClient.of(owner).fields[name] =
+            GRPCClient.of(owner).calls[stream]?.fields[name] =
                 UnsafeRawBufferPointer(start: value, count: valueCount).text
             return 0
         }
         nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) {
-            _, _, _, bytes, count, owner in
-            GRPCClient.of(owner).take(UnsafeRawBufferPointer(start: bytes, count: count))
+            _, _, stream, bytes, count, owner in
+            GRPCClient.of(owner).take(
+                UnsafeRawBufferPointer(start: bytes, count: count), on: stream)
             return 0
         }
-        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, _, _, owner in
-            GRPCClient.of(owner).isClosed = true
+        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, stream, _, owner in
+            GRPCClient.of(owner).calls.removeValue(forKey: stream)?.isClosed = true
             return 0
         }
     }
