@@ -1,11 +1,21 @@
 // CivilTime.swift: dates and times of day as text, in the local time zone unless they name another.
 // Belongs here: parsing and printing. Never here: clocks, durations (HistoryPoint.swift).
-// Source: RFC 3339 section 5.6; mktime(3).
+// Source: RFC 3339 section 5.6; localtime(3).
 
 internal import Glibc
 
 /// Converts between text and seconds since 1970.
 package enum CivilTime {
+    /// Why a well-formed time does not name exactly one moment.
+    struct Ambiguity: Error {
+        /// Completes a sentence whose subject is the time.
+        let reason: String
+    }
+
+    /// A time of day that comes up within this period may be meant for today, by a clock or zone that is off.
+    private static let nearFutureSeconds: Int64 = 7200
+    private static let daySeconds: Int64 = 86_400
+
     /// "2026-01-02 14:03:00 +01:00", which `parse` reads again.
     package static func text(_ second: Int64) -> String {
         let parts = local(second)
@@ -14,6 +24,14 @@ package enum CivilTime {
         let date = "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
         let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map(two).joined(separator: ":")
         return "\(date) \(time) \(parts.tm_gmtoff == 0 ? "UTC" : zone)"
+    }
+
+    /// "2026-01-02T13:03:00Z", for programs.
+    package static func timestamp(_ second: Int64) -> String {
+        var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
+        gmtime_r(&time, &parts)
+        let date = "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
+        return "\(date)T\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))Z"
     }
 
     private static func two(_ number: some BinaryInteger) -> String {
@@ -27,8 +45,13 @@ package enum CivilTime {
         return parts
     }
 
+    /// As `read`; nil also for an ambiguous time.
+    package static func parse(_ text: String, now: Int64) -> Int64? { try? read(text, now: now) }
+
     /// Reads [DATE] [HH:MM[:SS[.fraction]]] [ZONE]; a time without a date is its latest occurrence up to `now`.
-    package static func parse(_ text: String, now: Int64) -> Int64? {
+    ///
+    /// - Returns: nil if the text is not a time.
+    static func read(_ text: String, now: Int64) throws(Ambiguity) -> Int64? {
         var rest = text.lowercased().filter { $0 != "\u{a0}" }[...]
         let date = numbers(&rest, separator: "-", counts: 3...3)
         if date != nil { rest = rest.drop { $0 == "t" || $0 == " " } }
@@ -39,23 +62,70 @@ package enum CivilTime {
         guard date != nil || time != nil, zone.isEmpty || offset != nil else { return nil }
         let clock = (time ?? []) + [0, 0, 0]
         guard clock[0] < 24, clock[1] < 60, clock[2] <= 60 else { return nil }
-        if let date { return second(on: date, at: clock, offset: offset) }
-        return (0...2).lazy.compactMap { daysBack -> Int64? in
-            var (shifted, day) = (time_t(now + (offset ?? Int64(local(now).tm_gmtoff))), tm())
-            shifted -= daysBack * 86_400
-            gmtime_r(&shifted, &day)
-            return second(
-                on: [day.tm_year + 1900, day.tm_mon + 1, day.tm_mday], at: clock, offset: offset)
-        }.first { $0 <= now + 1 }
+        if offset == nil, let problem = LocalZone.problem {
+            throw Ambiguity(
+                reason: "is local time, but \(problem): add an offset such as +01:00, or UTC")
+        }
+        let timeOfDay = Int64(clock[0] * 3600 + clock[1] * 60 + min(clock[2], 59))
+        guard let date else { return try latest(timeOfDay, offset: offset, now: now) }
+        guard let midnight = midnight(of: date) else { return nil }
+        return try moment(showing: midnight + timeOfDay, offset: offset)
     }
 
-    private static func second(on date: [Int32], at clock: [Int32], offset: Int64?) -> Int64? {
+    /// The last moment up to `now` at which the clock showed a time of day.
+    private static func latest(_ timeOfDay: Int64, offset: Int64?, now: Int64) throws(Ambiguity)
+        -> Int64
+    {
+        let today = (now + (offset ?? localOffset(at: now))) / daySeconds * daySeconds
+        var shown = today + daySeconds + timeOfDay
+        var next = Int64.max
+        while case let first = shown - (offset ?? localOffsets(around: shown)[0]), first > now + 1 {
+            (next, shown) = (first, shown - daySeconds)
+        }
+        let found = try moment(showing: shown, offset: offset)
+        guard next - now > nearFutureSeconds else {
+            throw Ambiguity(
+                reason:
+                    "is in the future; it is \(text(now)) now. If you mean its last occurrence, "
+                    + "add the date: \"\(text(found))\"")
+        }
+        return found
+    }
+
+    /// The moment at which the clock showed a date and time, which are given as if they were UTC.
+    private static func moment(showing shown: Int64, offset: Int64?) throws(Ambiguity) -> Int64 {
+        if let offset { return shown - offset }
+        let moments = localOffsets(around: shown).map { shown - $0 }.filter {
+            $0 + localOffset(at: $0) == shown
+        }
+        guard let first = moments.first else {
+            throw Ambiguity(
+                reason:
+                    "does not exist in this time zone, because the clocks were put forward (daylight saving "
+                    + "time): add an offset such as +01:00, or UTC")
+        }
+        guard moments.count == 1 else {
+            throw Ambiguity(
+                reason:
+                    "is ambiguous in this time zone, because the clocks were put back (daylight saving time): use "
+                    + moments.map { "\"\(text($0))\"" }.joined(separator: " or "))
+        }
+        return first
+    }
+
+    private static func localOffset(at second: Int64) -> Int64 { Int64(local(second).tm_gmtoff) }
+
+    /// The offsets that the local zone has within a day of a moment, the largest first.
+    private static func localOffsets(around second: Int64) -> [Int64] {
+        Set([-daySeconds, 0, daySeconds].map { localOffset(at: second + $0) }).sorted(by: >)
+    }
+
+    /// The start of a day in UTC; nil if there is no such day.
+    private static func midnight(of date: [Int32]) -> Int64? {
         var parts = tm()
         (parts.tm_year, parts.tm_mon, parts.tm_mday) = (date[0] - 1900, date[1] - 1, date[2])
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (clock[0], clock[1], min(clock[2], 59))
-        parts.tm_isdst = -1
-        let second = offset.map { Int64(timegm(&parts)) - $0 } ?? Int64(mktime(&parts))
-        // Both functions move a day that does not exist into the next month.
+        let second = Int64(timegm(&parts))
+        // It moves a day that does not exist into the next month.
         return parts.tm_mon == date[1] - 1 && parts.tm_mday == date[2] ? second : nil
     }
 

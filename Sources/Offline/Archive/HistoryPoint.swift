@@ -33,11 +33,15 @@ package struct HistoryPoint: Equatable, Sendable {
             return
         }
         let lower = text.lowercased()
-        guard
-            let second = lower == "now"
-                ? now + 1 : Self.age(lower).map({ now - $0 }) ?? CivilTime.parse(lower, now: now),
-            second > 0
-        else { throw .usage("--\(flag): \"\(text)\" is not valid: expected \(Self.forms)") }
+        var parsed = lower == "now" ? now + 1 : Self.age(lower).map { now - $0 }
+        do throws(CivilTime.Ambiguity) {
+            if parsed == nil { parsed = try CivilTime.read(lower, now: now) }
+        } catch {
+            throw .usage("--\(flag): \"\(text)\" \(error.reason)")
+        }
+        guard let second = parsed, second > 0 else {
+            throw .usage("--\(flag): \"\(text)\" is not valid: expected \(Self.forms)")
+        }
         guard second <= now + 1 else {
             throw .usage(
                 "--\(flag): \(CivilTime.text(second)) is in the future; it is \(CivilTime.text(now)) now"
