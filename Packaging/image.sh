@@ -10,9 +10,10 @@ needs curl curl
 architecture=$(architecture "$MARTLET")
 
 root=$WORK/root
-mkdir -p "$root"/{etc,tmp,usr/bin,usr/lib,usr/lib64,usr/share/doc/martlet,var/lib/{martlet,dpkg/status.d}} "$WORK/debs"
+mkdir -p "$root"/{etc,tmp,usr/bin,usr/lib,usr/lib64,usr/share/doc/martlet,var/{tmp,lib/{martlet,dpkg/status.d}}} \
+  "$WORK/debs"
 for name in bin lib lib64; do ln -s "usr/$name" "$root/$name"; done
-chmod 1777 "$root/tmp"
+chmod 1777 "$root/tmp" "$root/var/tmp"
 # It belongs to the user martlet and to the group root, so that either can use a new volume without capabilities.
 chmod 775 "$root/var/lib/martlet"
 printf '%s\n' root:x:0:0::/:/bin/sh martlet:x:65532:65532::/var/lib/martlet:/bin/sh >"$root/etc/passwd"

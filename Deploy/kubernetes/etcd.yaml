@@ -58,8 +58,12 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /var/lib/etcd}
         - {name: certificates, mountPath: /etc/kubernetes/pki/etcd}
+        # For the plans of `martlet undo`, and for replaying an archive.
+        - {name: scratch, mountPath: /var/tmp}
   volumes:
     - name: data
       hostPath: {path: /var/lib/etcd, type: DirectoryOrCreate}
     - name: certificates
       hostPath: {path: /etc/kubernetes/pki/etcd, type: DirectoryOrCreate}
+    - name: scratch
+      emptyDir: {}

@@ -195,9 +195,13 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/martlet}
             - {name: tls, mountPath: /tls, readOnly: true}
+            # For the plans of `martlet undo`, and for replaying an archive.
+            - {name: scratch, mountPath: /var/tmp}
       volumes:
         - name: tls
           secret: {secretName: martlet-tls, defaultMode: 0440}
+        - name: scratch
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

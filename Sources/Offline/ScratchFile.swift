@@ -41,8 +41,8 @@ package final class ScratchFile {
     package static func create(
         for source: String, beside place: String, stem: String = ".martlet"
     ) throws(OfflineError) -> (descriptor: Int32, name: String) {
-        let given = getenv("TMPDIR").map { String(cString: $0) }
-        let folders = given.map { [$0] } ?? [DataDirectory.parent(of: place), "/var/tmp"]
+        let folders =
+            variable("TMPDIR").map { [$0] } ?? [DataDirectory.parent(of: place)] + systemFolders
         var reason = ""
         for folder in folders {
             var name = Array("\(folder)/\(stem)-XXXXXX".utf8CString)
@@ -58,6 +58,16 @@ package final class ScratchFile {
         throw .refused(
             "cannot create a temporary file for \(source) (\(reason)): set TMPDIR to a directory with enough free space"
         )
+    }
+
+    /// The last is the data volume, which is all that a container with a read-only root file system may have.
+    private static var systemFolders: [String] {
+        ["/var/tmp", "/tmp"]
+            + (variable("ETCD_DATA_DIR").map { [DataDirectory.parent(of: $0)] } ?? [])
+    }
+
+    private static func variable(_ name: String) -> String? {
+        getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Writes all of `bytes` at an offset.
