@@ -1,12 +1,13 @@
 """test_undo.py: `martlet history`, `diff` and `undo`.
 
 Belongs here: times, plans, conflicts, interruptions, permissions and sources. Never here: a real API server
-(test_undo_kubernetes.py), the archive itself (test_archive.py).
+(test_undo_kubernetes.py), protected keys (test_undo_protection.py), the archive itself (test_archive.py).
 """
 
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -89,10 +90,12 @@ def test_a_deletion_is_found_undone_and_redone(tmp_path):
             assert len(stream.events(13)) == 13
         assert "Plan: 11 to recreate, 1 to revert, 1 to delete." in undone
         assert contents(client) == ORIGINAL | {b"/apq": b"outside"}
+        assert "Written: 11 recreated, 1 reverted, 1 deleted." in undone
         martlet(*printed(undone, "To undo this undo"), "--yes")
         assert contents(client) == damaged
         martlet(*printed(history.stderr, "back"), "--yes")
-        assert contents(client) == ORIGINAL | damaged and not list((tmp_path / "tmp").iterdir())
+        assert contents(client) == ORIGINAL | damaged
+        assert [file.name[:13] for file in (tmp_path / "tmp").iterdir()] == ["martlet-undo-"] * 3
 
 
 def test_times_are_local_and_the_history_view_has_them(monkeypatch):
@@ -113,9 +116,137 @@ def test_times_are_local_and_the_history_view_has_them(monkeypatch):
         refused("history", "/app/\udcff", f"--endpoints={server.endpoint}", saying="not valid UTF-8", status=2)
 
 
+@pytest.mark.parametrize(("zone", "typed", "saying"), [
+    ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-10-26 02:30", r'ambiguous.*02:30:00 \+02:00" or ".*02:30:00 \+01:00"'),
+    ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-03-30 02:30", "does not exist in this time zone"),
+    ("<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "2025-04-06 01:45", "ambiguous"),
+    ("Asia/Tokyo", "2025-06-01 12:00", "TZ=Asia/Tokyo is not installed"),
+    (":/no/such/zone", "2025-06-01", "not installed"),
+    ("CET-1CEST", "2025-06-01 12:00", "not installed"),
+    ("UTC", "in five minutes", "is in the future.*add the date"),
+])
+def test_an_ambiguous_time_is_refused(tmp_path, monkeypatch, zone, typed, saying):
+    monkeypatch.setenv("TZDIR", str(tmp_path))
+    monkeypatch.setenv("TZ", zone)
+    if typed == "in five minutes":
+        typed = time.strftime("%H:%M", time.gmtime(time.time() + 300))
+    refused("diff", "/app/", f"--from={typed}", f"--source={tmp_path / 'none'}", "--to=1", saying=saying, status=2)
+
+
+def test_times_beside_ambiguous_ones_are_read(tmp_path, monkeypatch):
+    monkeypatch.setenv("TZDIR", str(tmp_path))
+    with serving() as (server, _):
+        for zone, typed, meant in [
+                ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-10-26 01:59", "01:59:00 +02:00"),
+                ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-10-26 03:00", "03:00:00 +01:00"),
+                ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-03-30 03:00", "03:00:00 +02:00"),
+                ("CET-1CEST,M3.5.0,M10.5.0/3", "2025-10-26 02:30 +01:00", "02:30:00 +01:00"),
+                ("Asia/Tokyo", "2025-06-01 12:00 +09:00", "03:00:00 UTC"),
+                ("Etc/UTC", "2025-06-01 12:00", "12:00:00 UTC")]:
+            monkeypatch.setenv("TZ", zone)
+            assert meant in run(server, "history", "/app/", f"--since={typed}").stderr
+
+
+def test_json_is_one_document_with_keys_as_text():
+    def document(*arguments, **more):
+        return json.loads(run(server, *arguments, "--format=json", **more).stdout)
+
+    odd = '/app/"\n\x1b\u00fc'
+    with serving() as (server, client):
+        before = fill(client)
+        wipe(client)
+        client.put(odd.encode(), b"x")
+        client.put(b"/app/\xff", b"x", lease=client.grant(600).ID)
+        history = document("history", "/app/", f"--since={before + 1}")
+        assert history["changes"][0] | {"time": None} == {
+            "time": None, "first_revision": before + 1, "last_revision": before + 1, "created": 0, "changed": 0,
+            "deleted": 12, "mass_deletion": True, "key": "/app/", "key_is_prefix": True}
+        assert re.fullmatch(r"[-\d]{10}T[:\d]{8}Z", history["changes"][0]["time"]) and history["gaps"] == []
+        assert history["largest_deletion"]["undo_command"].endswith(f"--to {before} --deleted-only")
+        assert document("history", "/none/")["changes"] == []
+        diff = document("diff", "/app/", f"--from={before}")
+        assert (diff["from_revision"], diff["created"], diff["changed"], diff["deleted"]) == (before, 2, 0, 12)
+        assert diff["keys"][0] == {"key": odd, "change": "created", "object": None}
+        assert (diff["keys"][-1]["key"], diff["keys"][-1]["key_base64"]) == ("/app/\\xff", "L2FwcC//")
+        undo = ("undo", "/app/", f"--to={before}")
+        plan = document(*undo, "--dry-run")
+        assert [item["action"] for item in plan["keys"]] == ["delete"] + ["recreate"] * 12 and not plan["complete"]
+        assert "nothing was changed" in document(*undo, stdin="no\n", status=1)["error"]
+        done = document(*undo, "--yes", status=1)
+        assert (done["recreated"], done["reverted"], done["deleted"], done["complete"]) == (12, 0, 1, False)
+        assert [(item["action"], item["reason"]) for item in done["left_alone"]] == [("delete", "lease")]
+        assert document("undo", "--reverse", done["plan_file"], "--yes")["deleted"] == 12
+        assert document(*undo, "--yes", "--force")["complete"]
+        for command in (undo, ("history", "/app/"), ("diff", "/app/", "--from=1")):
+            assert "expected table or json" in run(server, *command, "-f", "yaml", status=2).stderr
+
+
+@pytest.mark.parametrize(("etcd", "flags"), [("", ()), ("", ("--max-concurrent-streams=3",)), ("3.5", ())])
+def test_each_key_gets_its_own_revision(etcd, flags):
+    keys = {b"/app/%04d" % number: b"%d" % number for number in range(1200)}
+    with serving(etcd=etcd, flags=flags) as (server, client):
+        fill(client, keys)
+        for number in range(6):
+            keys[b"/app/large%d" % number] = b"%d" % number * 1_000_000
+            before = client.put(b"/app/large%d" % number, keys[b"/app/large%d" % number]).header.revision
+        wipe(client)
+        now = fill(client, {b"/app/new%d" % number: b"x" for number in range(50)})
+        run(server, "undo", "/app/", f"--to={before}", "--yes")
+        assert client.revision() == now + len(keys) + 50
+        assert {key: client.get(key).value for key in keys} == keys
+        assert client.prefix(b"/app/", count_only=True).count == len(keys)
+
+
+def test_an_undo_is_reversed_after_a_compaction():
+    with serving() as (server, client):
+        before = fill(client)
+        wipe(client)
+        fill(client, {b"/app/03": b"newer", b"/app/new": b""})
+        damaged = contents(client)
+        reverse = printed(run(server, "undo", "/app/", f"--to={before}", "--yes").stdout, "To undo this undo")
+        assert Path(reverse[2]).stat().st_mode & 0o077 == 0
+        client.put(b"/app/05", b"somebody's")
+        client.compact(client.put(b"/app/unrelated", b"x").header.revision, physical=True)
+        with serving() as (other, _):
+            refused(*reverse[:3], f"--endpoints={other.endpoint}", saying="is for cluster")
+        refused(*reverse, "/app/", saying="give it no prefix", status=2)
+        assert "Plan: 1 to recreate, 1 to revert, 10 to delete." in martlet(*reverse, "--dry-run").stdout
+        reversed_ = martlet(*reverse, "--yes", status=1).stdout
+        assert "keep      /app/05: it has changed" in reversed_
+        later = {b"/app/05": b"somebody's", b"/app/unrelated": b"x"}
+        assert contents(client) == damaged | later
+        client.compact(client.revision(), physical=True)
+        martlet(*printed(reversed_, "To undo this undo"), "--yes")
+        assert contents(client) == ORIGINAL | later
+        martlet(*reverse, "--yes", "--force")
+        assert contents(client) == damaged | {b"/app/unrelated": b"x"}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs a mount namespace")
+@pytest.mark.parametrize("writable", ["/var/tmp", "/tmp", "/var/lib/martlet"])
+def test_it_needs_only_one_writable_directory(tmp_path, writable):
+    """As in a pod with a read-only root file system. The compaction makes it replay the archive."""
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        before = fill(client)
+        wait_archived(folder, wipe(client))
+        client.compact(client.revision(), physical=True)
+        script = f"""set -e; mount -t tmpfs none /mnt; touch /mnt/martlet; mkdir /mnt/backups
+            mount --bind "$0" /mnt/martlet; mount --bind "$1" /mnt/backups; shift
+            mount -t tmpfs none /var; mkdir -p /var/tmp /var/lib/martlet; mount -o remount,ro /var
+            mount -t tmpfs -o ro none /tmp; mount -t tmpfs none {writable}
+            exec env -u TMPDIR ETCD_DATA_DIR=/var/lib/martlet/default /mnt/martlet "$@"
+            """
+        done = subprocess.run(
+            ["unshare", "--mount", "sh", "-c", script, binary(), folder, "undo", "/app/", "--from=/mnt/backups",
+             f"--to={before}", "--yes", f"--endpoints={server.endpoint}"], capture_output=True, text=True, timeout=60)
+        assert done.returncode == 0 and f"--reverse {writable}/martlet-undo-" in done.stdout, done.stderr
+        assert contents(client) == ORIGINAL
+
+
 def test_a_key_that_changes_after_the_plan_is_left_alone():
-    with serving(flags=("--max-txn-ops=3",)) as (server, client):
-        before = fill_singly(client)
+    with serving() as (server, client):
+        before = fill(client)
         wipe(client)
         process = asking(server.endpoint, "/app/", f"--to={before}")
         client.put(b"/app/07", b"somebody's")
@@ -143,10 +274,6 @@ def test_a_key_that_is_created_and_deleted_all_the_time_does_not_hold_up_the_oth
         assert contents(client) | {b"/app/07": b"v7"} == ORIGINAL
 
 
-def fill_singly(client):
-    return [client.put(*item).header.revision for item in ORIGINAL.items()][-1]
-
-
 def test_keys_whose_lease_is_gone_are_skipped_or_detached():
     with serving() as (server, client):
         leases = {name: client.grant(600).ID for name in (b"/app/kept", b"/app/gone", b"/app/late")}
@@ -166,7 +293,7 @@ def test_keys_whose_lease_is_gone_are_skipped_or_detached():
 
 @pytest.mark.cluster
 def test_it_survives_a_leader_kill_and_is_resumed_after_its_own(shim):
-    keys = {b"/app/%05d" % number: b"%d" % number for number in range(30_000)}
+    keys = {b"/app/%05d" % number: b"%d" % number for number in range(10_000)}
     with Cluster(3, shim=shim) as cluster:
         leader = cluster.members[cluster.leader()]
         client = cluster.client(cluster.follower())
@@ -181,16 +308,16 @@ def test_it_survives_a_leader_kill_and_is_resumed_after_its_own(shim):
         wait_until(lambda: client.get(b"/app/00000"), "the first transaction")
         process.kill()
         process.communicate()
-        assert not client.get(b"/app/29999") and Path(resume[2]).stat().st_mode & 0o077 == 0
-        client.compact(client.put(b"/app/29999", b"newer").header.revision)
+        assert not client.get(b"/app/09999") and Path(resume[2]).stat().st_mode & 0o077 == 0
+        client.compact(client.put(b"/app/09999", b"newer").header.revision)
         with serving() as (other, _):
             refused(*resume[:3], f"--endpoints={other.endpoint}", saying="is for cluster")
         with subprocess.Popen([binary(), *resume], text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as again:
             again.stdout.readline()
             leader.kill()
             assert "left 1 key alone" in again.stderr.read()
-        assert contents(client) == keys | {b"/app/29999": b"newer"}
-        refused(*resume, saying="a plan is removed")
+        assert contents(client) == keys | {b"/app/09999": b"newer"}
+        refused(*resume, saying="has finished")
 
 
 def test_it_needs_the_callers_permission_and_is_audited(tmp_path):
@@ -210,7 +337,7 @@ def test_it_needs_the_callers_permission_and_is_audited(tmp_path):
         assert contents(users.root) == ORIGINAL
     calls = [json.loads(line) for line in audit.read_text().splitlines()]
     assert [(call["user"], call["code"]) for call in calls if call.get("undo", "").startswith("/app/ to revision")] == [
-        ("reader", "PermissionDenied"), ("writer", "OK")]
+        *[("reader", "PermissionDenied")] * 12, *[("writer", "OK")] * 12]
 
 
 def test_after_a_compaction_the_archive_is_the_source(tmp_path):

@@ -21,12 +21,13 @@ enum DiffCommand {
                 CommandFlag(
                     "to", default: "", "The later point. Defaults to the cluster's present state."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
-                HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag,
+                HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag, HistoryOutput.flag,
             ] + EndpointFlags.all, shared: []),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let (from, to) = (try HistoryPoint("from", of: flags), try HistoryPoint("to", of: flags))
+        let output = try HistoryOutput(flags)
         let session = try HistorySession(flags, sourceFlag: "source")
         guard from != nil || session.hasSource else {
             throw .usage("--from is missing: expected \(HistoryPoint.forms)")
@@ -39,6 +40,7 @@ enum DiffCommand {
             : try session.state(at: to, isOffline: isOffline)
         Console.warn("from \(earlier.description)\nto \(later.description)")
         var counts = (created: 0, changed: 0, deleted: 0)
+        var entries: [JSON] = []
         try KeyDifference.forEach(
             from: earlier.keys, to: later.keys, namespace: flags.text("namespace")
         ) {
@@ -47,10 +49,20 @@ enum DiffCommand {
             case (_, nil): counts.deleted += 1
             default: counts.changed += 1
             }
-            Console.say(
-                $0.line($0.earlier == nil ? "created" : $0.later == nil ? "deleted" : "changed"))
+            let change = $0.earlier == nil ? "created" : $0.later == nil ? "deleted" : "changed"
+            if output.isJSON {
+                entries.append(HistoryOutput.entry($0.key, $0.object, [("change", JSON(change))]))
+            } else {
+                Console.say(HistoryOutput.line(change, $0.key, $0.object))
+            }
         }
         Console.warn(
             "\(counts.created) created, \(counts.changed) changed, \(counts.deleted) deleted")
+        try output.finish([
+            ("prefix", JSON(session.prefix)), ("from_revision", JSON(earlier.revision)),
+            ("to_revision", JSON(later.revision)), ("created", JSON(counts.created)),
+            ("changed", JSON(counts.changed)), ("deleted", JSON(counts.deleted)),
+            ("keys", JSON(entries)),
+        ])
     }
 }

@@ -22,25 +22,27 @@ struct HistoryCommand {
                 CommandFlag(
                     "since", default: "1h", "Where the list starts: \(HistoryPoint.forms)."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
-                ArchiveCatalog.timelineFlag,
+                ArchiveCatalog.timelineFlag, HistoryOutput.flag,
             ] + EndpointFlags.all, shared: [])
     ) { (flags) throws(OfflineError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(
-            session: try HistorySession(flags, sourceFlag: "source"), since: since)
+            session: try HistorySession(flags, sourceFlag: "source"), since: since,
+            output: try HistoryOutput(flags))
         try command.run(source: flags.text("source"), flags: flags)
     }
 
     private let session: HistorySession
     private let since: HistoryPoint
-    private var listing = HistoryListing()
+    private var listing: HistoryListing
     /// The changes up to this revision are listed, or not wanted.
     private var done: Int64 = 1
     /// Changes before this second are not wanted.
     private var second: Int64 = 0
 
-    private init(session: HistorySession, since: HistoryPoint) {
+    private init(session: HistorySession, since: HistoryPoint, output: HistoryOutput) {
         (self.session, self.since) = (session, since)
+        listing = HistoryListing(output)
         switch since.kind {
         case .revision(let revision): done = max(1, revision - 1)
         case .time(let time): second = time
@@ -63,7 +65,8 @@ struct HistoryCommand {
             announce(try read(.with { $0.second = second }).earliest)
             try list(through: file.revision, read)
         }
-        listing.finish(
+        try listing.finish(
+            prefix: session.prefix,
             undo: [
                 "martlet undo", session.prefix.shellWordOrEmpty,
                 source.isEmpty ? "" : "--from \(source.shellWord)",

@@ -4,7 +4,7 @@
 internal import Etcd
 internal import Offline
 
-/// Prints changes as they come, in bounded memory.
+/// Prints changes as they come, in bounded memory, or collects them for a JSON document.
 struct HistoryListing {
     /// This many deletions in one revision, or in consecutive seconds, are a mass deletion.
     private static let massDeletionMin: Int64 = 10
@@ -35,6 +35,11 @@ struct HistoryListing {
     private var burst: Group?
     private var largest: Group?
     private var lineCount = 0
+    private let output: HistoryOutput
+    private var entries: [JSON] = []
+    private var notes: [String] = []
+
+    init(_ output: HistoryOutput) { self.output = output }
 
     mutating func add(_ changes: RevisionChanges) {
         if revision?.revision == changes.revision { return revision?.add(changes) ?? () }
@@ -68,8 +73,9 @@ struct HistoryListing {
 
     private mutating func endLine() {
         guard let group = line.take() else { return }
-        if lineCount == 0 { say(["TIME", "REVISION", "CREATED", "CHANGED", "DELETED"], "KEYS") }
         lineCount += 1
+        guard !output.isJSON else { return entries.append(Self.json(group)) }
+        if lineCount == 1 { say(["TIME", "REVISION", "CREATED", "CHANGED", "DELETED"], "KEYS") }
         let changes = group.changes
         let counts = [changes.created, changes.changed, changes.deleted].map {
             $0 == 0 ? "-" : "\($0)"
@@ -84,6 +90,20 @@ struct HistoryListing {
             keys + (changes.deleted >= Self.massDeletionMin ? "  <== MASS DELETION" : ""))
     }
 
+    private static func json(_ group: Group) -> JSON {
+        let changes = group.changes
+        let second: Int64? = changes.second > 0 ? changes.second : nil
+        let fields: [(String, JSON)] = [
+            ("time", JSON(second.map(CivilTime.timestamp))),
+            ("first_revision", JSON(changes.revision)), ("last_revision", JSON(group.last)),
+            ("created", JSON(changes.created)), ("changed", JSON(changes.changed)),
+            ("deleted", JSON(changes.deleted)),
+            ("mass_deletion", JSON(changes.deleted >= massDeletionMin)),
+            ("key_is_prefix", JSON(changes.isPartial)),
+        ]
+        return JSON(fields + HistoryOutput.fields(changes.prefix))
+    }
+
     private func say(_ cells: [String], _ rest: String) {
         let padded = zip(cells, [26, 15, 7, 7, 7]).map {
             $0 + String(repeating: " ", count: max(0, $1 - $0.count) + 2)
@@ -95,17 +115,29 @@ struct HistoryListing {
     mutating func note(_ text: String) {
         endRevision()
         endLine()
+        notes.append(text)
         Console.warn("martlet: \(text)")
     }
 
     /// - Parameter undo: the start of the command that undoes changes of this prefix.
-    mutating func finish(undo: String) {
+    mutating func finish(prefix: String, undo: String) throws(OfflineError) {
         endRevision()
         endLine()
         if lineCount == 0 { Console.warn("no changes") }
-        guard let changes = largest?.changes else { return }
-        Console.warn(
-            "\nThe largest deletion removed \(changes.deleted) keys from revision \(changes.revision) on. "
-                + "To bring them back:\n  \(undo) --to \(changes.revision - 1) --deleted-only")
+        var deletion = JSON.null
+        if let changes = largest?.changes {
+            let command = "\(undo) --to \(changes.revision - 1) --deleted-only"
+            Console.warn(
+                "\nThe largest deletion removed \(changes.deleted) keys from revision \(changes.revision) on. "
+                    + "To bring them back:\n  \(command)")
+            deletion = JSON([
+                ("revision", JSON(changes.revision)), ("deleted", JSON(changes.deleted)),
+                ("undo_command", JSON(command)),
+            ])
+        }
+        try output.finish([
+            ("prefix", JSON(prefix)), ("changes", JSON(entries)), ("gaps", JSON(strings: notes)),
+            ("largest_deletion", deletion),
+        ])
     }
 }

@@ -1,6 +1,5 @@
 // KeyDifferences.swift: the keys in which two states differ, one at a time.
-// Belongs here: merging two ordered streams, and a line for each difference. Never here: where states come from
-// (HistorySession.swift).
+// Belongs here: merging two ordered streams. Never here: where states come from (HistorySession.swift).
 
 internal import Etcd
 internal import Offline
@@ -17,6 +16,13 @@ struct KeyDifference {
     /// The earlier object, or else the later one.
     let object: KubernetesObject?
 
+    /// Nil if the two do not differ.
+    init?(key: Bytes, earlier: WireKeyValue?, later: WireKeyValue?) {
+        guard earlier?.value != later?.value || earlier?.lease != later?.lease else { return nil }
+        (self.key, self.earlier, self.later) = (key, earlier, later)
+        object = (earlier ?? later).flatMap { KubernetesObject($0.value) }
+    }
+
     /// Calls `body` for each difference.
     ///
     /// - Parameter namespace: limits them to a Kubernetes namespace; empty for all.
@@ -29,18 +35,11 @@ struct KeyDifference {
             let (old, new) = (left?.key == key ? left : nil, right?.key == key ? right : nil)
             if old != nil { left = try earlier() }
             if new != nil { right = try later() }
-            guard old?.value != new?.value || old?.lease != new?.lease else { continue }
-            let object = (old ?? new).flatMap { KubernetesObject($0.value) }
-            guard namespace.isEmpty || KubernetesObject.key(key, holding: object, isIn: namespace)
+            guard let difference = KeyDifference(key: key, earlier: old, later: new),
+                namespace.isEmpty
+                    || KubernetesObject.key(key, holding: difference.object, isIn: namespace)
             else { continue }
-            try body(KeyDifference(key: key, earlier: old, later: new, object: object))
+            try body(difference)
         }
-    }
-
-    /// A word, the key, and what it is to Kubernetes.
-    func line(_ word: String) -> String {
-        let padding = String(repeating: " ", count: max(2, 10 - word.count))
-        let title = object.map { "  (\(RowText.line($0.title)))" } ?? ""
-        return word + padding + RowText.readable(key, keepsLines: false) + title
     }
 }

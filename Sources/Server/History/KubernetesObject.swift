@@ -1,8 +1,10 @@
 // KubernetesObject.swift: what a value says of itself if kube-apiserver stored it.
 // Belongs here: the few fields of its metadata that history commands need. Never here: any other part of an object.
-// Source: k8s.io/apimachinery, runtime.Unknown and meta/v1 ObjectMeta. Custom resources are stored as JSON.
+// Source: k8s.io/apimachinery, runtime.Unknown and meta/v1 ObjectMeta; k8s.io/api, core/v1 NamespaceSpec and
+// PersistentVolumeSpec. Custom resources are stored as JSON, or as CBOR behind a feature gate.
 
 internal import Etcd
+internal import Glibc
 
 /// The metadata of an object.
 struct KubernetesObject: Equatable {
@@ -14,28 +16,68 @@ struct KubernetesObject: Equatable {
     var owners: [String] = []
     /// Whether it has a deletion timestamp.
     var isTerminating = false
+    /// Those of its metadata, and those of a namespace's spec.
+    var finalizers: [String] = []
+    /// The UID of the claim to which a PersistentVolume is bound.
+    var claim = ""
+
+    private enum Encoding {
+        case protobuf, json
+        /// Encrypted, or CBOR.
+        case opaque
+    }
 
     private static let protobufMagic: [UInt8] = [0x6b, 0x38, 0x73, 0]
-    /// Custom resources are looked for only here, because parsing every JSON value would be slow.
-    private static let jsonMarker = Array("{\"apiVersion\":".utf8)
+    private static let cborMagic: [UInt8] = [0xd9, 0xd9, 0xf7]
 
     /// Nil for any other value, such as an encrypted object.
     init?(_ value: Bytes) {
-        let (isProtobuf, isJSON) = value.withUnsafeBytes {
-            (
-                $0.starts(with: Self.protobufMagic),
-                $0.starts(with: Self.jsonMarker) || $0.starts(with: "{\"kind\":".utf8)
-            )
-        }
         do {
-            if isProtobuf {
+            switch Self.encoding(of: value) {
+            case .protobuf:
                 try read(envelope: Array(value.array.dropFirst(Self.protobufMagic.count)))
+            case .json:
+                read(try JSONValue(value.array))
+                guard !name.isEmpty else { return nil }
+            case .opaque, nil: return nil
             }
-            if isJSON { read(try JSONValue(value.array)) }
         } catch {
             return nil
         }
-        guard !kind.isEmpty, !name.isEmpty else { return nil }
+        guard !kind.isEmpty else { return nil }
+    }
+
+    /// Whether a value looks like an object whose metadata cannot be read.
+    static func isUnreadable(_ value: Bytes) -> Bool {
+        switch encoding(of: value) {
+        case .opaque: true
+        case .protobuf: KubernetesObject(value) == nil
+        case .json: (try? JSONValue(value.array)) == nil
+        case nil: false
+        }
+    }
+
+    private static func encoding(of value: Bytes) -> Encoding? {
+        value.withUnsafeBytes { (bytes) -> Encoding? in
+            if bytes.starts(with: protobufMagic) { return .protobuf }
+            if bytes.starts(with: "k8s:enc:".utf8) || bytes.starts(with: cborMagic) {
+                return .opaque
+            }
+            guard bytes.first == UInt8(ascii: "{") else { return nil }
+            // The fields of a custom resource are sorted, so any may come first. Parsing all JSON would be slow.
+            let isObject =
+                bytes.starts(with: "{\"apiVersion\":".utf8)
+                || contains(bytes, "\"kind\"") && contains(bytes, "\"metadata\"")
+            return isObject ? .json : nil
+        }
+    }
+
+    private static func contains(_ bytes: UnsafeRawBufferPointer, _ word: String) -> Bool {
+        let word = Array(word.utf8)
+        guard let base = bytes.baseAddress, bytes.count >= word.count else { return false }
+        return (0...(bytes.count - word.count)).contains {
+            bytes[$0] == word[0] && memcmp(base + $0, word, word.count) == 0
+        }
     }
 
     private mutating func read(_ json: JSONValue) {
@@ -45,27 +87,50 @@ struct KubernetesObject: Equatable {
         uid = metadata?["uid"]?.text ?? ""
         owners = metadata?["ownerReferences"]?.elements.compactMap { $0["uid"]?.text } ?? []
         isTerminating = metadata?["deletionTimestamp"]?.text != nil
+        finalizers = metadata?["finalizers"]?.elements.compactMap(\.text) ?? []
+        let spec = json["spec"]
+        if kind == "Namespace" {
+            finalizers += spec?["finalizers"]?.elements.compactMap(\.text) ?? []
+        }
+        if kind == "PersistentVolume" { claim = spec?["claimRef"]?["uid"]?.text ?? "" }
     }
 
     private mutating func read(envelope: [UInt8]) throws(WireError) {
         let envelope = try Fields(Bytes(envelope))
         kind = try Fields(envelope.all(1).last).text(2)
-        let metadata = try Fields(try Fields(envelope.all(2).last).all(1).last)
+        let object = try Fields(envelope.all(2).last)
+        let metadata = try Fields(object.all(1).last)
         (name, namespace, uid) = (metadata.text(1), metadata.text(3), metadata.text(5))
         isTerminating = !metadata.all(9).isEmpty
         owners = try metadata.all(13).map { (owner) throws(WireError) in try Fields(owner).text(4) }
+        finalizers = metadata.texts(14)
+        if kind == "Namespace" { finalizers += try Fields(object.all(2).last).texts(1) }
+        if kind == "PersistentVolume" {
+            claim = try Fields(try Fields(object.all(2).last).all(4).last).text(4)
+        }
     }
 
     /// "Deployment shop/web".
-    var title: String { "\(kind) \(namespace.isEmpty ? "" : "\(namespace)/")\(name)" }
+    var title: String {
+        name.isEmpty ? kind : "\(kind) \(namespace.isEmpty ? "" : "\(namespace)/")\(name)"
+    }
 
     /// Whether other objects need it to exist; by its key, which an encrypted one has too.
     static func isFoundation(key: Bytes) -> Bool {
-        let parts = key.array.split(separator: UInt8(ascii: "/")).dropLast().map {
-            String(decoding: $0, as: UTF8.self)
-        }
-        return parts.count == 2 && parts[1] == "namespaces"
+        let parts = segments(of: key).dropLast()
+        return parts.last == "namespaces"
             || parts.suffix(2) == ["apiextensions.k8s.io", "customresourcedefinitions"]
+    }
+
+    /// Whether a key that has a lease is an event: PREFIX/events/NAMESPACE/NAME.
+    static func isEvent(key: Bytes, value: Bytes) -> Bool {
+        if let object = KubernetesObject(value) { return object.kind == "Event" }
+        let resource = segments(of: key).dropLast(2)
+        return resource.last == "events" && (isUnreadable(value) || resource.first == "registry")
+    }
+
+    private static func segments(of key: Bytes) -> [String] {
+        key.array.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Whether a key is a namespace, or an object in it; an encrypted one is told by its key.
@@ -75,12 +140,9 @@ struct KubernetesObject: Equatable {
             return object.kind == "Namespace" && object.namespace.isEmpty
                 ? object.name == namespace : object.namespace == namespace
         }
-        let parts = key.array.split(separator: UInt8(ascii: "/")).map {
-            String(decoding: $0, as: UTF8.self)
-        }
-        return parts.count == 3
-            ? parts[1...] == ["namespaces", namespace]
-            : parts.count > 3 && parts[parts.count - 2] == namespace
+        let parts = segments(of: key)
+        return parts.count >= 3 && parts.suffix(2) == ["namespaces", namespace]
+            || parts.count > 3 && parts[parts.count - 2] == namespace
     }
 }
 
@@ -101,7 +163,9 @@ private struct Fields {
 
     func all(_ number: UInt32) -> [Bytes] { fields.filter { $0.number == number }.map(\.bytes) }
 
-    func text(_ number: UInt32) -> String {
-        String(decoding: all(number).last?.array ?? [], as: UTF8.self)
+    func texts(_ number: UInt32) -> [String] {
+        all(number).map { String(decoding: $0.array, as: UTF8.self) }
     }
+
+    func text(_ number: UInt32) -> String { texts(number).last ?? "" }
 }

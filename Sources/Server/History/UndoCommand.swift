@@ -1,5 +1,5 @@
 // UndoCommand.swift: puts the keys of a prefix back as they were, on a running cluster.
-// Belongs here: flags, the question, and the report. Never here: which keys (UndoPlanner.swift), the writes
+// Belongs here: flags, the question, and the exit status. Never here: which keys (UndoPlanner.swift), the writes
 // (UndoExecution.swift).
 
 internal import Etcd
@@ -7,7 +7,7 @@ internal import Member
 internal import Offline
 
 /// `martlet undo PREFIX --to T`.
-enum UndoCommand {
+struct UndoCommand {
     static let command = Command(
         words: ["undo"],
         form: CommandForm(
@@ -15,8 +15,9 @@ enum UndoCommand {
             purpose: "put keys back as they were, on a running cluster",
             summary: """
                 Puts the keys under PREFIX back as they were at a point in time. It prints the plan and asks, then
-                writes new revisions, so watches and caches follow. A key that changes after the plan was made is
-                left alone, and the exit status is then 1. With a file as the source it works against etcd too.
+                writes one revision for each key, so watches and caches follow. It leaves alone existing keys that have
+                a live lease, Kubernetes objects whose finalizers it would bypass or cannot read, and keys that change
+                after the plan was made; the exit status is then 1. With a file as the source it works against etcd too.
                 Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.
                 """,
             fileCount: 0, takesMoreFiles: true,
@@ -33,55 +34,133 @@ enum UndoCommand {
                     "For keys whose lease is gone: \"skip\" them, or \"detach\" to restore them without a lease."
                 ),
                 CommandFlag(
+                    "force", default: "false",
+                    "Also delete and overwrite keys that have a live lease, finalizers or unreadable metadata."
+                ),
+                CommandFlag(
                     "dry-run", default: "false", "Print the whole plan, and change nothing."),
                 CommandFlag("yes", short: "y", default: "false", "Do not ask."),
                 CommandFlag(
                     "resume", default: "", "Continue an interrupted undo from its plan file."),
-                ArchiveCatalog.timelineFlag,
+                CommandFlag(
+                    "reverse", default: "",
+                    "Undo an earlier undo from its plan file, also after a compaction."),
+                ArchiveCatalog.timelineFlag, HistoryOutput.flag,
             ] + EndpointFlags.all, shared: []),
         run: run)
 
+    /// The flags that choose the keys and the point.
+    private static let scopeFlags = ["to", "from", "namespace", "timeline"]
+
+    private let flags: CommandFlags
+    private let options: UndoPlanner.Options
+    private let report: UndoReport
+    private let isConfirmed: Bool
+
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
-        guard !flags.isGiven("resume") else { return try resume(flags) }
+        let command = UndoCommand(
+            flags: flags, options: try UndoPlanner.Options(flags), report: try UndoReport(flags),
+            isConfirmed: try flags.boolean("yes") || flags.isGiven("resume"))
+        if flags.isGiven("resume") { return try command.resume() }
+        if flags.isGiven("reverse") { return try command.reverse() }
+        try command.undo()
+    }
+
+    private func undo() throws(OfflineError) {
         let point = try HistoryPoint("to", of: flags)
-        let (isDryRun, isConfirmed) = (try flags.boolean("dry-run"), try flags.boolean("yes"))
         let session = try HistorySession(flags, sourceFlag: "from")
         guard point != nil || session.hasSource && !ArchiveCatalog.isArchive(flags.text("from"))
         else {
             throw .usage("--to is missing: expected \(HistoryPoint.forms)")
         }
-        let planner = try UndoPlanner(flags, client: session.client, listsAll: isDryRun)
+        let namespace = flags.text("namespace")
+        // An unset variable must not widen the undo to all namespaces.
+        guard !namespace.isEmpty || !flags.isGiven("namespace") else {
+            throw .usage("--namespace is empty")
+        }
+        let planner = try UndoPlanner(options, leases: LeaseCheck(session.client), report: report)
         // A cluster that cannot be used is reported before a long replay.
         _ = try session.header()
         let past = try session.state(at: point)
         let now = try session.header()
-        Console.say(
+        report.scope = (session.prefix, now.revision, past.revision)
+        report.say(
             "Undoing \(RowText.line(session.prefix.shellWordOrEmpty)) from revision \(now.revision) "
                 + "to \(past.description)."
         )
-        let plan = try planner.plan(from: session.liveKeys(at: now.revision), to: past.keys)
-        guard plan.header.stepCount > 0, !isDryRun else { return }
-        guard isConfirmed || Console.confirms("Write these changes?") else {
-            throw .refused("nothing was changed: answer \"yes\", or pass --yes")
+        try KeyDifference.forEach(
+            from: past.keys, to: session.liveKeys(at: now.revision), namespace: namespace
+        ) {
+            (difference) throws(OfflineError) in try planner.add(difference)
         }
+        let plan = try planner.finish()
         plan.header.clusterID = now.clusterID
         plan.header.label = "\(session.prefix) to revision \(past.revision)"
-        plan.header.reversal =
-            "martlet undo \(session.prefix.shellWordOrEmpty) --to \(now.revision)"
-            + flags.repeated(["namespace"] + EndpointFlags.repeatable)
-        try plan.save()
-        try execute(plan, session.client, flags)
+        try conclude(plan) { () throws(OfflineError) in
+            if try confirmAndSave(plan) { try execute(plan, session.client) }
+        }
     }
 
-    private static func resume(_ flags: CommandFlags) throws(OfflineError) {
-        let planned = [
-            "to", "from", "deleted-only", "namespace", "expired-leases", "dry-run", "timeline",
-        ]
-        guard flags.files.isEmpty, !planned.contains(where: flags.isGiven) else {
+    private func reverse() throws(OfflineError) {
+        guard flags.files.isEmpty, !Self.scopeFlags.contains(where: flags.isGiven) else {
             throw .usage(
-                "--resume continues its plan as it is: give it only the flags for connecting")
+                "--reverse takes its keys from the plan file: give it no prefix, point or source")
         }
-        let plan = try UndoPlan(resuming: flags.text("resume"))
+        let (source, client) = try openPlan(flags.text("reverse"))
+        guard source.header.isChecked else {
+            throw .refused(
+                "\(source.path) is from an earlier release, and lacks the previous values: use the command that "
+                    + "its undo printed")
+        }
+        report.say("Reversing the undo of \(RowText.line(source.header.label)).")
+        let planner = try UndoPlanner(options, leases: LeaseCheck(client), report: report)
+        try planner.addReversal(of: source, client: client)
+        let plan = try planner.finish()
+        plan.header.clusterID = source.header.clusterID
+        plan.header.label = "\(source.header.label), reversed"
+        try conclude(plan) { () throws(OfflineError) in
+            guard try confirmAndSave(plan) else { return }
+            try source.markClosed()
+            try execute(plan, client)
+        }
+    }
+
+    private func resume() throws(OfflineError) {
+        let planned = Self.scopeFlags + ["deleted-only", "expired-leases", "dry-run", "reverse"]
+        let misuse = OfflineError.usage(
+            "--resume continues its plan as it is: give it only the flags for connecting")
+        guard flags.files.isEmpty, !planned.contains(where: flags.isGiven) else { throw misuse }
+        let (plan, client) = try openPlan(flags.text("resume"))
+        guard !plan.header.isClosed else {
+            throw .refused(
+                "the undo of \(plan.path) has finished or was reversed, so there is nothing to resume"
+            )
+        }
+        guard !options.isForced || !plan.header.isChecked else { throw misuse }
+        report.say("Resuming the undo of \(RowText.line(plan.header.label)).")
+        guard plan.header.isChecked else { return try resumeUnchecked(plan, client) }
+        try conclude(plan) { () throws(OfflineError) in try execute(plan, client) }
+    }
+
+    /// Continues the plan of an earlier release as a new one, which protects keys and can be reversed.
+    private func resumeUnchecked(_ source: UndoPlan, _ client: ClusterClient) throws(OfflineError) {
+        var options = options
+        options.detachesLeases = source.header.detachesLeases
+        let planner = try UndoPlanner(options, leases: nil, report: report)
+        try planner.addRemainder(of: source, client: client)
+        let plan = try planner.finish()
+        (plan.header.clusterID, plan.header.label) = (source.header.clusterID, source.header.label)
+        plan.header.skippedCount = source.header.skippedCount
+        try conclude(plan) { () throws(OfflineError) in
+            if try confirmAndSave(plan) { try execute(plan, client) }
+            // Otherwise it is still needed for --force.
+            if plan.header.protectedCount == 0 { source.remove() }
+        }
+    }
+
+    /// Opens a plan file, and connects to its cluster.
+    private func openPlan(_ path: String) throws(OfflineError) -> (UndoPlan, ClusterClient) {
+        let plan = try UndoPlan(resuming: path)
         let client = ClusterClient(try EndpointFlags(flags))
         let cluster = (try client.call(.memberList, MemberListRequest.empty) as HeaderAnswer).header
             .clusterID
@@ -90,21 +169,30 @@ enum UndoCommand {
                 "\(plan.path) is for cluster \(plan.header.clusterID.idText), and this is \(cluster.idText)"
             )
         }
-        Console.say("Resuming the undo of \(RowText.line(plan.header.label)).")
-        try execute(plan, client, flags)
+        return (plan, client)
     }
 
-    private static func execute(_ plan: UndoPlan, _ client: ClusterClient, _ flags: CommandFlags)
-        throws(OfflineError)
-    {
-        let resumption =
-            "martlet undo --resume \(plan.path.shellWord)"
-            + flags.repeated(EndpointFlags.repeatable)
-        Console.say("If this is interrupted, continue with: \(resumption)")
-        Console.say("To undo this undo: \(RowText.line(plan.header.reversal))")
-        let earlier = plan.header.doneCount - plan.header.skippedCount
+    /// False if nothing is to be written.
+    private func confirmAndSave(_ plan: UndoPlan) throws(OfflineError) -> Bool {
+        guard plan.header.stepCount > 0, !report.isDryRun else { return false }
+        guard isConfirmed || Console.confirms("Write these changes?") else {
+            throw .refused("nothing was changed: answer \"yes\", or pass --yes")
+        }
+        try plan.save()
+        return true
+    }
+
+    private func execute(_ plan: UndoPlan, _ client: ClusterClient) throws(OfflineError) {
+        let arguments = plan.path.shellWord + flags.repeated(EndpointFlags.repeatable)
+        let (resumption, reversal) = (
+            "martlet undo --resume \(arguments)", "martlet undo --reverse \(arguments)"
+        )
+        report.file = (plan.path, resumption, reversal)
+        report.say("If this is interrupted, continue with: \(resumption)")
+        report.say("To undo this undo: \(reversal)")
         do throws(OfflineError) {
-            try UndoExecution(plan, client: client).run()
+            try UndoExecution(plan, client: client, report: report).run()
+            try plan.markClosed()
         } catch {
             guard !plan.isCorrupt else { throw .refused("the undo is incomplete: \(error)") }
             throw .refused(
@@ -112,15 +200,34 @@ enum UndoCommand {
                     + "Otherwise remove that file, which holds values"
             )
         }
-        plan.remove()
-        let skipped = Int(plan.header.skippedCount)
-        Console.say(
-            "Put \(Units.count(Int(plan.header.stepCount - earlier) - skipped, "key")) back.")
-        guard skipped == 0 else {
-            throw .refused(
-                "left \(Units.count(skipped, "key")) alone: run the command again to see a new plan"
-            )
+        let written = plan.header.written
+        report.say(
+            "Written: \(written.recreated) recreated, \(written.reverted) reverted, \(written.deleted) deleted."
+        )
+        report.say(
+            "\(plan.path) holds the old and new values. Remove it when you no longer need to reverse this undo."
+        )
+    }
+
+    /// Runs the part that writes, and reports whether every key is as it was asked for.
+    private func conclude(_ plan: UndoPlan, _ write: () throws(OfflineError) -> Void)
+        throws(OfflineError)
+    {
+        do throws(OfflineError) {
+            try write()
+            let count = Int(plan.header.skippedCount + plan.header.protectedCount)
+            guard count == 0 || report.isDryRun else {
+                let advice =
+                    plan.header.protectedCount > 0
+                    ? "check why they are protected, and use --force for those that must be written"
+                    : "run the command again to see a new plan"
+                throw OfflineError.refused("left \(Units.count(count, "key")) alone: \(advice)")
+            }
+        } catch {
+            try report.finish(plan.header, error: error)
+            throw error
         }
+        try report.finish(plan.header, error: nil)
     }
 }
 

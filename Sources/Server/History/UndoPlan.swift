@@ -1,5 +1,5 @@
 // UndoPlan.swift: the writes of an undo, kept in an SQLite file so that they take no memory and survive a kill.
-// Belongs here: that file, and the order of the steps. Never here: making them (UndoCommand.swift) or sending them
+// Belongs here: that file, and the order of the steps. Never here: making them (UndoPlanner.swift) or sending them
 // (UndoExecution.swift).
 
 internal import Etcd
@@ -7,63 +7,11 @@ internal import Glibc
 internal import Offline
 internal import Storage
 
-/// One key that is put back.
-struct UndoStep: FieldMessage {
-    var key = Bytes()
-    var value = Bytes()
-    var lease: Int64 = 0
-    /// The key's mod revision when the plan was made; 0 if it did not exist.
-    var expected: Int64 = 0
-    var isDeletion = false
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(1, &key)
-        try fields.field(2, &value)
-        try fields.field(3, &lease)
-        try fields.field(4, &expected)
-        try fields.field(5, &isDeletion)
-    }
-}
-
-/// What a plan is for, and how far it has come.
-struct UndoHeader: FieldMessage {
-    var clusterID: UInt64 = 0
-    /// For the audit log.
-    var label = ""
-    /// The command that undoes it.
-    var reversal = ""
-    /// Whether keys whose lease is gone return without one.
-    var detachesLeases = false
-    var stepCount: Int64 = 0
-    /// The rank and number of the last step that is done.
-    var rank: Int64 = 0
-    var number: Int64 = 0
-    var doneCount: Int64 = 0
-    /// Steps among those that were not applied.
-    var skippedCount: Int64 = 0
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(1, &clusterID)
-        try fields.field(2, &label)
-        try fields.field(3, &reversal)
-        try fields.field(4, &detachesLeases)
-        try fields.field(5, &stepCount)
-        try fields.field(6, &rank)
-        try fields.field(7, &number)
-        try fields.field(8, &doneCount)
-        try fields.field(9, &skippedCount)
-    }
-}
-
 /// The steps by rank: namespaces and definitions of resources, then owners before their dependents, then deletions.
 final class UndoPlan {
     private static let applicationID = 0x4d55_4e31
     private static let ownerDepthMax: Int64 = 16
-    /// That of encrypted objects, whose owners are not known.
+    /// That of encrypted and other unreadable objects, whose owners are not known.
     private static let opaqueRank = ownerDepthMax + 2
     private static let deletionRank = opaqueRank + 1
 
@@ -96,7 +44,7 @@ final class UndoPlan {
     /// Opens a plan that was saved; no other process can use it meanwhile.
     init(resuming path: String) throws(OfflineError) {
         guard InputFile.isFile(path) else {
-            throw .refused("\(path) is not a file: a plan is removed when its undo has finished")
+            throw .refused("\(path) is not a file: name the plan file that martlet undo printed")
         }
         self.path = path
         connection = try reading(path) { () throws(StorageError) in try Connection(path: path) }
@@ -123,12 +71,12 @@ final class UndoPlan {
     func add(_ step: UndoStep, object: KubernetesObject?) throws(OfflineError) {
         guard let insertStep, let insertOwner else { preconditionFailure("the plan is saved") }
         header.stepCount += 1
-        let isEncrypted = step.value.withUnsafeBytes { $0.starts(with: "k8s:enc:".utf8) }
+        let isOpaque = object == nil && KubernetesObject.isUnreadable(step.value)
         let isFoundation =
-            (object != nil || isEncrypted) && KubernetesObject.isFoundation(key: step.key)
+            (object != nil || isOpaque) && KubernetesObject.isFoundation(key: step.key)
         let rank =
             step.isDeletion
-            ? Self.deletionRank : isFoundation ? 0 : isEncrypted ? Self.opaqueRank : 1
+            ? Self.deletionRank : isFoundation ? 0 : isOpaque ? Self.opaqueRank : 1
         try storing { () throws(StorageError) in
             bind(step, to: insertStep)
             insertStep.bind(3, header.stepCount)
@@ -196,23 +144,16 @@ final class UndoPlan {
         }
     }
 
-    /// Moves `header` past the next steps, all of one rank, and returns them in batches; none at the end.
-    func take(_ batchesMax: Int, countMax: Int, bytesMax: Int) throws(OfflineError) -> [[UndoStep]]
-    {
-        var batches: [[UndoStep]] = []
-        while batches.count < batchesMax, header.doneCount < header.stepCount {
+    /// Moves `header` past the next steps, all of one rank, and returns them; none at the end.
+    func take(countMax: Int, bytesMax: Int) throws(OfflineError) -> [UndoStep] {
+        while header.doneCount < header.stepCount {
             let steps = try storing { () throws(StorageError) in
                 try takeBatch(countMax: countMax, bytesMax: bytesMax)
             }
-            if !steps.isEmpty {
-                batches.append(steps)
-            } else if batches.isEmpty {
-                (header.rank, header.number) = (header.rank + 1, 0)
-            } else {
-                break
-            }
+            guard steps.isEmpty else { return steps }
+            (header.rank, header.number) = (header.rank + 1, 0)
         }
-        return batches
+        return []
     }
 
     private func takeBatch(countMax: Int, bytesMax: Int) throws(StorageError) -> [UndoStep] {
@@ -233,6 +174,12 @@ final class UndoPlan {
         }
         header.doneCount += Int64(steps.count)
         return steps
+    }
+
+    /// Records that it must not be resumed; the file stays, for `--reverse`.
+    func markClosed() throws(OfflineError) {
+        header.isClosed = true
+        try saveProgress()
     }
 
     /// Removes the file, which holds values.
@@ -274,7 +221,7 @@ final class UndoPlan {
         } catch {
             isCorrupt = true
             throw .refused(
-                "\(path) is not an intact plan: remove it, and run martlet undo without --resume, for a new one"
+                "\(path) is not an intact plan: remove it, and run martlet undo with --to, for a new one"
             )
         }
     }

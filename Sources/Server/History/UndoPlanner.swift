@@ -1,110 +1,100 @@
-// UndoPlanner.swift: turns the differences between now and then into the steps of an undo, and prints them.
-// Belongs here: which keys are written, and what is said of them. Never here: writing (UndoExecution.swift).
+// UndoPlanner.swift: turns the differences between now and then into the steps of an undo.
+// Belongs here: which keys are written. Never here: printing (UndoReport.swift), writing (UndoExecution.swift).
 
 internal import Etcd
 internal import Offline
 
 /// Makes one plan; confined to its thread.
 final class UndoPlanner {
-    private static let listedMax = 20
+    /// What the flags ask for.
+    struct Options {
+        var isDeletedOnly: Bool
+        var detachesLeases: Bool
+        var isForced: Bool
 
-    private let namespace: String
-    private let isDeletedOnly: Bool
-    private let detachesLeases: Bool
-    private let listsAll: Bool
-    private let leases: LeaseCheck
-    private var counts = (
-        recreated: 0, reverted: 0, deleted: 0, withLostLease: 0, terminating: 0, owned: 0
-    )
-    private var lineCount = 0
-
-    init(_ flags: CommandFlags, client: ClusterClient, listsAll: Bool) throws(OfflineError) {
-        guard ["skip", "detach"].contains(flags.text("expired-leases")) else {
-            throw .usage(
-                "--expired-leases: \"\(flags.text("expired-leases"))\" is not valid: expected skip or detach"
-            )
+        init(_ flags: CommandFlags) throws(OfflineError) {
+            guard ["skip", "detach"].contains(flags.text("expired-leases")) else {
+                throw .usage(
+                    "--expired-leases: \"\(flags.text("expired-leases"))\" is not valid: expected skip or detach"
+                )
+            }
+            isDeletedOnly = try flags.boolean("deleted-only")
+            detachesLeases = flags.text("expired-leases") == "detach"
+            isForced = try flags.boolean("force")
         }
-        namespace = flags.text("namespace")
-        // An unset variable must not widen the undo to all namespaces.
-        guard !namespace.isEmpty || !flags.isGiven("namespace") else {
-            throw .usage("--namespace is empty")
-        }
-        isDeletedOnly = try flags.boolean("deleted-only")
-        detachesLeases = flags.text("expired-leases") == "detach"
-        (self.listsAll, leases) = (listsAll, LeaseCheck(client))
     }
 
-    func plan(from present: KeyStream, to past: KeyStream) throws(OfflineError) -> UndoPlan {
-        let plan = try UndoPlan()
-        plan.header.detachesLeases = detachesLeases
-        try KeyDifference.forEach(from: past, to: present, namespace: namespace) {
-            (difference) throws(OfflineError) in
-            guard let step = try step(for: difference) else { return }
-            try plan.add(step, object: difference.object)
+    let options: Options
+    private let leases: LeaseCheck?
+    private let report: UndoReport
+    private let plan: UndoPlan
+    private let owners: OwnerProtection
+
+    /// - Parameter leases: nil leaves it to the execution to find out which leases have ended.
+    init(_ options: Options, leases: LeaseCheck?, report: UndoReport) throws(OfflineError) {
+        (self.options, self.leases, self.report) = (options, leases, report)
+        plan = try UndoPlan()
+        owners = try OwnerProtection()
+        (plan.header.detachesLeases, plan.header.isChecked) = (options.detachesLeases, true)
+    }
+
+    /// Plans the return of one key to its earlier state.
+    ///
+    /// - Parameter hasChanged: whether the key has to be left alone, because another client has written it.
+    func add(_ difference: KeyDifference, hasChanged: Bool = false) throws(OfflineError) {
+        let (past, now) = (difference.earlier, difference.later)
+        guard now == nil || !options.isDeletedOnly else { return }
+        var step = UndoStep(
+            key: difference.key, expected: now?.modRevision ?? 0, isDeletion: past == nil)
+        if let past { (step.value, step.lease) = (past.value, past.lease) }
+        if let now { (step.previousValue, step.previousLease) = (now.value, now.lease) }
+        let hasLostLease = try leases?.exists(step.lease) == false
+        if hasLostLease {
+            step.lease = 0
+            // As an earlier undo has left it.
+            guard now?.value != step.value || now?.lease != 0 else { return }
         }
-        summarize(isEmpty: plan.header.stepCount == 0)
+        let earlier = past == nil ? nil : difference.object
+        let present = past == nil ? difference.object : now.flatMap { KubernetesObject($0.value) }
+        let protection =
+            options.isForced ? nil : UndoProtection(step, past: earlier, present: present)
+        if let protection = hasChanged ? .changed : protection {
+            if let present { try owners.keepOwners(of: present) }
+            return leaveAlone(step, difference.object, because: protection)
+        }
+        if hasLostLease {
+            report.addLostLease(step, difference.object, isSkipped: !options.detachesLeases)
+            guard options.detachesLeases else { return }
+        }
+        if let present, present.uid != earlier?.uid {
+            return try owners.postpone(step, removing: present)
+        }
+        try accept(step, difference.object)
+    }
+
+    /// Completes the plan, and prints its summary.
+    func finish() throws(OfflineError) -> UndoPlan {
+        try owners.forEach { (step, isProtected) throws(OfflineError) in
+            guard !isProtected else { return leaveAlone(step, step.object, because: .owner) }
+            report.removedObjectCount += 1
+            try accept(step, step.object)
+        }
+        report.summarize(detachesLeases: options.detachesLeases)
         return plan
     }
 
-    private func step(for difference: KeyDifference) throws(OfflineError) -> UndoStep? {
-        guard difference.later == nil || !isDeletedOnly else { return nil }
-        var step = UndoStep(key: difference.key, expected: difference.later?.modRevision ?? 0)
-        guard let past = difference.earlier else {
-            counts.deleted += 1
-            list(difference, "delete")
-            step.isDeletion = true
-            return step
-        }
-        (step.value, step.lease) = (past.value, past.lease)
-        if try !leases.exists(past.lease) {
-            step.lease = 0
-            // As an earlier undo has left it.
-            guard difference.later?.value != past.value || difference.later?.lease != 0 else {
-                return nil
-            }
-            counts.withLostLease += 1
-            guard detachesLeases else {
-                if listsAll { list(difference, "skip") }
-                return nil
-            }
-        }
-        if difference.later == nil { counts.recreated += 1 } else { counts.reverted += 1 }
-        if difference.object?.isTerminating == true { counts.terminating += 1 }
-        if difference.later == nil, difference.object?.owners.isEmpty == false { counts.owned += 1 }
-        list(difference, difference.later == nil ? "recreate" : "revert")
-        return step
+    private func accept(_ step: UndoStep, _ object: KubernetesObject?) throws(OfflineError) {
+        report.addPlanned(step, object)
+        try plan.add(step, object: object)
     }
 
-    private func list(_ difference: KeyDifference, _ word: String) {
-        lineCount += 1
-        if listsAll || lineCount <= Self.listedMax { Console.say("  \(difference.line(word))") }
-    }
-
-    private func summarize(isEmpty: Bool) {
-        if !listsAll, lineCount > Self.listedMax {
-            Console.say("  and \(lineCount - Self.listedMax) more, which --dry-run lists")
-        }
-        Console.say(
-            isEmpty
-                ? "Nothing to write."
-                : "Plan: \(counts.recreated) to recreate, \(counts.reverted) to revert, \(counts.deleted) to delete."
-        )
-        if counts.withLostLease > 0 {
-            let effect =
-                detachesLeases
-                ? "they return without a lease, and never expire"
-                : "they are skipped. --expired-leases=detach restores them without a lease"
-            Console.say("Keys whose lease is gone: \(counts.withLostLease); \(effect).")
-        }
-        if counts.terminating > 0 {
-            Console.say(
-                "Objects that were already being deleted then: \(counts.terminating). Kubernetes will delete them "
-                    + "again, so you may need an earlier point.")
-        }
-        if counts.owned > 0 {
-            Console.say(
-                "Objects with owners: \(counts.owned). Stop or restart kube-controller-manager first: it remembers "
-                    + "deleted owners, and may collect their dependents again.")
-        }
+    private func leaveAlone(
+        _ step: UndoStep, _ object: KubernetesObject?, because protection: UndoProtection
+    ) {
+        let isEvent =
+            step.previousLease != 0
+            && KubernetesObject.isEvent(key: step.key, value: step.previousValue)
+        if !isEvent { plan.header.protectedCount += 1 }
+        report.addProtected(step, object, protection, isEvent: isEvent)
     }
 }

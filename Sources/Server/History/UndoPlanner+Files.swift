@@ -1,0 +1,50 @@
+// UndoPlanner+Files.swift: new plans from the steps of a plan file, and the present state of their keys.
+// Belongs here: the reversal of an undo, and the plans of earlier releases. Never here: the rules (UndoPlanner.swift).
+// Neither needs the cluster's history, so both work after a compaction.
+
+internal import Etcd
+internal import Offline
+internal import Transport
+
+extension UndoPlanner {
+    /// Keys that are read together; their values can be large.
+    private static let readCountMax = 64
+
+    /// Plans the return of the keys of an undo to what they held before it.
+    func addReversal(of source: UndoPlan, client: ClusterClient) throws(OfflineError) {
+        let header = source.header
+        defer { source.header = header }
+        (source.header.rank, source.header.number, source.header.doneCount) = (0, 0, 0)
+        try Self.forEachRemainingStep(of: source, client) { (step, now) throws(OfflineError) in
+            guard let difference = KeyDifference(key: step.key, earlier: step.previous, later: now)
+            else { return }
+            try add(difference, hasChanged: !options.isForced && now?.value != step.result?.value)
+        }
+    }
+
+    /// Plans the steps that remain of a plan which was made without protecting keys.
+    func addRemainder(of source: UndoPlan, client: ClusterClient) throws(OfflineError) {
+        try Self.forEachRemainingStep(of: source, client) { (step, now) throws(OfflineError) in
+            guard let difference = KeyDifference(key: step.key, earlier: step.result, later: now)
+            else { return }
+            try add(difference, hasChanged: now?.modRevision ?? 0 != step.expected)
+        }
+    }
+
+    private static func forEachRemainingStep(
+        of plan: UndoPlan, _ client: ClusterClient,
+        _ body: (UndoStep, _ now: WireKeyValue?) throws(OfflineError) -> Void
+    ) throws(OfflineError) {
+        while case let steps = try plan.take(countMax: readCountMax, bytesMax: 4 << 20),
+            !steps.isEmpty
+        {
+            let requests = steps.map { step in RangeRequest.with { $0.key = step.key }.encoded() }
+            let answers = try EndpointFlags.asking { () throws(ClientError) -> [RangeAnswer] in
+                let results: [Result<RangeAnswer, ClientError>] = try client.attemptTogether(
+                    .range, requests)
+                return try results.map { (result) throws(ClientError) in try result.get() }
+            }
+            for (step, answer) in zip(steps, answers) { try body(step, answer.kvs.first) }
+        }
+    }
+}

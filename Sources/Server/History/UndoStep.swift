@@ -1,0 +1,111 @@
+// UndoStep.swift: the records in the plan file of an undo.
+// Belongs here: their fields, whose numbers never change. Never here: the file (UndoPlan.swift).
+
+internal import Etcd
+
+/// One key that is put back.
+struct UndoStep: FieldMessage {
+    enum Action: String {
+        case recreate, revert, delete
+    }
+
+    var key = Bytes()
+    var value = Bytes()
+    var lease: Int64 = 0
+    /// The key's mod revision when the plan was made; 0 if it did not exist.
+    var expected: Int64 = 0
+    var isDeletion = false
+    /// What the key held at that mod revision.
+    var previousValue = Bytes()
+    var previousLease: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    var action: Action { isDeletion ? .delete : expected == 0 ? .recreate : .revert }
+
+    /// The object that it writes or deletes.
+    var object: KubernetesObject? { KubernetesObject(isDeletion ? previousValue : value) }
+
+    /// The key after the step; nil if it does not exist then.
+    var result: WireKeyValue? {
+        isDeletion ? nil : WireKeyValue.with { ($0.key, $0.value, $0.lease) = (key, value, lease) }
+    }
+
+    /// The key before the step; nil if it did not exist.
+    var previous: WireKeyValue? {
+        expected == 0
+            ? nil
+            : WireKeyValue.with {
+                ($0.key, $0.value, $0.lease) = (key, previousValue, previousLease)
+            }
+    }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &key)
+        try fields.field(2, &value)
+        try fields.field(3, &lease)
+        try fields.field(4, &expected)
+        try fields.field(5, &isDeletion)
+        try fields.field(6, &previousValue)
+        try fields.field(7, &previousLease)
+    }
+}
+
+/// Numbers of steps by action.
+struct UndoCounts: Equatable {
+    var recreated: Int64 = 0
+    var reverted: Int64 = 0
+    var deleted: Int64 = 0
+
+    mutating func add(_ action: UndoStep.Action) {
+        switch action {
+        case .recreate: recreated += 1
+        case .revert: reverted += 1
+        case .delete: deleted += 1
+        }
+    }
+}
+
+/// What a plan is for, and how far it has come.
+struct UndoHeader: FieldMessage {
+    var clusterID: UInt64 = 0
+    /// For the audit log.
+    var label = ""
+    /// Whether keys whose lease is gone return without one.
+    var detachesLeases = false
+    var stepCount: Int64 = 0
+    /// The rank and number of the last step that is done.
+    var rank: Int64 = 0
+    var number: Int64 = 0
+    var doneCount: Int64 = 0
+    /// Steps among those that were not applied.
+    var skippedCount: Int64 = 0
+    /// False in the plans of earlier releases, whose steps lack the previous values and were not checked against
+    /// `UndoProtection`.
+    var isChecked = false
+    /// Keys that have no step because they are protected, without Kubernetes' events.
+    var protectedCount: Int64 = 0
+    var written = UndoCounts()
+    /// Whether it has finished or was reversed, so that it cannot be resumed.
+    var isClosed = false
+
+    static var empty: Self { Self() }
+
+    // Earlier releases have a command line in field 3.
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &clusterID)
+        try fields.field(2, &label)
+        try fields.field(4, &detachesLeases)
+        try fields.field(5, &stepCount)
+        try fields.field(6, &rank)
+        try fields.field(7, &number)
+        try fields.field(8, &doneCount)
+        try fields.field(9, &skippedCount)
+        try fields.field(10, &isChecked)
+        try fields.field(11, &protectedCount)
+        try fields.field(12, &written.recreated)
+        try fields.field(13, &written.reverted)
+        try fields.field(14, &written.deleted)
+        try fields.field(15, &isClosed)
+    }
+}
