@@ -473,7 +473,7 @@ def test_a_snapshot_is_a_source_also_for_etcd(tmp_path, etcd):
         client.compact(client.put(b"/other", b"kept").header.revision)
         wipe(client)
         assert "compacted" in run(server, "undo", "/app/", f"--to={before}", status=1).stderr
-        run(server, "undo", "/app/", f"--from={snapshot}", "--yes")
+        assert json.loads(run(server, "undo", "/app/", f"--from={snapshot}", "--yes", "-f", "json").stdout)["complete"]
         assert contents(client, b"/app/") == ORIGINAL | {b"/app/00": b"second"}
         run(server, "undo", "/app/", f"--from={snapshot}", f"--to={before}", "--yes")
         assert contents(client) == ORIGINAL | {b"/other": b"kept"}

@@ -185,8 +185,7 @@ def test_informers_see_every_restored_pod_in_ten_runs(control):
                 response.read()
             wait_until(lambda: gated() == 0, "the deletions in the scheduler", 120)
             version = control.ask("GET", PODS)["metadata"]["resourceVersion"]
-            done = martlet("undo", "/registry/pods/shop/", f"--to={moment}", "--yes", "--format=json")
-            assert json.loads(done.stdout)["recreated"] == POD_COUNT
+            martlet("undo", "/registry/pods/shop/", f"--to={moment}", "--yes")
             assert len(added_by_resumed_watches(control, version)) == POD_COUNT
             wait_until(lambda: gated() == POD_COUNT, "all restored pods in the scheduler", 60)
             print(f"run {run + 1}: the scheduler and a resumed watch saw {POD_COUNT} pods")

@@ -219,7 +219,7 @@ struct UndoCommand {
             guard count == 0 || report.isDryRun else {
                 let advice =
                     plan.header.protectedCount > 0
-                    ? "check why they are protected, and use --force for those that must be written"
+                    ? "the plan gives the reasons. To write them anyway, repeat the undo with --force"
                     : "run the command again to see a new plan"
                 throw OfflineError.refused("left \(Units.count(count, "key")) alone: \(advice)")
             }

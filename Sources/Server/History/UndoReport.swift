@@ -85,7 +85,8 @@ final class UndoReport {
 
     func summarize(detachesLeases: Bool) {
         if !listsAll, lineCount > Self.listedMax {
-            say("  and \(lineCount - Self.listedMax) more, which --dry-run lists")
+            let place = output.isJSON ? "the JSON document" : "--dry-run"
+            say("  and \(lineCount - Self.listedMax) more, which \(place) lists")
         }
         say(
             planned == UndoCounts()

@@ -41,7 +41,8 @@ import Testing
         "point: anything else is refused",
         arguments: [
             "", "0", "-5", "ago", "yesterday", "25:00", "14:60", "14:03 CET", "2025-02-30", "14.03",
-            "2026-01-03T00:00:00Z", "99999999999999999999", "999999999d", "1969-01-01", "14:06Z", "16:05Z", "00:02 +09:50",
+            "2026-01-03T00:00:00Z", "99999999999999999999", "999999999d", "1969-01-01", "14:06Z",
+            "16:05Z", "00:02 +09:50",
         ])
     func refused(text: String) {
         #expect(throws: OfflineError.self) { try HistoryPoint(text, flag: "to", now: Self.now) }
