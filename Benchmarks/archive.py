@@ -102,7 +102,7 @@ def undo(martlet: str, top: Path, keys: int) -> None:
         run(*etcdctl, "compact", revision, "--physical")
         began = time.monotonic()
         process = subprocess.Popen([martlet, "undo", "/", f"--to={revision - 1}", "--yes", endpoints],
-                                   stdout=subprocess.DEVNULL)
+                                   stdout=subprocess.DEVNULL, env=os.environ | {"TMPDIR": str(top)})
         _, status, usage = os.wait4(process.pid, 0)
         seconds = time.monotonic() - began
         count = json.loads(run(*etcdctl, "get", "--prefix", "/", "--limit=1", "-w", "json"))["count"]

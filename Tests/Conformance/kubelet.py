@@ -97,7 +97,12 @@ class Container:
         """Kubernetes adds one for the service account, which the place has for all."""
         secrets = {volume["name"]: self.place.secrets.get(volume["secret"]["secretName"])
                    for volume in self.pod.get("volumes", ()) if "secret" in volume}
-        return {mount["mountPath"]: (secrets | claims)[mount["name"]] for mount in self.spec["volumeMounts"]
+        empty = {volume["name"]: self.folder / volume["name"]
+                 for volume in self.pod.get("volumes", ()) if "emptyDir" in volume}
+        for folder in empty.values():
+            folder.mkdir()
+            folder.chmod(0o777)
+        return {mount["mountPath"]: (secrets | empty | claims)[mount["name"]] for mount in self.spec["volumeMounts"]
                 if mount["mountPath"] != ACCOUNT}
 
     def _settings(self) -> dict[str, str]:
