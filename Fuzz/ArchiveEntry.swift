@@ -41,7 +41,8 @@ func fuzzArchive(_ input: [UInt8]) {
 
 private func restore(_ chain: ArchiveChain, from store: FixedArchive) throws(ArchiveError) {
     _ = chain.windows
-    _ = try chain.revisions(atStartOf: 5, in: store)
+    _ = try chain.lookUp(5, jumps: chain.clockJumps, in: store)
+    _ = [chain].heads
     for base in chain.bases {
         let replay = try ArchiveReplay(
             base, of: chain, in: store, into: SmallFile(), cachedPages: 2)

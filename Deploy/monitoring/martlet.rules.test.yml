@@ -51,19 +51,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="MartletBackupTooOld", job="old"}', value: 1}
           - {labels: '{alertname="MartletBackupNotCopied", job="old"}', value: 1}
-  - name: one archive lags, another had a gap, a third is complete
+  - name: one archive lags, one had a gap, one has a second writer, and one is complete
     interval: 1m
     input_series:
       - {series: 'martlet_archive_lag_seconds{job="late", instance="n1"}', values: 0+60x10}
       - {series: 'martlet_archive_lag_seconds{job="etcd", instance="n1"}', values: 7x10}
       - {series: 'martlet_archive_gaps_total{job="gap", instance="n1"}', values: 0x4 1x6}
       - {series: 'martlet_archive_gaps_total{job="etcd", instance="n1"}', values: 0x10}
+      - {series: 'martlet_archive_conflict{job="copied", instance="n1"}', values: 0x4 1x6}
+      - {series: 'martlet_archive_conflict{job="etcd", instance="n1"}', values: 0x10}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="MartletArchiveLagging", job="late"}', value: 1}
           - {labels: '{alertname="MartletArchiveGap", job="gap"}', value: 1}
+          - {labels: '{alertname="MartletArchiveConflict", job="copied"}', value: 1}
   - name: one certificate expires in ten days, another in twenty
     interval: 1m
     input_series:

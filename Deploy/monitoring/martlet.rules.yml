@@ -116,7 +116,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: the archive lacks the changes of the last {{ $value | humanizeDuration }}"
-          advice: The log of {{ $labels.instance }} has the reason.
+          advice: Run "martlet status". The log of the leader has the reason.
+      - alert: MartletArchiveConflict
+        expr: martlet_archive_conflict > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: another cluster or a copy has written to the archive, so a restore refuses"
+          advice: Stop the other writer, and run "martlet backup now". See Backup.md, "Timelines and copies".
       - alert: MartletArchiveGap
         expr: increase(martlet_archive_gaps_total[1h]) > 0
         labels: {severity: warning}

@@ -58,7 +58,7 @@ final class ArchiveChecker: SimulatedClient {
     private func replayAll() -> Int64? {
         do throws(ArchiveError) {
             var newest: Int64?
-            for chain in try ArchiveChain.list(in: bucket) {
+            for chain in try ArchiveChain.list(in: bucket).newestFirst {
                 var reached: Int64?
                 for (position, base) in chain.bases.enumerated() {
                     reached = try replay(

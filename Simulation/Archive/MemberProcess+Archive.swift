@@ -28,7 +28,10 @@ extension MemberProcess {
         var hasMore = false
         if status.leader == node.identity.memberID, status.incarnation != 0 {
             do throws(ArchiveError) {
-                hasMore = try archiver.step(now: tick, clock: node.wallClockSeconds(at: world.now))
+                hasMore = try archiver.step(
+                    at: Archiver.Moment(
+                        now: tick, clocks: node.clocks(at: world.now), isAlone: status.readsLocally)
+                )
             } catch {
                 if error.isOfFile {
                     world.fail("archive", "\(node.name) cannot write the archive: \(error)")
@@ -46,10 +49,11 @@ extension MemberProcess {
 }
 
 extension SimulatedNode {
-    /// The machine's wall clock: those of the machines are seconds apart, so it jumps with each leader change.
-    func wallClockSeconds(at moment: Moment) -> Int64 {
-        RevisionTimeWriter.plausibleSecondMin + Int64(moment.microseconds / 1_000_000)
-            + Int64(place * 2 % 5)
+    /// The machine's clocks: the wall clocks of the machines are seconds apart, so the time jumps with leader changes.
+    func clocks(at moment: Moment) -> ClockReading {
+        let milliseconds = Int64(moment.microseconds / 1000)
+        let start = RevisionClock.plausibleSeconds.lowerBound + Int64(place * 2 % 5)
+        return ClockReading(wall: 1000 * start + milliseconds, monotonic: milliseconds)
     }
 }
 

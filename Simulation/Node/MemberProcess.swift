@@ -360,7 +360,7 @@ extension ReplicaSettings {
     fileprivate mutating func take(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
         // All is on one thread, and the world outlives its processes.
         nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
-        wallClock = { node.wallClockSeconds(at: world.now) }
+        readClocks = { node.clocks(at: world.now) }
         keep(to: setup.memoryBudget(at: node.place))
         executor.quotaBytes = world.quotaBytes
         heartbeatMilliseconds = setup.heartbeatMilliseconds

@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report, changes
+    case query, format, report, changes, archive
 
     /// The `:path` of its calls.
     package var path: String {
@@ -80,6 +80,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .format: "/martletpb.Storage/Format"
         case .report: "/martletpb.Status/Report"
         case .changes: "/martletpb.History/Changes"
+        case .archive: "/martletpb.History/Archive"
         }
     }
 
@@ -106,7 +107,8 @@ package enum Method: Int, CaseIterable, Sendable {
     package var requestBytesMax: Int? {
         switch self {
         case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
-            .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report:
+            .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report,
+            .archive:
             64 << 10
         default: nil
         }

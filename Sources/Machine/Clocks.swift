@@ -12,6 +12,15 @@ package enum MonotonicClock {
     }
 }
 
+/// A clock that never goes back, and also runs while the machine is suspended.
+package enum BootClock {
+    package static var milliseconds: Int64 {
+        var time = timespec()
+        clock_gettime(CLOCK_BOOTTIME, &time)
+        return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
+    }
+}
+
 /// The processor time that was used.
 package enum ProcessorClock {
     /// That of the calling thread.

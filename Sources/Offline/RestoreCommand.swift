@@ -31,7 +31,7 @@ package enum RestoreCommand {
             CommandFlag(
                 "to", default: "",
                 "The point to restore from it: \(HistoryPoint.forms). Defaults to the newest."),
-            ArchiveCatalog.timelineFlag, skipHashCheck,
+            ArchiveCatalog.timelineFlag, skipHashCheck, OutputFormat.flag,
         ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
         shared: CommandForm.clusterFlags)
 
@@ -53,23 +53,32 @@ package enum RestoreCommand {
     private static func restore(
         _ flags: CommandFlags, from open: () throws(OfflineError) -> ArchiveCatalog
     ) throws(OfflineError) {
-        let (plan, point) = (try StorePlan(flags), try HistoryPoint("to", of: flags))
+        let (plan, point) = (try plan(flags), try HistoryPoint("to", of: flags))
         var catalog = try open()
-        let named = try catalog.timeline(namedBy: flags)
-        let timeline = if let named { named } else { try catalog.newestTimeline() }
-        let target = try catalog.locate(point, on: timeline)
+        let named = try catalog.timeline(named: flags.text("timeline"))
+        let target = try catalog.resolve(point, on: named)
         let understood =
             point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
-        Console.say("restoring \(understood) of timeline \(target.chain.name.timeline.idText)")
-        if let note = target.endNote { Console.warn(note) }
+        plan.output.say("restoring \(understood) of timeline \(target.chain.name.timeline.idText)")
+        for warning in target.warnings { Console.warn("martlet: \(warning)") }
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: plan.directory)
         _ = try rebuild.run(to: target)
         let builder = try plan.adopt(try rebuild.image())
-        try plan.finish(builder, madeFrom: [rebuild.databaseHash, UInt64(target.revision)])
+        try plan.finish(
+            builder, madeFrom: [rebuild.databaseHash, UInt64(target.revision)],
+            point: JSON(target.fields))
+    }
+
+    /// Reads the flags, and refuses a directory that is in use before the source is read.
+    private static func plan(_ flags: CommandFlags) throws(OfflineError) -> StorePlan {
+        var plan = try StorePlan(flags)
+        plan.output = try OutputFormat(flags)
+        try DataLayout(plan.directory).checkFree()
+        return plan
     }
 
     private static func restore(file: String, _ flags: CommandFlags) throws(OfflineError) {
-        let plan = try StorePlan(flags)
+        let plan = try plan(flags)
         try flags.refuse(
             ["to", "timeline"],
             "needs the directory or bucket of a continuous backup, and \(file) is none")
@@ -93,6 +102,7 @@ struct StorePlan {
     /// Where its log is to lie, if not there.
     let logFolder: String?
     var bump: RevisionBump
+    var output = OutputFormat.text
 
     init(_ flags: CommandFlags) throws(OfflineError) {
         let configuration = try flags.configuration()
@@ -151,8 +161,10 @@ struct StorePlan {
     /// - Parameters:
     ///   - source: numbers that tell its content.
     ///   - hasAllRevisions: whether clients can go on from those that they have.
+    ///   - point: the state of an archive that it has.
     func finish(
-        _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false
+        _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
+        point: JSON = .null
     ) throws(OfflineError) {
         let begun = cluster.beginning(
             with: source + [UInt64(bump.amount), bump.marksCompacted ? 1 : 0])
@@ -166,14 +178,19 @@ struct StorePlan {
         var generator = SystemRandomNumberGenerator()
         try builder.finish(begun.stored, seed: generator.next())
         let identity = begun.identity
-        Console.say(
+        output.say(
             "made \(directory): member \(identity.memberID.idText) of cluster "
                 + "\(identity.clusterID.idText) with \(cluster.members.count) member"
                 + "\(cluster.members.count == 1 ? "" : "s"), revision \(revision)")
         if bump.amount > 0 {
-            Console.say(RevisionBump.effect)
+            output.say(RevisionBump.effect)
         } else if !hasAllRevisions {
-            Console.say(RevisionBump.advice)
+            output.say(RevisionBump.advice)
         }
+        try output.finish([
+            ("data_dir", JSON(directory)), ("cluster_id", JSON(identity.clusterID.idText)),
+            ("member_id", JSON(identity.memberID.idText)), ("revision", JSON(revision)),
+            ("point", point),
+        ])
     }
 }

@@ -157,7 +157,9 @@ def test_a_restore_starts_a_timeline_and_an_unrelated_one_must_be_chosen(tmp_pat
     restore = ("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}")
     warning = martlet(*restore[:3], f"--data-dir={tmp_path / 'newest'}").stderr
     assert f"lacks its changes up to revision {fork + 1}" in warning and f"--timeline={parent}" in warning
-    refused(*restore, f"--to={fork + 1}", saying="does not have revision")
+    with restored(tmp_path, f"--to={fork + 1}") as client:
+        assert contents(client) == {b"/a": b"3"}
+    refused(*restore, f"--to={fork + 2}", saying="does not have revision")
     refused(*restore, "--to=1d ago", saying="It has:\n  timeline")
     with archiving(tmp_path):
         refused(*restore, saying="unrelated timelines")
@@ -214,14 +216,25 @@ def test_the_chain_of_a_running_copy_is_not_taken_for_the_clusters(tmp_path):
 
 
 def test_two_writers_of_one_chain_are_named(tmp_path):
-    with with_copy(tmp_path, [f"--martlet-backup-dir={tmp_path}", *CONTINUOUS]) as (server, copy):
-        copy.start()
-        wait_until(lambda: all("continuing the archive" in each.log() for each in (server, copy)), "both writers")
+    """Writers check the chain before each upload, so it takes two uploads at the same instant."""
+    folder, other = tmp_path / "backups", tmp_path / "other"
+    with with_copy(folder, [f"--martlet-backup-dir={other}", *CONTINUOUS]) as (server, copy):
+        with Client(server.endpoint) as client:
+            put_archived(client, folder, b"/a")
+            martlet("backup", "check", f"--endpoints={server.endpoint}")
+        server.stop()
+        shutil.copytree(folder, tmp_path / "before")
+        shutil.rmtree(copy.data_dir)
+        shutil.copytree(server.data_dir, copy.data_dir, symlinks=True)
+        copy.flags = server.flags
         for each in (server, copy):
-            with Client(each.endpoint) as client:
-                client.put(b"/a", each.endpoint.encode())
-        copy.stop()
-    refused("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}",
+            with Client(each.start().endpoint) as client:
+                put_archived(client, folder, b"/a", each.endpoint.encode())
+            each.stop()
+            shutil.copytree(folder, other, dirs_exist_ok=True)
+            shutil.rmtree(folder)
+            shutil.copytree(tmp_path / "before", folder)
+    refused("snapshot", "restore", f"--from={other}", f"--data-dir={tmp_path / 'new'}",
             saying="A copy of the data directory")
 
 

@@ -39,7 +39,7 @@ def bucket(monkeypatch):
         yield opened
 
 
-def test_an_idle_member_makes_no_request_and_a_busy_one_only_uploads(bucket):
+def test_an_idle_member_makes_no_request_and_a_busy_one_checks_around_each_upload(bucket):
     with Server(FLAGS) as server, Client(server.endpoint) as client:
         wait_archived(PLACE, client.put(b"/a").header.revision)
         wait_until(lambda: metric(server, "lag_seconds") < 0.3, "the end of the first base")
@@ -50,7 +50,7 @@ def test_an_idle_member_makes_no_request_and_a_busy_one_only_uploads(bucket):
         assert bucket.requests == []
         revision = client.put(b"/b").header.revision
         wait_until(lambda: metric(server, "revision") == revision, "the upload")
-        assert [method for method, path in bucket.requests if "/base/" not in path] == ["PUT"]
+        assert [method for method, path in bucket.requests if "/base/" not in path] == ["GET", "PUT", "GET"]
 
 
 def test_a_dead_bucket_costs_a_gap_and_no_write(bucket):

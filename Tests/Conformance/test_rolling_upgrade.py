@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster import Cluster
+from archives import CONTINUOUS, contents, next_second, restored, wait_archived, windows
+from cluster import Cluster, wait_until
 from failovers import FAULTS, Failovers
 from history import Load
 from layout import served, write
@@ -112,3 +113,42 @@ def test_members_of_two_releases_migrate_from_etcd_together(old: Path, old_count
             assert cluster.client(member).get(b"k").value == b"last"
             cluster.client(member).put(member.name.encode(), b"v")
         cluster.check_same()
+
+
+@pytest.mark.cluster
+def test_an_archive_is_continued_by_both_releases_and_restores_at_every_point(old, tmp_path):
+    if not reads_version_2(old):
+        pytest.skip("the older release has no continuous backup")
+    points = []
+    with Cluster(3, flags=(f"--martlet-backup-dir={tmp_path}", *CONTINUOUS), start=False) as cluster:
+
+        def write_on(leader):
+            cluster.wait_agreed(cluster.members)
+            cluster.hand_over(leader)
+            wait_until(lambda: windows(tmp_path), "a base")
+            next_second()
+            value = b"%d" % len(points)
+            revision = cluster.client(leader).put(b"/a", value).header.revision
+            wait_archived(tmp_path, revision)
+            points.append((revision, next_second(), value))
+
+        for member in cluster.members:
+            member.executable = old
+            member.start(wait=False)
+        for member in cluster.members:
+            write_on(member)
+        with restored(tmp_path, f"--to={points[-1][1]}") as client:
+            assert contents(client) == {b"/a": points[-1][2]}
+        for member in cluster.members:
+            member.executable = binary()
+            member.restart()
+            write_on(member)
+            write_on(cluster.members[-1])
+        martlet("backup", "now", f"--endpoints={cluster.endpoints}")
+        wait_archived(tmp_path, cluster.client(0).delete(b"/a").header.revision)
+    assert len(list((tmp_path / "archive").iterdir())) == 1
+    subprocess.run([old, "backup", "verify", tmp_path], check=True)
+    for revision, time, value in points:
+        for point in (revision, time):
+            with restored(tmp_path, f"--to={point}") as client:
+                assert contents(client) == {b"/a": value}

@@ -31,7 +31,7 @@ package struct ChangesRequest: FieldMessage, Hashable {
 package struct ChangesResponse: FieldMessage, Hashable {
     package var revision: Int64 = 0
     package var compacted: Int64 = 0
-    /// When the asked second began, the revision was between these two.
+    /// When the asked second began, the revision was between these two; 0 is before the first record.
     package var earliest: Int64 = 0
     package var latest: Int64 = 0
     /// One revision may continue on the next page.
@@ -43,6 +43,10 @@ package struct ChangesResponse: FieldMessage, Hashable {
     package var archive = ""
     /// When the asked revision was made; 0 if that is not recorded.
     package var second: Int64 = 0
+    /// If a jump of the clock has made the asked second uncertain: its revision by the labels alone.
+    package var labeled: Int64 = 0
+    /// The responding member's wall clock, in seconds since 1970.
+    package var clock: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -57,6 +61,8 @@ package struct ChangesResponse: FieldMessage, Hashable {
         try fields.field(7, &timeline)
         try fields.field(8, &archive)
         try fields.field(9, &second)
+        try fields.field(10, &labeled)
+        try fields.field(11, &clock)
     }
 }
 

@@ -2,6 +2,8 @@
 // Belongs here: listing, and following the log by names. Never here: reading contents (ArchiveReplay.swift).
 // Segments may overlap: a deposed leader can finish an upload after its successor has continued the chain.
 
+internal import Storage
+
 /// The listing of one chain.
 package struct ArchiveChain {
     package let name: ChainName
@@ -9,6 +11,10 @@ package struct ArchiveChain {
     package let bases: [BaseName]
     /// By their last entry.
     package let segments: [SegmentName]
+    /// The jumps of the clock that it has files of, with their retractions.
+    var jumps: [ClockJump] = []
+    /// The manifest of its oldest base that can be read.
+    package var origin: BaseManifest?
 
     /// Revisions of which each can be restored, if the files are intact.
     package struct Window: Equatable {
@@ -16,7 +22,12 @@ package struct ArchiveChain {
         package let end: ArchivePosition
     }
 
-    /// Lists the chains of an archive; that with the most recent change comes first.
+    /// The chains of an archive, in the order of their names.
+    static func names(in store: any ArchiveStore) throws(ArchiveError) -> [ChainName] {
+        try store.list("", after: "", before: nil).compactMap(ChainName.init)
+    }
+
+    /// Lists them.
     ///
     /// - Parameters:
     ///   - timeline: nil for all.
@@ -24,24 +35,10 @@ package struct ArchiveChain {
     package static func list(
         in store: any ArchiveStore, timeline: UInt64? = nil, isTailEnough: Bool = false
     ) throws(ArchiveError) -> [ArchiveChain] {
-        var chains: [ArchiveChain] = []
-        for name in try store.list("", after: "", before: nil).compactMap(ChainName.init)
-        where timeline ?? name.timeline == name.timeline {
-            let bases = try store.list(name.path + BaseName.folder, after: "", before: nil)
-                .compactMap(BaseName.init)
-            let start = isTailEnough ? bases.last.map { NumberedName.padded($0.start) } : nil
-            let segments = try store.list(
-                name.path + SegmentName.folder, after: start ?? "", before: nil)
-            chains.append(
-                ArchiveChain(
-                    name: name, bases: bases, segments: segments.compactMap(SegmentName.init)))
+        try names(in: store).filter { timeline ?? $0.timeline == $0.timeline }.map {
+            (name) throws(ArchiveError) in
+            try ArchiveChain(name, in: store, isTailEnough: isTailEnough)
         }
-        return chains.sorted { $0.recency > $1.recency }
-    }
-
-    /// By the last change, not by creation: a deposed leader may start a chain on an old state.
-    private var recency: (Int64, UInt64, Int64, UInt32) {
-        (end?.second ?? 0, end?.index ?? 0, name.created, name.nonce)
     }
 
     /// The newest state that any of its files has.
@@ -94,7 +91,7 @@ package struct ArchiveChain {
     }
 
     /// Describes the file that should follow an index, whose name is not known in full.
-    func missingSegment(after index: UInt64, in store: any ArchiveStore) -> ArchiveError {
+    package func missingSegment(after index: UInt64, in store: any ArchiveStore) -> ArchiveError {
         let folder = store.location + name.path + SegmentName.folder
         guard let next = segments.first(where: { $0.first > index }) else {
             return .missing(file: "the file in \(folder) that starts at entry \(index + 1)")
@@ -109,28 +106,37 @@ package struct ArchiveChain {
         try ArchiveFile.read(name.path + BaseName.folder + base.text, from: store)
     }
 
+    /// The same; nil if it is missing or corrupt.
+    func intactManifest(
+        of base: BaseName, in store: any ArchiveStore
+    ) throws(ArchiveError) -> BaseManifest? {
+        do throws(ArchiveError) {
+            return try manifest(of: base, in: store)
+        } catch {
+            guard error.isOfFile else { throw error }
+            return nil
+        }
+    }
+
     func contents(
         of segment: SegmentName, in store: any ArchiveStore
     ) throws(ArchiveError) -> ArchiveSegment {
         try ArchiveFile.read(name.path + SegmentName.folder + segment.text, from: store)
     }
+}
 
-    /// The revisions among which the store's was when a second began; nil if the chain starts later.
-    package func revisions(
-        atStartOf second: Int64, in store: any ArchiveStore
-    ) throws(ArchiveError) -> ClosedRange<Int64>? {
-        guard let base = bases.last(where: { $0.since <= second }) else { return nil }
-        let before = segments.last { $0.end.second < second && $0.end.index > base.end.index }
-        let known = before?.end ?? base.end
-        guard let next = segment(after: known.index) else {
-            guard known.index == end?.index else {
-                throw missingSegment(after: known.index, in: store)
-            }
-            return known.revision...known.revision
+extension ArchiveChain {
+    init(_ name: ChainName, in store: any ArchiveStore, isTailEnough: Bool) throws(ArchiveError) {
+        func list(_ folder: String, after start: String = "") throws(ArchiveError) -> [String] {
+            try store.list(name.path + folder, after: start, before: nil)
         }
-        let spans = try contents(of: next, in: store).spans.filter { $0.last > known.revision }
-        let earliest = spans.last { $0.second < second }?.last ?? known.revision
-        let after = spans.first { $0.last > earliest }.map { max(1, $0.first) - 1 }
-        return earliest...max(earliest, after ?? next.end.revision)
+        let bases = try list(BaseName.folder).compactMap(BaseName.init)
+        let start = isTailEnough ? bases.last.map { NumberedName.padded($0.start) } : nil
+        self.init(
+            name: name, bases: bases,
+            segments: try list(SegmentName.folder, after: start ?? "").compactMap(SegmentName.init))
+        // After the log, because a jump is written before the times that it concerns.
+        jumps = try list(ClockJump.folder).compactMap(ClockJump.init(name:))
+        for base in bases where origin == nil { origin = try intactManifest(of: base, in: store) }
     }
 }

@@ -1,5 +1,5 @@
 // ArchiveFormat.swift: the contents of an archive's files.
-// Belongs here: the envelope and the three messages. Never here: names (ArchiveNames.swift), replay.
+// Belongs here: the envelope and the messages. Never here: names (ArchiveNames.swift), replay.
 // Source: Documentation/Archive.md. This is a stored format: fields are only added, or the version rises.
 
 package import Etcd
@@ -92,12 +92,16 @@ struct ArchiveSegment: FieldMessage {
 
     var entries: [ArchivedEntry] = []
     var spans: [ArchivedSpan] = []
+    /// The age of the archive when it was written, in milliseconds.
+    var age: Int64 = 0
 
     static var empty: Self { Self() }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, &entries)
         try fields.field(2, &spans)
+        try fields.field(3, &age)
+        age &= 1 << 48 - 1
     }
 }
 
@@ -124,6 +128,19 @@ package struct BaseManifest: FieldMessage {
     /// The timeline that this one was restored from; 0 for none.
     package var parent: UInt64 = 0
     package var parentRevision: Int64 = 0
+    /// The member that keeps this chain as its own; 0 if the leaders write it.
+    var writer: UInt64 = 0
+    /// Whether the release that wrote it records predecessors and the age; b88ff637 does not.
+    package var isOrdered = false
+    var predecessors: [ChainEnd] = []
+    /// The age of the archive when it was completed, in milliseconds.
+    var age: Int64 = 0
+    /// Whether its chain replaces one with changes that its writer does not have.
+    var followsRollback = false
+    /// Whether neither its revision nor its name has a time that can be trusted.
+    var isClockInDoubt = false
+    /// How many of the operators' requests for a base were made before it began.
+    var baseRequests: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -133,5 +150,69 @@ package struct BaseManifest: FieldMessage {
         try fields.field(2, &partCount)
         try fields.field(3, &parent)
         try fields.field(4, &parentRevision)
+        try fields.field(5, &writer)
+        try fields.field(6, &isOrdered)
+        try fields.field(7, &predecessors)
+        try fields.field(8, &age)
+        try fields.field(9, &followsRollback)
+        try fields.field(10, &isClockInDoubt)
+        try fields.field(11, &baseRequests)
+        // Whatever a file says must leave room for arithmetic.
+        age &= 1 << 48 - 1
+    }
+}
+
+/// Another chain, and the entry up to which it precedes the base that lists it.
+struct ChainEnd: FieldMessage {
+    var chain = ""
+    var index: UInt64 = 0
+    /// Whether a copy of the cluster, or a test restore, wrote to it while the cluster ran.
+    var isForeign = false
+    /// If so: the last of its revisions that is known to be the cluster's own; 0 for none.
+    var ownRevision: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &chain)
+        try fields.field(2, &index)
+        try fields.field(3, &isForeign)
+        try fields.field(4, &ownRevision)
+    }
+}
+
+/// Which process has last begun to write a chain; the only file that is ever replaced.
+struct WriterMark: FieldMessage {
+    static let name = "writer"
+
+    var token: UInt64 = 0
+    /// If the writer has stopped: the database still had this hash in this second.
+    var hash: UInt64 = 0
+    var completeSecond: Int64 = 0
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &token)
+        try fields.field(2, &hash)
+        try fields.field(3, &completeSecond)
+    }
+
+    /// Nil if the chain has none; a corrupt one names no process.
+    static func read(of chain: ChainName, in store: any ArchiveStore) throws(ArchiveError)
+        -> WriterMark?
+    {
+        do throws(ArchiveError) {
+            return try ArchiveFile.read(chain.path + name, from: store) as WriterMark
+        } catch .missing {
+            return nil
+        } catch .corrupt {
+            return .empty
+        }
+    }
+
+    func write(to chain: ChainName, in store: any ArchiveStore) throws(ArchiveError) {
+        try store.write(
+            chain.path + Self.name, ArchiveFile.seal(encoded(), as: chain.path + Self.name))
     }
 }

@@ -4,6 +4,7 @@
 // ever read or removed.
 
 internal import Etcd
+internal import Storage
 
 /// Names that consist of decimal numbers; the first has a fixed width, so that names sort by it.
 enum NumberedName {
@@ -37,7 +38,7 @@ package struct ChainName: Equatable, Sendable {
     package let created: Int64
     let nonce: UInt32
 
-    static let folders = [BaseName.folder, PartName.folder, SegmentName.folder]
+    static let folders = [BaseName.folder, PartName.folder, SegmentName.folder, ClockJump.folder]
 
     init(timeline: UInt64, created: Int64, nonce: UInt32) {
         (self.timeline, self.created, self.nonce) = (timeline, max(0, created), nonce)
@@ -49,19 +50,20 @@ package struct ChainName: Equatable, Sendable {
             let created = Int64(parts[1]), let nonce = UInt32(parts[2], radix: 16)
         else { return nil }
         self.init(timeline: timeline, created: created, nonce: nonce)
-        guard path == "\(text)/" else { return nil }
+        guard self.text == text else { return nil }
     }
 
-    package var path: String { "\(timeline.idText)-\(created)-\(String(nonce, radix: 16))/" }
+    package var text: String { "\(timeline.idText)-\(created)-\(String(nonce, radix: 16))" }
+    package var path: String { text + "/" }
 }
 
 /// A state of the database at which a file of the archive ends.
 package struct ArchivePosition: Equatable, Sendable {
-    var index: UInt64
-    var hash: UInt64
+    package var index: UInt64
+    package var hash: UInt64
     /// That of the last whole batch.
     package var revision: Int64
-    /// When that revision was made, or a later time if that is not recorded.
+    /// When that revision was made, or else the last recorded time before it; 0 if there is none.
     package var second: Int64
 
     fileprivate var numbers: [UInt64] {
@@ -144,5 +146,26 @@ extension PartName {
             let nonce = UInt32(exactly: numbers[1])
         else { return nil }
         self.init(start: numbers[0], nonce: nonce, number: numbers[2])
+    }
+}
+
+/// A jump of the clock is a file without contents, and its retraction another, which sorts after it.
+extension ClockJump {
+    static let folder = "clock/"
+
+    var name: String {
+        NumberedName.text(
+            [revision, from, to].map { UInt64(clamping: $0) }, isRetracted ? ".void" : ".jump")
+    }
+
+    init?(name: String) {
+        let isRetracted = name.hasSuffix(".void")
+        guard let numbers = NumberedName.parse(name, count: 3, isRetracted ? ".void" : ".jump")
+        else {
+            return nil
+        }
+        self.init(
+            revision: Int64(numbers[0]), from: Int64(numbers[1]), to: Int64(numbers[2]),
+            isRetracted: isRetracted)
     }
 }

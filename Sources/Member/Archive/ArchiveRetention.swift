@@ -1,45 +1,112 @@
 // ArchiveRetention.swift: which files of a timeline are too old to keep.
-// Belongs here: that decision, and the order of removal. Never here: when it runs (Archiver.swift).
-// Invariant: whatever is removed, and wherever the removal stops, each remaining base has its pages and its log.
+// Belongs here: that decision, and the order of removal. Never here: when it runs (Archiver+Bases.swift).
+// Source: Documentation/Archive.md, "Retention". The age of an archive is the time that the monotonic clocks of its
+// writers have counted, so no wall clock can shorten the period while there is space.
+// Invariant: a file goes only if a later base is whole, and wherever the removal stops, each remaining base has its
+// pages and its log.
 
 internal import Etcd
+internal import Storage
 
 /// Finds the files that no point within the retention period needs.
-enum ArchiveRetention {
+struct ArchiveRetention {
+    let keepingSeconds: Int64
+    let store: any ArchiveStore
+    /// The present, if the place is full: the period then ends now, and the times of the bases count too.
+    var emergency: (age: Int64, second: Int64?)?
+
     /// The paths to remove, in order.
     ///
-    /// The period ends at the second newest base, not now. A restore that runs at the old end of the window so has a
-    /// whole generation to finish, and one jump of the clock removes nothing.
-    static func obsoletePaths(
-        among chains: [ArchiveChain], keepingSeconds: Int64, now: Int64, in store: any ArchiveStore
+    /// The period ends at the second newest base, so that a restore that runs at the old end of the window has a whole
+    /// generation to finish.
+    ///
+    /// - Parameters:
+    ///   - current: the writer's newest chain that has a base.
+    ///   - chains: all chains of its timeline.
+    func obsoletePaths(
+        behind current: ArchiveChain, among chains: [ArchiveChain]
     ) throws(ArchiveError) -> [String] {
-        guard let anchor = chains.flatMap(\.bases).map(\.since).sorted().dropLast().last else {
-            return []
-        }
-        let cutoff = min(anchor, now) - keepingSeconds
-        var paths: [String] = []
-        for (position, chain) in chains.enumerated() {
-            let times = [chain.name.created, chain.end?.second ?? 0] + chain.bases.map(\.since)
-            if position > 0, times.allSatisfy({ $0 < cutoff }) {
-                paths += try files(of: chain.name, before: nil, in: store)
-                paths += (ChainName.folders + [""]).map { chain.name.path + $0 }
-            } else if let oldest = chain.bases.last(where: { $0.since <= cutoff }) {
-                paths += try files(of: chain.name, before: oldest.start, in: store)
+        guard let anchor = current.bases.dropLast().last ?? current.bases.last else { return [] }
+        let end = (
+            age: try current.intactManifest(of: anchor, in: store)?.age, second: anchor.since
+        )
+        var (paths, removed): ([String], [ChainName]) = ([], [])
+        for chain in [current] + chains.filter(current.supersedes).newestFirst
+        where !removed.contains(chain.name) {
+            guard let kept = try newestExpiredBase(of: chain, end: end) else { continue }
+            paths += try files(of: chain.name, before: kept)
+            for other in chains where other.name != current.name && !removed.contains(other.name) {
+                let isCovered = other.isSibling(of: chain) && other.end?.index ?? 0 < kept.start
+                guard chain.supersedes(other) || isCovered else { continue }
+                removed.append(other.name)
+                paths += try files(of: other.name, before: nil)
+                paths += ([WriterMark.name] + ChainName.folders + [""]).map { other.name.path + $0 }
             }
         }
         return paths
     }
 
-    /// The manifests, pages and log that a base with this start does not need; all of them for nil.
-    private static func files(
-        of chain: ChainName, before start: UInt64?, in store: any ArchiveStore
-    ) throws(ArchiveError) -> [String] {
+    /// The newest whole base that is older than the period, and so the oldest one that is needed.
+    private func newestExpiredBase(
+        of chain: ArchiveChain, end: (age: Int64?, second: Int64)
+    ) throws(ArchiveError) -> BaseName? {
+        for (position, base) in chain.bases.enumerated().reversed() {
+            guard emergency != nil || base.since + keepingSeconds <= end.second,
+                let manifest = try chain.intactManifest(of: base, in: store)
+            else { continue }
+            var seconds = ((emergency?.age ?? end.age ?? 0) - manifest.age) / 1000
+            if let emergency {
+                let labels = chain.bases.map(\.since) + [emergency.second ?? 0]
+                seconds = max(seconds, Self.labeledSeconds(labels, after: position))
+            }
+            #if SIMULATION
+                if ArchiveBug.retentionByWallClock.isPlanted { seconds = end.second - base.since }
+            #endif
+            let next = chain.bases.dropFirst(position + 1).first
+            if seconds >= keepingSeconds, try isWhole(base, manifest, of: chain.name, next: next) {
+                return base
+            }
+        }
+        return nil
+    }
+
+    /// The time from one label to the last, without the longest step, which may be a jump of the clock.
+    private static func labeledSeconds(_ labels: [Int64], after position: Int) -> Int64 {
+        var highest = labels[...position].max() ?? 0
+        let steps = labels[(position + 1)...].map { label in
+            defer { highest = max(highest, label) }
+            return max(0, label - highest)
+        }
+        return steps.reduce(0, +) - (steps.max() ?? 0)
+    }
+
+    /// Whether a base has all of its pages, and the log that makes it exact.
+    private func isWhole(
+        _ base: BaseName, _ manifest: BaseManifest, of chain: ChainName, next: BaseName?
+    ) throws(ArchiveError) -> Bool {
+        let start = NumberedName.padded(base.start)
+        let parts = try store.list(
+            chain.path + PartName.folder, after: start, before: NumberedName.padded(base.start + 1))
+        guard
+            parts.compactMap(PartName.init).count(where: { $0.nonce == base.nonce })
+                >= manifest.partCount
+        else { return false }
+        let limit = next.map { NumberedName.padded(max($0.end.index, base.end.index) + 1) }
+        let log = try store.list(chain.path + SegmentName.folder, after: start, before: limit)
+        return ArchiveChain(name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
+            .reach(of: base) != nil
+    }
+
+    /// The files that a base does not need; all of them for nil.
+    private func files(of chain: ChainName, before base: BaseName?) throws(ArchiveError) -> [String]
+    {
         func own(
             _ folder: String, below limit: UInt64?, _ parses: (String) -> Bool
         ) throws(ArchiveError) -> [String] {
             try store.list(chain.path + folder, after: "", before: limit.map(NumberedName.padded))
-                .filter { parses(finishedName(of: $0)) }.map { chain.path + folder + $0 }
+                .filter { parses(Self.finishedName(of: $0)) }.map { chain.path + folder + $0 }
         }
+        let start = base?.start
         var logLimit = start.map { $0 + 1 }
         #if SIMULATION
             if ServerBug.retentionBreaksChain.isPlanted { logLimit = start.map { $0 + 50 } }
@@ -47,6 +114,12 @@ enum ArchiveRetention {
         return try own(BaseName.folder, below: start) { BaseName($0) != nil }
             + own(PartName.folder, below: start) { PartName($0) != nil }
             + own(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
+            + own(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) }) { name in
+                // A jump can put later times in doubt too.
+                guard var jump = ClockJump(name: name) else { return false }
+                jump.isRetracted = false
+                return base.map { !jump.affects($0.since) } ?? true
+            }
     }
 
     /// The name that an unfinished file, NAME.WRITER.part, would have had.

@@ -30,6 +30,8 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     case corrupt(file: String, reason: String)
     /// The directory or the bucket failed.
     case unavailable(String)
+    /// It has no space.
+    case full(String)
     /// The local database or scratch file failed.
     case storage(StorageError)
     /// The member is stopping.
@@ -39,7 +41,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .missing(let file): "\(file) is missing"
         case .corrupt(let file, let reason): "\(file) is corrupt: \(reason)"
-        case .unavailable(let reason): reason
+        case .unavailable(let reason), .full(let reason): reason
         case .storage(let error): "\(error)"
         case .stopped: "the member is stopping"
         }
@@ -49,7 +51,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     package var isOfFile: Bool {
         switch self {
         case .missing, .corrupt: true
-        case .unavailable, .storage, .stopped: false
+        case .unavailable, .full, .storage, .stopped: false
         }
     }
 }

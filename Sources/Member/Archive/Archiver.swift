@@ -1,9 +1,9 @@
 // Archiver.swift: continuous backup: decides what is written to the archive next.
-// Belongs here: resuming, gaps, and when segments, bases and removals are due. Never here: threads, clocks and retries
-// (Server/Backup, the simulator), files (LogTail.swift, BaseUpload.swift).
+// Belongs here: its state, and when segments are due. Never here: chains (+Chains), bases and retention (+Bases),
+// threads, clocks and retries (Server/Backup, the simulator).
 // Source: Documentation/Archive.md. It reads only what is committed, and the replica never waits for it.
 
-internal import Etcd
+package import Etcd
 internal import Raft
 package import Storage
 
@@ -14,6 +14,12 @@ package struct ArchiverSettings: Sendable {
     package var retentionSeconds: Int64
     /// How fast a base is written; nil for no limit.
     package var bytesPerSecond: Int64?
+    /// The place, as commands are told to open it.
+    package var place = ""
+    /// This member's ID if it writes a chain of its own; 0 if the leaders write one in turn.
+    package var member: UInt64 = 0
+    /// When this process started, in seconds since 1970.
+    package var startSecond: Int64 = 0
     // Lower in tests and in the simulator only.
     var segmentBytes = 4 << 20
     var partPages = ArchivePart.pagesMax
@@ -35,8 +41,10 @@ package struct ArchiverSettings: Sendable {
 package enum ArchiveEvent: Equatable {
     case resumed(ChainName, revision: Int64)
     case started(ChainName)
-    /// Revisions after this one cannot be restored until the next base is complete.
-    case gap(after: Int64, reason: String)
+    /// Revisions after this one cannot be restored until the next base is complete; nil if it is not known.
+    case gap(after: Int64?, reason: String)
+    /// These chains are written beside this member's.
+    case conflict([ChainName])
     case wroteSegment(revision: Int64, byteCount: Int)
     case wroteBase(revision: Int64, byteCount: Int)
     case removalFailed(ArchiveError)
@@ -44,33 +52,71 @@ package enum ArchiveEvent: Equatable {
 
 /// Writes a member's committed changes to an archive; confined to one thread.
 package final class Archiver {
-    /// How long a chain may be ahead of this member before that counts as a rollback.
-    private static let aheadMilliseconds: UInt64 = 5000
-    private static let baseAgeSecondsMax: Int64 = 86_400
-    private static let removalsPerStep = 8
-    private static let objectivesPerCheck: UInt64 = 10
+    /// The circumstances of one step.
+    package struct Moment {
+        let now: Tick
+        let clocks: ClockReading
+        /// Whether this member is the only voter, so that it can neither lag nor be deposed.
+        let isAlone: Bool
 
-    private let settings: ArchiverSettings
-    private let store: any ArchiveStore
-    private let pages: PageStore
-    private let log: LogStore
+        package init(now: Tick, clocks: ClockReading, isAlone: Bool) {
+            (self.now, self.clocks, self.isAlone) = (now, clocks, isAlone)
+        }
+    }
+
+    let settings: ArchiverSettings
+    let store: any ArchiveStore
+    let pages: PageStore
+    let log: LogStore
+    let report: (ArchiveEvent) -> Void
     private let reader: LoopStore
-    private let report: (ArchiveEvent) -> Void
     private var generator: SeededGenerator
-    private var tail: LogTail?
-    private var upload: BaseUpload?
-    /// The newest usable base of the chain.
-    private var base: BaseName?
-    private var baseCheckedAt: Tick?
-    private var logBytesSinceBase = 0
-    private var bufferedSince: Tick?
-    private var aheadSince: Tick?
-    private var nextPart = Tick(milliseconds: 0)
-    private var isRetentionDue = false
+    /// Tells this process from every other writer, also from one that has a copy of its data directory.
+    let token: UInt64
+    private var clock = RevisionClock()
+    /// The time of this step, in seconds since 1970; nil while the clock is in doubt.
+    private(set) var trustedSecond: Int64?
+    /// The same by the clock as it was last trusted.
+    private(set) var second: Int64 = 0
+    /// The chain that this member writes; nil between turns.
+    var chain: OpenChain?
+    var aheadSince: Tick?
+    /// The last state that this process has written to a chain, or found there to be its own.
+    var ownEnd: (chain: ChainName, position: ArchivePosition)?
+    /// The cluster's chain whose absence has been reported.
+    var missingChain: String?
+    /// The age of the archive at a reading of the monotonic clock, in milliseconds.
+    var ageOrigin: (age: Int64, monotonic: Int64)?
+    var nextPart = Tick(milliseconds: 0)
+    var isRetentionDue = false
     /// Paths to remove, with the next one last.
-    private var obsolete: [String] = []
+    var obsolete: [String] = []
     /// When all that was committed could last be restored; nil if not since this member's turn began.
     package private(set) var completeAt: Tick?
+
+    /// What a writer knows of its chain.
+    struct OpenChain {
+        var tail: LogTail
+        /// The newest usable base.
+        var base: BaseName?
+        var baseCheckedAt: Tick?
+        var upload: BaseUpload?
+        var logBytesSinceBase = 0
+        var bufferedSince: Tick?
+        /// How many of the operators' requests for a base `base` has served.
+        var baseRequests: UInt64 = 0
+        /// The jumps of the clock that the chain has files of.
+        var jumps: [ClockJump] = []
+        /// Whether this process has put its token into the chain.
+        var isClaimed = false
+        /// Whether it replaces a chain with changes that this member does not have.
+        var followsRollback = false
+        /// The chains of the place at the last search for rivals; nil if the next upload has to search again.
+        var neighbors: (names: [ChainName], seen: Tick)?
+        var hasConflict = false
+
+        var name: ChainName { tail.chain }
+    }
 
     package init(
         _ settings: ArchiverSettings, store: any ArchiveStore, pages: PageStore, log: LogStore,
@@ -80,233 +126,161 @@ package final class Archiver {
         self.report = report
         reader = LoopStore(pages: pages) { _ in }
         generator = SeededGenerator(seed: seed)
+        token = generator.next() | 1
     }
 
     /// The oldest entry that the log should keep: all of them until the chain's end is known.
     package var firstNeededIndex: UInt64 {
-        tail.map { $0.end.index - min($0.end.index, 1) } ?? 0
+        chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0
+    }
+
+    /// What the other members are told, less the writer and the lag.
+    package var progress: ArchiveProgress {
+        .with { progress in
+            guard let chain else { return }
+            (progress.chain, progress.hasConflict) = (chain.name.text, chain.hasConflict)
+            guard chain.base != nil else { return }
+            (progress.revision, progress.hash) = (chain.tail.end.revision, chain.tail.end.hash)
+            (progress.index, progress.baseRequests) = (chain.tail.end.index, chain.baseRequests)
+        }
+    }
+
+    /// The request that brings the cluster's record up to date; nil if it is.
+    package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
+        guard settings.member == 0, let name = chain?.name.text,
+            (record.place, record.chain) != (settings.place, name)
+        else { return nil }
+        return ArchiveRequest(.register, place: settings.place, chain: name)
     }
 
     /// Forgets the chain, because another member writes it now.
-    package func suspend() {
-        (tail, upload, bufferedSince, aheadSince, completeAt) = (nil, nil, nil, nil, nil)
-        obsolete = []
-    }
+    package func suspend() { (chain, aheadSince, completeAt, obsolete) = (nil, nil, nil, []) }
 
     /// Does a bounded piece of work, also after an error; true if there is more to do at once.
     ///
-    /// - Parameters:
-    ///   - clock: seconds since 1970.
-    ///   - isLast: whether the member stops, so that only the buffered log is written, at once.
-    package func step(now: Tick, clock: Int64, isLast: Bool = false) throws(ArchiveError) -> Bool {
+    /// - Parameter isLast: whether the member's turn ends, so that only the buffered log is written, at once.
+    package func step(at moment: Moment, isLast: Bool = false) throws(ArchiveError) -> Bool {
+        trustedSecond = clock.judge(moment.clocks).second
+        second = trustedSecond ?? clock.estimate(moment.clocks)
         do throws(ArchiveError) {
-            if tail == nil, !isLast { try resume(now: now, clock: clock) }
-            guard tail != nil else { return false }
-            let hasMoreLog = try archiveLog(now: now, clock: clock, isUrgent: isLast)
-            guard !isLast, tail != nil else { return hasMoreLog }
-            return try proceedWithBase(now: now, clock: clock) || removeSome(clock: clock)
-                || hasMoreLog
+            if chain == nil, !isLast { try resume(at: moment) }
+            guard chain != nil else { return false }
+            let hasMoreLog = try archiveLog(at: moment, isUrgent: isLast)
+            guard !isLast, chain != nil else { return hasMoreLog }
+            return try proceedWithBase(at: moment) || removeSome() || hasMoreLog
         } catch .missing(let file) {
-            if let tail { report(.gap(after: tail.end.revision, reason: "\(file) was removed")) }
+            if let chain {
+                report(.gap(after: chain.tail.end.revision, reason: "\(file) was removed"))
+                missingChain = chain.name.text
+            }
             suspend()
             throw .missing(file: file)
+        } catch {
+            if !isLast { removeAfterFailure(error, at: moment) }
+            throw error
         }
     }
 
-    // MARK: chains
-
-    private func resume(now: Tick, clock: Int64) throws(ArchiveError) {
-        guard let timeline = try timeline() else { return }
-        let chains = try ArchiveChain.list(in: store, timeline: timeline.id, isTailEnough: true)
-        var gap: ArchiveEvent?
-        for chain in chains {
-            guard let end = chain.end else { continue }
-            let reason: String
-            switch try ChainResumption(
-                chain.name, endingAt: end, state: pages.committedState, log: log)
-            {
-            case .continues(let found):
-                if let gap { report(gap) }
-                return resume(chain, with: found)
-            case .uncommitted where gap == nil: return
-            case .ahead where gap == nil:
-                let since = aheadSince ?? now
-                aheadSince = since
-                guard now.since(since) >= Self.aheadMilliseconds else { return }
-                reason = "the archive is ahead of this member: its data directory is an older copy"
-            case .released: reason = Self.releasedReason
-            case .diverged, .ahead, .uncommitted:
-                reason = "the archive has other changes: the data directory was an older copy"
-            }
-            gap = gap ?? .gap(after: end.revision, reason: reason)
-        }
-        try startChain(of: timeline, clock: clock)
-        if let gap { report(gap) }
-    }
-
-    private static let releasedReason = "the WAL no longer has the entries that follow the archive"
-
-    private func resume(_ chain: ArchiveChain, with found: LogTail) {
-        (tail, aheadSince, isRetentionDue) = (found, nil, true)
-        // What the chain lacks has waited already, with the member that wrote it before.
-        bufferedSince = Tick(milliseconds: 0)
-        let newest = chain.bases.last
-        let reach = newest.flatMap(chain.reach)
-        base = reach?.index == found.end.index ? newest : nil
-        logBytesSinceBase = chain.segments.reduce(0) { min($0 + $1.byteCount, 1 << 60) }
-        report(.resumed(chain.name, revision: found.end.revision))
-        if let newest, base == nil {
-            report(.gap(after: (reach ?? newest.end).revision, reason: "a log file is missing"))
-        }
-    }
-
-    private func startChain(of timeline: StoreTimeline, clock: Int64) throws(ArchiveError) {
-        let name = ChainName(timeline: timeline.id, created: clock, nonce: nonce())
-        for folder in [""] + ChainName.folders { try store.createFolder(name.path + folder) }
-        let state = pages.committedState
-        let end = ArchivePosition(
-            index: state.index, hash: state.databaseHash, revision: state.header.revision,
-            second: try second(of: state.header.revision) ?? clock)
-        suspend()
-        (tail, base) = (LogTail(chain: name, end: end, cursor: state.index), nil)
-        report(.started(name))
+    /// Records that the chain has every change up to now; for the stop of a member that alone can make any.
+    package func confirmEnd(at moment: Moment) throws(ArchiveError) {
+        guard moment.isAlone, let chain, chain.base != nil,
+            chain.tail.end.hash == pages.committedState.databaseHash,
+            let second = clock.judge(moment.clocks, newest: chain.tail.end.second).second
+        else { return }
+        try WriterMark(token: token, hash: chain.tail.end.hash, completeSecond: second)
+            .write(to: chain.name, in: store)
     }
 
     // MARK: the log
 
     /// Buffers new entries, and writes them if that is due; true if more are waiting.
-    private func archiveLog(now: Tick, clock: Int64, isUrgent: Bool) throws(ArchiveError) -> Bool {
+    private func archiveLog(at moment: Moment, isUrgent: Bool) throws(ArchiveError) -> Bool {
         var committed = pages.committedState.index
         #if SIMULATION
             if ServerBug.archivesUncommitted.isPlanted { committed = log.lastIndex }
         #endif
-        let isUnbroken = try tail?.collect(
-            from: log, through: committed, bytesMax: settings.segmentBytes, clock: clock)
-        guard var current = tail else { return false }
-        let isFull = current.isFull(bytesMax: settings.segmentBytes)
-        if !current.isEmpty {
-            let since = bufferedSince ?? now
-            bufferedSince = since
-            let isAwaited = isUrgent || isUnbroken == false || upload?.hasAllParts == true
-            guard isFull || isAwaited || now.since(since) >= settings.bufferMilliseconds else {
+        let isUnbroken = try chain?.tail.collect(
+            from: log, through: committed, bytesMax: settings.segmentBytes, clock: second)
+        guard
+            let (isEmpty, isFull) = chain.map({
+                ($0.tail.isEmpty, $0.tail.isFull(bytesMax: settings.segmentBytes))
+            })
+        else { return false }
+        if !isEmpty {
+            let since = chain?.bufferedSince ?? moment.now
+            chain?.bufferedSince = since
+            let isAwaited = isUrgent || isUnbroken == false || chain?.upload?.hasAllParts == true
+            guard isFull || isAwaited || moment.now.since(since) >= settings.bufferMilliseconds
+            else {
                 return false
             }
-            let byteCount = try current.write(to: store, times: reader, clock: clock)
-            (tail, bufferedSince) = (current, nil)
-            logBytesSinceBase += byteCount
-            report(.wroteSegment(revision: current.end.revision, byteCount: byteCount))
-            startBaseIfDue(clock: clock)
-            if !isUrgent { try checkBase(of: current.chain, now: now) }
+            guard try ownsChain(claiming: !isUrgent) else {
+                suspend()
+                return !isUrgent
+            }
+            try writeSegment(age: age(at: moment))
+            if !isUrgent { try checkPlace(at: moment) }
         }
-        if isUnbroken == false, !isUrgent, let timeline = try timeline() {
-            try startChain(of: timeline, clock: clock)
-            report(.gap(after: current.end.revision, reason: Self.releasedReason))
-        } else if current.cursor >= committed, base != nil {
-            completeAt = now
+        guard let chain else { return false }
+        if isUnbroken == false, !isUrgent {
+            try startChain(at: moment, followsRollback: false)
+            report(.gap(after: chain.tail.end.revision, reason: Self.releasedReason))
+        } else if chain.tail.cursor >= committed, chain.base != nil {
+            completeAt = moment.now
         }
         return isFull
     }
 
-    // MARK: bases
-
-    /// Reads the newest manifest now and then: a bucket takes uploads although somebody has emptied it.
-    private func checkBase(of chain: ChainName, now: Tick) throws(ArchiveError) {
-        let last = baseCheckedAt ?? now
-        baseCheckedAt = last
-        guard let base, now.since(last) >= Self.objectivesPerCheck * settings.rpoMilliseconds else {
-            return
-        }
-        baseCheckedAt = now
-        _ = try store.read(chain.path + BaseName.folder + base.text)
+    private func writeSegment(age: Int64) throws(ArchiveError) {
+        try writeJumps()
+        guard var tail = chain?.tail else { return }
+        let byteCount = try tail.write(to: store, times: reader, age: age)
+        chain?.tail = tail
+        if chain?.base != nil { ownEnd = (tail.chain, tail.end) }
+        chain?.bufferedSince = nil
+        chain?.logBytesSinceBase += byteCount
+        report(.wroteSegment(revision: tail.end.revision, byteCount: byteCount))
     }
 
-    /// A base bounds the time of a restore, and lets retention remove what is before it.
-    private func startBaseIfDue(clock: Int64) {
-        guard upload == nil, let tail else { return }
-        let state = pages.committedState
-        if let base {
-            let bytesMax = max(
-                settings.logBytesPerBaseMin, 2 * Int(state.pageCount) * PageLimits.pageBytes)
-            let ageMax = min(settings.retentionSeconds, Self.baseAgeSecondsMax)
-            guard logBytesSinceBase >= bytesMax || abs(clock - base.since) >= ageMax else { return }
+    /// Archives the jumps of the clock that the chain lacks, before any time that they put in doubt.
+    func writeJumps() throws(ArchiveError) {
+        guard let (name, known) = chain.map({ ($0.name, $0.jumps) }) else { return }
+        let jumps = try reading { (connection) throws(StorageError) in
+            try RevisionTimes(connection: connection).jumps()
         }
-        upload = BaseUpload(in: tail.chain, at: tail.end, state: state, nonce: nonce())
-        logBytesSinceBase = 0
-    }
-
-    /// Writes the next file of a base; true if there is more to do at once.
-    private func proceedWithBase(now: Tick, clock: Int64) throws(ArchiveError) -> Bool {
-        if base == nil { startBaseIfDue(clock: clock) }
-        guard var current = upload, let tail else { return false }
-        guard current.hasAllParts else {
-            guard now >= nextPart else { return false }
-            let byteCount = try current.copyPart(of: pages, pagesMax: settings.partPages, to: store)
-            upload = current
-            guard let rate = settings.bytesPerSecond else { return true }
-            // Time that was spent waiting for the next poll counts, up to one poll.
-            let start = max(
-                nextPart.milliseconds,
-                now.milliseconds - min(now.milliseconds, settings.pollMilliseconds))
-            nextPart = Tick(milliseconds: start + UInt64(Int64(byteCount) * 1000 / rate))
-            return true
+        for jump in jumps where !known.contains(jump) {
+            guard !jump.isRetracted || known.contains(where: jump.isSame) else { continue }
+            // The chains of older releases lack the folder.
+            try store.createFolder(name.path + ClockJump.folder)
+            let path = name.path + ClockJump.folder + jump.name
+            try store.write(path, ArchiveFile.seal([], as: path))
+            chain?.jumps.append(jump)
         }
-        guard tail.cursor >= current.end.index, tail.isEmpty, let timeline = try timeline() else {
-            return false
-        }
-        let name = try current.finish(
-            logEnd: tail.end.index, second: try second(of: current.end.header.revision) ?? clock,
-            clock: clock, timeline: timeline, in: store)
-        (upload, base, isRetentionDue) = (nil, name, true)
-        report(.wroteBase(revision: name.end.revision, byteCount: current.byteCount))
-        return true
-    }
-
-    // MARK: retention
-
-    /// Removes a few obsolete files; true if there are more, which after a failure wait for the next base.
-    private func removeSome(clock: Int64) -> Bool {
-        guard let tail, base != nil else { return false }
-        do throws(ArchiveError) {
-            if isRetentionDue {
-                isRetentionDue = false
-                var chains = try ArchiveChain.list(
-                    in: store, timeline: tail.chain.timeline, isTailEnough: true)
-                chains =
-                    chains.filter { $0.name == tail.chain }
-                    + chains.filter { $0.name != tail.chain }
-                obsolete = try ArchiveRetention.obsoletePaths(
-                    among: chains, keepingSeconds: settings.retentionSeconds, now: clock, in: store
-                ).reversed()
-            }
-            for _ in 0..<Self.removalsPerStep {
-                guard let path = obsolete.popLast() else { break }
-                try store.remove(path)
-            }
-        } catch {
-            obsolete = []
-            report(.removalFailed(error))
-        }
-        return !obsolete.isEmpty
     }
 
     // MARK: the local database
 
-    private func nonce() -> UInt32 { UInt32(truncatingIfNeeded: generator.next()) }
+    func nonce() -> UInt32 { UInt32(truncatingIfNeeded: generator.next()) }
 
-    private func timeline() throws(ArchiveError) -> StoreTimeline? {
-        guard pages.committedState.pageCount > 0 else { return nil }
-        return try archiving { () throws(StorageError) in
-            try reader.read { (keys, _) throws(StorageError) in
-                try StoreTimeline(storedOn: keys.connection)
-            }
+    func reading<Result>(
+        _ body: (Connection) throws(StorageError) -> Result
+    ) throws(ArchiveError) -> Result {
+        try archiving { () throws(StorageError) in
+            try reader.read { (keys, _) throws(StorageError) in try body(keys.connection) }
         }
     }
 
-    private func second(of revision: Int64) throws(ArchiveError) -> Int64? {
-        try archiving { () throws(StorageError) in
-            try reader.read { (keys, _) throws(StorageError) in
-                try RevisionTimes(connection: keys.connection).second(of: revision)
-            }
+    /// The cluster's record; its timeline is 0 if there is no database yet.
+    func record() throws(ArchiveError) -> ArchiveRecord {
+        guard pages.committedState.pageCount > 0 else { return .empty }
+        return try reading(ArchiveRecord.init(storedOn:))
+    }
+
+    /// The newest recorded time at or before a revision, and whether it is that revision's own.
+    func label(of revision: Int64) throws(ArchiveError) -> (second: Int64, isExact: Bool) {
+        let span = try reading { (connection) throws(StorageError) in
+            try RevisionTimes(connection: connection).span(atOrBefore: revision)
         }
+        return (span?.second ?? 0, span?.last ?? 0 >= revision)
     }
 }

@@ -1,5 +1,5 @@
 // BaseUpload.swift: copies all pages to the archive, one part at a time.
-// Belongs here: reading and writing parts, and the manifest. Never here: when a base is due (Archiver.swift).
+// Belongs here: reading and writing parts, and the manifest. Never here: when a base is due (Archiver+Bases.swift).
 // Each part is read from the newest committed state, so a slow bucket pins nothing. The log of the period makes the
 // copy exact (Storage's PageReplay).
 
@@ -17,11 +17,16 @@ struct BaseUpload {
     /// The state from which the last part was read.
     private(set) var end: StoreState
     private(set) var byteCount = 0
+    /// What the writer records of it; `finish` adds the counts.
+    var manifest: BaseManifest
 
     /// - Parameter start: where the chain's log ends now.
-    init(in chain: ChainName, at start: ArchivePosition, state: StoreState, nonce: UInt32) {
+    init(
+        in chain: ChainName, at start: ArchivePosition, state: StoreState, nonce: UInt32,
+        manifest: BaseManifest
+    ) {
         (self.chain, self.start, self.nonce) = (chain, start, nonce)
-        (pageCount, end) = (state.pageCount, state)
+        (pageCount, end, self.manifest) = (state.pageCount, state, manifest)
     }
 
     var hasAllParts: Bool { copiedPages == pageCount }
@@ -57,8 +62,9 @@ struct BaseUpload {
     /// - Parameters:
     ///   - logEnd: the last entry of that log, which is before `end` if the entries between change nothing.
     ///   - second: when the revision of `end` was made.
+    ///   - since: the first second that it can restore.
     func finish(
-        logEnd: UInt64, second: Int64, clock: Int64, timeline: StoreTimeline,
+        logEnd: UInt64, second: Int64, since: Int64,
         in store: any ArchiveStore
     ) throws(ArchiveError) -> BaseName {
         var position = ArchivePosition(
@@ -67,10 +73,9 @@ struct BaseUpload {
         #if SIMULATION
             if ServerBug.baseEndsAtItsStart.isPlanted { position = start }
         #endif
-        let name = BaseName(start: start.index, nonce: nonce, end: position, since: clock + 1)
-        let manifest = BaseManifest(
-            pageCount: UInt64(pageCount), partCount: partCount, parent: timeline.parent,
-            parentRevision: timeline.parentRevision)
+        let name = BaseName(start: start.index, nonce: nonce, end: position, since: since)
+        var manifest = manifest
+        (manifest.pageCount, manifest.partCount) = (UInt64(pageCount), partCount)
         let path = chain.path + BaseName.folder + name.text
         try store.write(path, ArchiveFile.seal(manifest.encoded(), as: path))
         return name

@@ -1,5 +1,5 @@
 // ChainResumption.swift: whether a member can continue a chain that it, or another member, has written.
-// Belongs here: comparing the chain's end with the local log. Never here: what follows from it (Archiver.swift).
+// Belongs here: comparing the chain's end with the local log. Never here: what follows from it (Archiver+Chains.swift).
 
 internal import Etcd
 internal import Raft

@@ -69,7 +69,7 @@ struct LogTail {
 
     /// Writes the buffered entries as one file; returns its length.
     mutating func write(
-        to store: any ArchiveStore, times reader: LoopStore, clock: Int64
+        to store: any ArchiveStore, times reader: LoopStore, age: Int64
     ) throws(ArchiveError) -> Int {
         var position = newest
         let spans = try archiving { [end] () throws(StorageError) in
@@ -78,13 +78,11 @@ struct LogTail {
                     .spans(after: end.revision, through: position.revision)
             }
         }
-        if position.revision > end.revision {
-            position.second =
-                spans.last.flatMap { $0.last == position.revision ? $0.second : nil } ?? clock
-        }
+        position.second = spans.last?.second ?? end.second
         let message = ArchiveSegment(
             entries: entries,
-            spans: spans.map { ArchivedSpan(first: $0.first, last: $0.last, second: $0.second) }
+            spans: spans.map { ArchivedSpan(first: $0.first, last: $0.last, second: $0.second) },
+            age: age
         ).encoded()
         let name = SegmentName(
             end: position, first: end.index + 1,

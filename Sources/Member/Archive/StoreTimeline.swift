@@ -16,11 +16,15 @@ package struct StoreTimeline: Equatable, Sendable {
     package init?(storedOn connection: Connection) throws(StorageError) {
         let meta = MetaTable(connection: connection)
         guard let incarnation = try meta.value(.incarnation) else { return nil }
-        // A digest, because members prove with the incarnation that they have the cluster's data.
-        let digest = SHA256()
-        digest.update(Array("timeline \(incarnation)".utf8))
-        id = digest.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) } | 1 << 63
+        id = Self.id(ofIncarnation: incarnation)
         parent = UInt64(bitPattern: try meta.value(.parentTimeline) ?? 0)
         parentRevision = try meta.value(.parentRevision) ?? 0
+    }
+
+    /// A digest, because members prove with the incarnation that they have the cluster's data.
+    package static func id(ofIncarnation incarnation: Int64) -> UInt64 {
+        let digest = SHA256()
+        digest.update(Array("timeline \(incarnation)".utf8))
+        return digest.finish().prefix(8).reduce(0) { $0 << 8 | UInt64($1) } | 1 << 63
     }
 }

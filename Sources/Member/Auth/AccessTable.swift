@@ -48,7 +48,7 @@ extension Method {
         case .put, .deleteRange: AccessRule(need: .keys, place: .onExecution)
         // One that only reads is checked like a range.
         case .txn: AccessRule(need: .keys, place: .onExecution)
-        case .compact, .format: AccessRule(need: .root, place: .onExecution)
+        case .compact, .format, .archive: AccessRule(need: .root, place: .onExecution)
         case .watch: AccessRule(need: .keys, place: .onReading)
         case .leaseGrant: AccessRule(need: .user, place: .onExecution)
         case .leaseRevoke, .leaseKeepAlive, .leaseTimeToLive:

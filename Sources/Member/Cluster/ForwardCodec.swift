@@ -91,6 +91,8 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isV2 = false
     /// Whether it is a `FormatRequest`, which older releases refuse in the same way.
     var isFormat = false
+    /// The same for an `ArchiveRequest`.
+    var isArchive = false
     var isFence = false
     var isRetry = false
     var isBurst = false
@@ -114,6 +116,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 12: isFence = try reader.bool(field)
             case 13: isRetry = try reader.bool(field)
             case 14: isBurst = try reader.bool(field)
+            case 15: isArchive = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -134,6 +137,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(12, isFence)
         writer.bool(13, isRetry)
         writer.bool(14, isBurst)
+        writer.bool(15, isArchive)
     }
 }
 
@@ -182,6 +186,9 @@ extension ForwardedRequestFields {
             // Not the client's own bytes, which may have a field 1.
             (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
             isFormat = true
+        case .archive(let message):
+            (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
+            isArchive = true
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
         }
@@ -230,6 +237,7 @@ extension ForwardedRequestFields {
     func body() throws(WireError) -> ReplicaRequest.Body {
         if isV2 { return .v2(try V2Command(decoding: message.array)) }
         if isFormat { return .format(try FormatRequest(decoding: message.array)) }
+        if isArchive { return .archive(try ArchiveRequest(decoding: message.array)) }
         guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }
         let bytes = message.array
         switch kind {

@@ -101,7 +101,7 @@ package struct DataDirectory {
     package static func marker(_ path: String) -> String { "\(path)/\(markerName)" }
 
     /// Whether nothing in a directory belongs to anybody.
-    private static func isFree(_ path: String, _ disk: any Disk) throws(StorageError) -> Bool {
+    package static func isFree(_ path: String, _ disk: any Disk) throws(StorageError) -> Bool {
         let names = try onDisk { () throws(DiskError) in try disk.list(path) }
         // With an owner it is a whole store, perhaps an older one that was put back beside the marker.
         guard !names.contains(markerName) else { return !names.contains("identity") }

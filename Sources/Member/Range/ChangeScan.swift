@@ -18,9 +18,11 @@ extension ChangesResponse {
         revision = try reader.currentRevision()
         compacted = try MetaTable(connection: reader.connection).value(.compacted) ?? 0
         timeline = try StoreTimeline(storedOn: reader.connection)?.id ?? 0
+        archive = try ArchiveRecord(storedOn: reader.connection).place
         if request.second != 0 {
-            let range = try times.revisions(atStartOf: request.second)
-            (earliest, latest) = (range.lowerBound, range.upperBound)
+            let found = try times.lookUp(min(max(request.second, 0), 1 << 48))
+            (earliest, latest) = (found.revisions.lowerBound, found.revisions.upperBound)
+            labeled = found.labeled ?? 0
         }
         second = try times.second(of: request.revision) ?? 0
         guard request.position > 0 else { return }

@@ -174,9 +174,10 @@ extension Replica {
     private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
         let executor = tip.executor
         let first = pages.tipState.header.revision + 1
-        if first <= executor.keys.revision, let clock = settings.wallClock {
+        if first <= executor.keys.revision, let read = settings.readClocks {
             try executor.times.record(
-                first...executor.keys.revision, at: clock(), compacted: executor.compacted)
+                first...executor.keys.revision, read(), by: &revisionClock,
+                compacted: executor.compacted)
         }
         try tip.commit.run()
         if background.takeFreelistOrder() {

@@ -98,9 +98,11 @@ extension Replica {
         if try meta.value(.incarnation) == nil {
             // Zero stands for none.
             try meta.set(.incarnation, to: Int64(bitPattern: settings.incarnation | 1))
-            if let clock = settings.wallClock, try meta.value(.revisionFloor) == header.revision {
-                try RevisionTimeWriter(connection: connection).recordRestore(
-                    to: header.revision, at: clock())
+            if let read = settings.readClocks,
+                try meta.value(.revisionFloor) ?? 1 == header.revision
+            {
+                try RevisionTimeWriter(connection: connection).recordStart(
+                    at: header.revision, read(), by: &revisionClock)
             }
         }
         try connection.execute("COMMIT")

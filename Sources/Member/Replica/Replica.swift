@@ -156,6 +156,8 @@ package final class Replica {
     var batchDeadline: UInt64 = 0
     /// The pages for which a batch was executed again since the last one that succeeded.
     var repeatedPages: [UInt32] = []
+    /// Outlives every term, because it compares the wall clock with the process's monotonic clock.
+    var revisionClock = RevisionClock()
     /// Tells when the quota comes near.
     var quotaWatch = QuotaWatch()
 

@@ -17,8 +17,8 @@ package struct ReplicaSettings: Sendable {
     package var failoverTimeoutMilliseconds: UInt64 = 0
     /// Makes a failure detector that replaces those rules; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Seconds since 1970, with which revisions are labeled and nothing is decided; nil records no times.
-    package var wallClock: (@Sendable () -> Int64)?
+    /// Reads the clocks with which revisions are labeled and nothing is decided; nil records no times.
+    package var readClocks: (@Sendable () -> ClockReading)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
     package var compactionSleepMilliseconds: UInt64

@@ -112,6 +112,8 @@ package struct ReplicaRequest: Sendable {
         case v2(V2Command)
         /// Asks for the cluster's format version, or changes it.
         case format(FormatRequest)
+        /// Reads or changes the cluster's record of its archive.
+        case archive(ArchiveRequest)
         /// Fill half-empty pages anew; only the leader does that, and nobody waits for it.
         case defragment
         /// Wants to know when reads that began before this may be served from local state (G7).

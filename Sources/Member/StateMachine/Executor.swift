@@ -331,6 +331,7 @@ package final class Executor {
         case .auth(let command): return try change(command)
         case .v2(let command): return try run(command, by: authority)
         case .format(let request): return try format(request)
+        case .archive(let request): return try archive(request)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .moveLeader, .loginUsed, .defragment,
             .readIndex, .subscribe:
             preconditionFailure("\(body) does not go through the log")

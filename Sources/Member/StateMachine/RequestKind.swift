@@ -82,6 +82,8 @@ extension ReplicaRequest.Body {
         case .auth(.login): RequestKind(.authenticate, .logged)
         case .auth(let command): RequestKind(command.method, [.logged, .vital])
         case .format: RequestKind(.format, [.logged, .vital])
+        case .archive(let request):
+            RequestKind(request.action == .register ? nil : .archive, .logged)
         case .v2: RequestKind(nil, .logged)
         case .moveLeader: RequestKind(.moveLeader, .vital)
         case .defragment: RequestKind(.defragment, .vital)

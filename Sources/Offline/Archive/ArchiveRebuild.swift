@@ -19,6 +19,8 @@ package final class ArchiveRebuild {
     private let connection: Connection
     /// The hash of the replayed pages, which is the same wherever the same point is rebuilt.
     private(set) var databaseHash: UInt64 = 0
+    /// Whether its progress is not shown.
+    var isQuiet = false
 
     /// - Parameter place: beside which the file lies, unless TMPDIR names another directory.
     package init(from store: any ArchiveStore, beside place: String) throws(OfflineError) {
@@ -45,7 +47,8 @@ package final class ArchiveRebuild {
         try replaying(target.chain, from: target.revision, before: target.second) {
             (replay) throws(ArchiveError) in
             let began = replay.revision
-            let progress = Progress("replaying the log", total: UInt64(target.revision - began))
+            let progress = Progress(
+                "replaying the log", total: UInt64(target.revision - began), isQuiet: isQuiet)
             var leases: [LeaseRow] = []
             while replay.revision < target.revision {
                 guard let next = try replay.peek() else {
@@ -135,9 +138,12 @@ package final class ArchiveRebuild {
             guard error.isOfFile else { throw failure(error, after: nil) }
             return (replay?.verifiedRevision, "\(error)")
         }
-        if next == nil { try image().verify() }
+        if next == nil { try verifyDatabase() }
         return (replay?.revision, nil)
     }
+
+    /// Checks the rebuilt database as a restore does.
+    package func verifyDatabase() throws(OfflineError) { try image().verify() }
 
     /// The rebuilt database as a backup file.
     func image() throws(OfflineError) -> MartletImage {
@@ -151,7 +157,9 @@ package final class ArchiveRebuild {
         _ chain: ArchiveChain, from revision: Int64, before second: Int64?,
         _ body: (ArchiveReplay) throws(ArchiveError) -> Void
     ) throws(OfflineError) {
-        var bases = chain.bases.filter { $0.end.revision <= revision && $0.since <= second ?? .max }
+        var bases = chain.bases.filter {
+            $0.end.revision < revision || $0.end.revision == revision && $0.since <= second ?? .max
+        }
         while let base = bases.popLast() {
             var replay: ArchiveReplay?
             do throws(ArchiveError) {
@@ -173,7 +181,8 @@ package final class ArchiveRebuild {
     {
         let replay = try ArchiveReplay(
             base, of: chain, in: store, into: file, cachedPages: Self.cachedPages)
-        let progress = Progress("reading the base of revision \(base.end.revision)", total: 1000)
+        let progress = Progress(
+            "reading the base of revision \(base.end.revision)", total: 1000, isQuiet: isQuiet)
         try replay.loadBase { progress.update(UInt64($0 * 1000)) }
         progress.finish()
         return replay

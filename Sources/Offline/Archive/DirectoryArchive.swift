@@ -74,9 +74,10 @@ package final class DirectoryArchive: ArchiveStore {
         }
         let free = try onDisk { () throws(DiskError) in try disk.freeBytes(folder) }
         guard free >= spareBytes() + UInt64(bytes.count) else {
-            throw .unavailable(
-                "\(location) has only \(readableSize(free)) free: lower --martlet-backup-retention, or use a larger, "
-                    + "dedicated disk")
+            throw .full(
+                "\(location) has only \(readableSize(free)) free: use a larger, dedicated disk, or lower "
+                    + "--martlet-backup-retention, which can free all but the newest base and its log"
+            )
         }
         let unfinished = "\(name).\(writer.idText)\(OutputFile.unfinishedSuffix)"
         do throws(ArchiveError) {
@@ -110,6 +111,8 @@ package final class DirectoryArchive: ArchiveStore {
             return try body()
         } catch .notFound(let path) {
             throw .missing(file: path)
+        } catch .full(let path) {
+            throw .full("\(DiskError.full(path: path))")
         } catch {
             throw .unavailable("\(error)")
         }

@@ -3,6 +3,7 @@
 
 internal import Machine
 internal import Settings
+package import Storage
 
 /// A state of the store, named by a flag.
 package struct HistoryPoint: Equatable, Sendable {
@@ -70,14 +71,29 @@ package struct HistoryPoint: Equatable, Sendable {
         return "revision \(revision) (\"\(text)\" is \(CivilTime.text(second)))"
     }
 
-    /// The one revision of a time, from the range that the recorded times allow.
-    package func revision(among range: ClosedRange<Int64>, in source: String) throws(OfflineError)
-        -> Int64
+    /// Whether it was typed as "now", which for a backup means its newest state.
+    var isNow: Bool { text.lowercased() == "now" }
+
+    /// The one revision of a time, from those that the recorded times allow.
+    package func revision(from lookup: TimeLookup, in source: String) throws(OfflineError) -> Int64
     {
-        guard range.lowerBound < range.upperBound else { return range.lowerBound }
+        let (earliest, latest) = (lookup.revisions.lowerBound, lookup.revisions.upperBound)
+        guard earliest < latest else { return latest }
+        if let labeled = lookup.labeled {
+            throw .refused(
+                "a clock of \(source) has jumped or is wrong, so \"\(text)\" may stand for any revision from \(max(1, earliest)) "
+                    + "to \(latest): name a revision instead. By the recorded times it is \(labeled); "
+                    + "\"martlet history\" shows the changes around it")
+        }
+        guard earliest > 0 else {
+            throw .refused(
+                "\"\(text)\" is before the first recorded time of \(source), so it may stand for any revision up to "
+                    + "\(latest), or for a time before the cluster existed: name a revision instead"
+            )
+        }
         throw .refused(
-            "\(source) has no times for revisions \(range.lowerBound + 1) to \(range.upperBound), so the revision at "
-                + "\"\(text)\" is not known: name a revision instead. Times are missing for what was imported, or "
-                + "written by 0.9.0 or earlier, and for old compacted revisions")
+            "\(source) has no times for revisions \(earliest + 1) to \(latest), so the revision at \"\(text)\" is not "
+                + "known: name one from \(earliest) to \(latest) instead. Times are missing for what was written while "
+                + "the leader's clock was in doubt, or by 0.9.0 or earlier")
     }
 }

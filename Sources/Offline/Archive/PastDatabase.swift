@@ -95,15 +95,20 @@ package final class PastDatabase {
         switch point.kind {
         case .revision(let number): found = number
         case .time(let second):
-            let range = try reading(name) { () throws(StorageError) in
-                try RevisionTimes(connection: reader.connection).revisions(atStartOf: second)
+            let lookup = try reading(name) { () throws(StorageError) in
+                try RevisionTimes(connection: reader.connection).lookUp(second)
             }
-            guard range != 1...revision || revision == 1 else {
+            guard lookup != TimeLookup(revisions: 0...revision) || revision == 1 else {
                 throw .refused(
                     "\(name) has no times, as etcd's snapshots never do: name a revision up to \(revision), or none"
                 )
             }
-            found = try point.revision(among: range, in: name)
+            found = try point.revision(from: lookup, in: name)
+            guard found < revision || point.isNow else {
+                throw .refused(
+                    "\(name) has no change as late as \(CivilTime.text(second)), and the cluster may have made others "
+                        + "before then. For the state of the file, name revision \(revision)")
+            }
         }
         guard found >= compacted, found <= revision else {
             throw .refused(

@@ -178,6 +178,22 @@ extension DataLayout {
         return builder
     }
 
+    /// Throws what `beginStore` would for a directory that is in use, and changes nothing.
+    func checkFree() throws(OfflineError) {
+        try checkSettled()
+        let store = hasOldStore ? root : newFolder
+        let mayBegin = try onFiles(of: root) { () throws(DiskError) in
+            hasOldStore ? true : try isFree(EtcdFiles(self, walDirectory: ""))
+        }
+        guard mayBegin else { throw .store(.occupied(directory: root), directory: root) }
+        try storing(in: store) { () throws(StorageError) in
+            guard InputFile.isDirectory(store), try !DataDirectory.isFree(store, PosixDisk()) else {
+                return
+            }
+            throw .occupied(directory: store)
+        }
+    }
+
     private func isFree(_ etcd: EtcdFiles) throws(DiskError) -> Bool {
         guard !InputFile.isDirectory(etcd.snap), !InputFile.isFile(member) else { return false }
         if try !Paths.exists(etcd.snap) {

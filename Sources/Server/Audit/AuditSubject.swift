@@ -72,6 +72,8 @@ enum AuditSubject {
         case .hashKV: json.number("revision", try HashKVRequest(decoding: message).revision)
         case .format:
             json.number("version", Int64(clamping: try FormatRequest(decoding: message).version))
+        case .archive:
+            json.number("action", Int64(try ArchiveRequest(decoding: message).action.rawValue))
         case .changes:
             let request = try ChangesRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)

@@ -16,13 +16,32 @@ enum ArchiveLocation {
     @Sendable
     static func open(_ text: String) throws(OfflineError) -> ArchiveCatalog {
         let make = try stores(at: text)
+        let scheduled = scheduledBackups(in: make(""))
         for root in [folder, ""] {
-            let catalog = try ArchiveCatalog(make(root))
+            let catalog = try ArchiveCatalog(make(root), scheduled: scheduled)
             if !catalog.chains.isEmpty { return catalog }
         }
         throw .refused(
             "\(text) has no archive with a complete base. If the members have --martlet-backup-continuous, the "
                 + "leader's log says why. To use a scheduled backup, name its file")
+    }
+
+    private static func scheduledBackups(in place: any ArchiveStore) -> [ScheduledBackup] {
+        let names: [String]
+        do throws(ArchiveError) {
+            names = try place.list("", after: "", before: nil)
+        } catch {
+            // A policy that was made for the archive alone may forbid it.
+            Console.warn("martlet: cannot look for newer scheduled backups: \(error)")
+            return []
+        }
+        return names.compactMap(BackupName.init).map { name in
+            ScheduledBackup(
+                path: place.location + name.text,
+                timeline: name.incarnation == 0
+                    ? nil : StoreTimeline.id(ofIncarnation: Int64(bitPattern: name.incarnation)),
+                revision: name.revision, second: (name.millisecondsSince1970 ?? 0) / 1000)
+        }
     }
 
     private static func stores(at text: String) throws(OfflineError) -> (String) -> any ArchiveStore

@@ -1,23 +1,22 @@
 // ArchiveMetrics.swift: the metrics of the continuous backup.
-// Belongs here: names and help texts. Never here: when they change (ArchiveThread.swift).
+// Belongs here: names and help texts. Never here: when they change (ArchiveThread.swift), the lag (ArchiveMonitor).
 
+internal import Etcd
 internal import Machine
 internal import Member
 internal import Synchronization
 
-/// What is exported of the archive; any thread.
+/// What is exported of the archive, also by members without the backup flags; any thread.
 final class ArchiveMetrics: Sendable {
-    let revision: Gauge
     let writtenBytes: Counter
     let failures: Counter
     let gaps: Counter
-    /// When the archive was last complete, in milliseconds of the monotonic clock; 0 if another member writes it.
-    private let completeAt = Atomic<UInt64>(0)
+    let monitor: Mutex<ArchiveMonitor>
 
-    init(_ registry: inout MetricRegistry) {
-        revision = registry.gauge(
-            "martlet_archive_revision",
-            "Newest revision that this member has written to or found in the archive.")
+    init(_ registry: inout MetricRegistry, member: UInt64) {
+        monitor = Mutex(ArchiveMonitor(member: member, now: MonotonicClock.now))
+        let revision = registry.gauge(
+            "martlet_archive_revision", "Newest revision that the archive is known to have.")
         writtenBytes = registry.counter(
             "martlet_archive_written_bytes_total",
             "Bytes of log and bases that this member has archived.")
@@ -25,21 +24,27 @@ final class ArchiveMetrics: Sendable {
             "martlet_archive_failure_total", "Writes to and removals from the archive that failed.")
         gaps = registry.counter(
             "martlet_archive_gaps_total",
-            "Gaps in the archive, after each of which a new base was started.")
+            "Gaps in the archive: a chain was missing, had another writer, or could not be continued."
+        )
         let lag = registry.gauge(
             "martlet_archive_lag_seconds",
-            "Time since the archive last had all committed changes; 0 if another member writes it.")
-        // Computed by the scrape, so that it grows while the thread waits for a dead disk.
-        lag.bind { [weak self] in self?.lagSeconds ?? 0 }
+            "Time since the archive was last known to have all committed changes; 0 without an archive."
+        )
+        let conflict = registry.gauge(
+            "martlet_archive_conflict",
+            "1 if another cluster or a copy has written to the archive, so that a restore needs --timeline."
+        )
+        // Computed by the scrape, so that the lag grows while the thread waits for a dead disk.
+        lag.bind { [weak self] in Double(self?.progress?.lagMilliseconds ?? 0) / 1000 }
+        revision.bind { [weak self] in Double(self?.progress?.revision ?? 0) }
+        conflict.bind { [weak self] in self?.progress?.hasConflict == true ? 1 : 0 }
     }
 
-    /// Nil if another member writes the archive.
-    var lagSeconds: Double? {
-        let since = completeAt.load(ordering: .relaxed)
-        return since == 0 ? nil : Double(MonotonicClock.now.since(Tick(milliseconds: since))) / 1000
-    }
-
-    func note(completeAt moment: Tick?) {
-        completeAt.store(moment?.milliseconds ?? 0, ordering: .relaxed)
+    /// The state of the archive now; nil if the cluster has none.
+    var progress: ArchiveProgress? {
+        monitor.withLock { monitor in
+            let progress = monitor.progress(at: MonotonicClock.now)
+            return monitor.isExpected || progress.writer != 0 ? progress : nil
+        }
     }
 }

@@ -1,4 +1,4 @@
-// ArchiveThread.swift: the thread on which the continuous backup is written.
+// ArchiveThread.swift: the thread on which the continuous backup is written, or watched while another member writes.
 // Belongs here: clocks, turns, retries, log lines and metrics. Never here: what is written (Member/Archive).
 
 internal import Etcd
@@ -8,12 +8,21 @@ internal import Member
 internal import Offline
 internal import Settings
 internal import Storage
+internal import Synchronization
 
 /// Runs an `Archiver` until stopped; nothing else ever waits for it, except the stop, and that only briefly.
 final class ArchiveThread: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner, and `archiver` to the thread.
-    private let archiver: Archiver
-    private let settings: ArchiverSettings
+    // @unchecked Sendable: `thread` belongs to the owner; `archiver`, `reader`, `record` and `nextRegistration` to the
+    // thread.
+    /// Nil without the backup flags: the member then only reports whether another one writes the archive.
+    private let archiver: Archiver?
+    private let pollMilliseconds: UInt64
+    private let reader: LoopStore
+    /// The cluster's record, and the hash of the database in which it was read.
+    private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
+    private var nextRegistration = Tick(milliseconds: 0)
+    private let inbox: ReplicaInbox
+    private let clocks: PeerClocks
     private let location: String
     private let metrics: ArchiveMetrics
     private let logger: Logger
@@ -31,32 +40,41 @@ final class ArchiveThread: @unchecked Sendable {
     /// The WAL that is kept for an archive that lags, unless `--martlet-log-retention-bytes` is more.
     private static let heldBytesMin = 256 << 20
 
-    /// Nil unless continuous backup is enabled.
-    init?(
-        _ configuration: Configuration, _ store: OpenedStore, writer: UInt64,
-        checkpoints: CheckpointWork, metrics: ArchiveMetrics?, logger: Logger,
-        isOwnTurn: @escaping @Sendable () -> Bool
+    init(
+        _ configuration: Configuration, _ store: OpenedStore, member: UInt64,
+        checkpoints: CheckpointWork, inbox: ReplicaInbox, clocks: PeerClocks,
+        metrics: ArchiveMetrics,
+        logger: Logger, isOwnTurn: @escaping @Sendable () -> Bool
     ) throws(NodeError) {
-        guard let metrics else { return nil }
         let (backup, abandoning) = (configuration.backup, StopSignal())
-        let archive = try Self.archive(configuration, writer: writer, stopping: abandoning)
-        settings = ArchiverSettings(
+        (self.inbox, self.clocks, self.metrics, self.logger) = (inbox, clocks, metrics, logger)
+        (self.isOwnTurn, self.abandoning) = (isOwnTurn, abandoning)
+        reader = LoopStore(pages: store.pages) { _ in }
+        let bytesMax = max(Self.heldBytesMin, Int(clamping: configuration.logRetentionBytes))
+        hold = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) }) }
+        guard backup.isContinuous else {
+            (archiver, location, pollMilliseconds) = (nil, "", ArchiveMonitor.reportMilliseconds)
+            return
+        }
+        let archive = try Self.archive(configuration, writer: member, stopping: abandoning, logger)
+        var settings = ArchiverSettings(
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,
             bytesPerSecond: backup.bytesPerSecond)
-        (location, self.metrics, self.logger) = (archive.location, metrics, logger)
-        (self.isOwnTurn, self.abandoning) = (isOwnTurn, abandoning)
+        (settings.place, settings.member) = (
+            backup.archiveLocation, backup.source == .member ? member : 0
+        )
+        settings.startSecond = WallClock.secondsSince1970
+        (location, pollMilliseconds) = (archive.location, settings.pollMilliseconds)
         archiver = Archiver(
             settings, store: archive, pages: store.pages, log: store.log,
             seed: .random(in: 0...UInt64.max)
         ) { Self.report($0, in: archive.location, metrics, logger) }
-        let bytesMax = max(Self.heldBytesMin, Int(clamping: configuration.logRetentionBytes))
-        hold = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) }) }
         hold(0)
     }
 
     private static func archive(
-        _ configuration: Configuration, writer: UInt64, stopping: StopSignal
+        _ configuration: Configuration, writer: UInt64, stopping: StopSignal, _ logger: Logger
     ) throws(NodeError) -> any ArchiveStore {
         let (backup, data) = (configuration.backup, configuration.dataDirectory)
         guard
@@ -69,13 +87,17 @@ final class ArchiveThread: @unchecked Sendable {
                     ? BackupWriter.storeReserveBytes : BackupWriter.spareBytes
             }
         }
+        // With scheduled backups, `BackupCopies` logs them.
+        for warning in bucket.warnings where backup.directory.isEmpty {
+            logger.warning("\(warning)")
+        }
         bucket.failsFast = true
         return S3Archive(bucket, root: ArchiveLocation.folder, stopping: stopping)
     }
 
     func start() {
         thread = SystemThread { [self] in
-            run()
+            if let archiver { run(archiver) } else { watch() }
             ended.give()
         }
     }
@@ -92,47 +114,121 @@ final class ArchiveThread: @unchecked Sendable {
             metadata: ["archive": "\(location)"])
     }
 
-    private func run() {
+    private func watch() {
+        var hasWarned = false
+        repeat {
+            let record = readRecord()
+            noteIdle(isExpected: !record.place.isEmpty)
+            let isMissed = !record.place.isEmpty && isOwnTurn()
+            if isMissed, !hasWarned {
+                logger.error(
+                    """
+                    this member leads without --martlet-backup-continuous, so it archives nothing; give it the flags, \
+                    or run "martlet backup off"
+                    """, metadata: ["archive": "\(record.place)"])
+            }
+            hasWarned = isMissed
+        } while stopping.pause(until: MonotonicClock.nanoseconds + pollMilliseconds * 1_000_000)
+    }
+
+    private func run(_ archiver: Archiver) {
         var (pause, failures, hadTurn): (UInt64, UInt64, Bool) = (0, 0, false)
         // Until a member knows its leader, it may turn out to be it.
         var idlePolls = 0
         while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
-            pause = settings.pollMilliseconds
+            pause = pollMilliseconds
             guard isOwnTurn() else {
                 // What it has buffered is committed, and its successor may be stopped next.
-                if hadTurn { _ = step(isLast: true, failures: &failures) }
+                if hadTurn { _ = step(archiver, isLast: true, failures: &failures) }
                 idlePolls += 1
                 if hadTurn || idlePolls > Self.heldPolls { hold(nil) }
                 archiver.suspend()
                 (hadTurn, failures) = (false, 0)
-                metrics.note(completeAt: nil)
+                noteIdle(isExpected: true)
                 continue
             }
-            if !hadTurn { metrics.note(completeAt: MonotonicClock.now) }
+            // Before the step, which may wait for a dead disk.
+            if !hadTurn { noteWriting(archiver) }
             hadTurn = true
-            guard let hasMore = step(isLast: false, failures: &failures) else {
+            guard let hasMore = step(archiver, isLast: false, failures: &failures) else {
                 pause = min(
                     Self.retryMillisecondsMin << min(failures, 8), Self.retryMillisecondsMax)
                 continue
             }
+            register(archiver)
             if hasMore { pause = 0 }
         }
         // Its turn may have begun since the last poll.
-        if !hadTurn, isOwnTurn() { _ = step(isLast: false, failures: &failures) }
-        while !abandoning.wasGiven, step(isLast: true, failures: &failures) == true {}
+        if !hadTurn, isOwnTurn() { _ = step(archiver, isLast: false, failures: &failures) }
+        while !abandoning.wasGiven, step(archiver, isLast: true, failures: &failures) == true {}
+        guard failures == 0, !abandoning.wasGiven else { return }
+        do throws(ArchiveError) {
+            try archiver.confirmEnd(at: moment)
+        } catch {
+            logger.warning(
+                "failed to confirm the end of the archive", metadata: ["error": "\(error)"])
+        }
     }
 
     private static let heldPolls = 30
 
+    private var moment: Archiver.Moment {
+        Archiver.Moment(
+            now: MonotonicClock.now, clocks: clocks.read(), isAlone: inbox.status.readsLocally)
+    }
+
+    /// The last one that could be read: corruption is for the replica to report.
+    private func readRecord() -> ArchiveRecord {
+        let hash = inbox.status.databaseHash
+        guard hash != record.hash, inbox.status.incarnation != 0 else { return record.value }
+        do throws(StorageError) {
+            record.value = try reader.read { (keys, _) throws(StorageError) in
+                try ArchiveRecord(storedOn: keys.connection)
+            }
+            record.hash = hash
+        } catch {
+            logger.debug(
+                "failed to read the record of the archive", metadata: ["error": "\(error)"])
+        }
+        return record.value
+    }
+
+    /// Has the cluster record this member's place and chain, until it has.
+    private func register(_ archiver: Archiver) {
+        guard MonotonicClock.now >= nextRegistration, !archiver.progress.chain.isEmpty else {
+            return
+        }
+        nextRegistration = MonotonicClock.now.advanced(
+            milliseconds: ArchiveMonitor.reportMilliseconds)
+        guard let body = archiver.registration(replacing: readRecord()) else { return }
+        var request = [
+            ReplicaRequest(origin: .nobody, body: .archive(body), byteCount: body.encoded().count)
+        ]
+        inbox.add(&request)
+    }
+
+    private func noteIdle(isExpected: Bool) {
+        let status = inbox.status
+        metrics.monitor.withLock {
+            $0.noteIdle(
+                isExpected: isExpected, leader: status.leader, hash: status.databaseHash,
+                now: MonotonicClock.now)
+        }
+    }
+
+    private func noteWriting(_ archiver: Archiver) {
+        let (progress, moment) = (archiver.progress, archiver.completeAt)
+        metrics.monitor.withLock { $0.noteWriting(progress, completeAt: moment) }
+    }
+
     /// Whether there is more to do at once; nil after a failure.
-    private func step(isLast: Bool, failures: inout UInt64) -> Bool? {
+    private func step(_ archiver: Archiver, isLast: Bool, failures: inout UInt64) -> Bool? {
         defer {
             hold(archiver.firstNeededIndex)
-            if let moment = archiver.completeAt { metrics.note(completeAt: moment) }
+            noteWriting(archiver)
         }
         do throws(ArchiveError) {
-            let hasMore = try archiver.step(
-                now: MonotonicClock.now, clock: WallClock.secondsSince1970, isLast: isLast)
+            let hasMore = try archiver.step(at: moment, isLast: isLast)
             if failures > 0 {
                 logger.info("the archive works again", metadata: ["archive": "\(location)"])
             }
@@ -157,7 +253,6 @@ final class ArchiveThread: @unchecked Sendable {
     ) {
         switch event {
         case .resumed(let chain, let revision):
-            metrics.revision.set(revision)
             logger.info(
                 "continuing the archive",
                 metadata: ["chain": "\(location)\(chain.path)", "revision": "\(revision)"])
@@ -169,14 +264,20 @@ final class ArchiveThread: @unchecked Sendable {
             logger.error(
                 "the archive has a gap; taking a new base",
                 metadata: [
-                    "archive": "\(location)", "after-revision": "\(revision)",
+                    "archive": "\(location)",
+                    "after-revision": "\(revision.map(String.init) ?? "unknown")",
                     "reason": "\(reason)",
                 ])
-        case .wroteSegment(let revision, let byteCount):
-            metrics.revision.set(revision)
+        case .conflict(let chains):
+            logger.error(
+                "another cluster, or a copy of this one, has written to the archive",
+                metadata: [
+                    "archive": "\(location)",
+                    "chains": "\(chains.map(\.text).joined(separator: ", "))",
+                ])
+        case .wroteSegment(_, let byteCount):
             metrics.writtenBytes.increment(by: UInt64(byteCount))
         case .wroteBase(let revision, let byteCount):
-            metrics.revision.set(max(revision, Int64(metrics.revision.value)))
             metrics.writtenBytes.increment(by: UInt64(byteCount))
             logger.info(
                 "archived a base",

@@ -2,123 +2,235 @@
 // Belongs here: what is said, and the exit status. Never here: reading the archive (Offline/Archive).
 
 internal import Etcd
+internal import Glibc
+internal import Machine
 internal import Member
 internal import Offline
+internal import Storage
 
 /// `martlet backup list` and `martlet backup verify`.
-enum BackupCommands {
+struct BackupCommands {
     static let all = [
         command(
             "list", "show what a continuous backup can restore",
             """
-            Prints the timelines of a continuous backup, and the revisions and times that each can restore. It
-            goes by the names of the files; "martlet backup verify" reads them. A bucket is accessed with the
-            same AWS_* variables as in the server.
-            """, list),
+            Prints the timelines of a continuous backup, the revisions and times that each can restore, and what a
+            restore without flags returns. It goes by the names of the files; "martlet backup verify" reads them.
+            A bucket is accessed with the same AWS_* variables as in the server.
+            """
+        ) { (command) throws(OfflineError) in try command.list() },
         command(
             "verify", "prove that a continuous backup can be restored",
             """
             Replays every base and log file of a continuous backup, compares the hashes that the cluster had, and
             checks the newest database. It exits with status 1 if a file is missing or corrupt, and prints what
-            can still be restored. It needs space for one copy of the database in TMPDIR, or in /var/tmp.
-            """, verify),
+            can still be restored; also if a restore without --to would refuse, as it does when the place holds
+            newer changes. It needs space for one copy of the database in TMPDIR, or in /var/tmp.
+            """
+        ) { (command) throws(OfflineError) in try command.verify() },
     ]
+
+    /// How long the archive is given to reach a scheduled backup that has just been made.
+    private static let catchUpSeconds = 15
+
+    private let catalog: ArchiveCatalog
+    private let output: OutputFormat
+    /// The value of `--timeline`, and the timeline that it names.
+    private let named: (text: String, timeline: UInt64?)
 
     private static func command(
         _ name: String, _ purpose: String, _ summary: String,
-        _ run: @escaping @Sendable (ArchiveCatalog, [UInt64], [String]) throws(OfflineError) -> Void
+        _ run: @escaping @Sendable (BackupCommands) throws(OfflineError) -> Void
     ) -> Command {
         let form = CommandForm(
             usage: "backup \(name) DIR|s3://BUCKET/PREFIX", purpose: purpose, summary: summary,
             fileCount: 1,
-            flags: [CommandFlag("timeline", default: "", "The only timeline to look at.")],
+            flags: [
+                CommandFlag("timeline", default: "", "The only timeline to look at."),
+                OutputFormat.flag,
+            ],
             shared: [])
         return Command(words: ["backup", name], form: form) { (flags) throws(OfflineError) in
+            let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
             var catalog = try ArchiveLocation.open(flags.files[0])
-            let named = try catalog.timeline(namedBy: flags)
-            try run(
-                catalog, named.map { [$0] } ?? catalog.timelines, conflicts(in: catalog, of: named))
+            let timeline = try catalog.timeline(named: text)
+            try run(BackupCommands(catalog: catalog, output: output, named: (text, timeline)))
         }
     }
 
-    /// What would make a restore of the newest state refuse, although the files of each chain may be intact.
-    private static func conflicts(in catalog: ArchiveCatalog, of timeline: UInt64?) -> [String] {
-        guard let newest = timeline.flatMap(catalog.newestChain) ?? catalog.chains.first else {
-            return []
-        }
-        return [
-            catalog.missingBase(after: newest, isAnyTimeline: timeline == nil),
-            catalog.rivalry(of: newest),
-        ]
-        .compactMap { $0.map(RowText.line) }
+    private var timelines: [UInt64] { named.timeline.map { [$0] } ?? catalog.timelines }
+
+    /// What a restore without `--to` returns.
+    private func newest(in catalog: ArchiveCatalog) -> Result<ArchiveTarget, OfflineError> {
+        Result { () throws(OfflineError) in try catalog.resolve(nil, on: named.timeline) }
     }
 
-    private static func chains(of timeline: UInt64, in catalog: ArchiveCatalog) throws(OfflineError)
-        -> [ArchiveChain]
-    {
-        let parent = try catalog.parent(of: timeline).map {
+    private static func fields(_ newest: Result<ArchiveTarget, OfflineError>) -> [(String, JSON)] {
+        switch newest {
+        case .success(let target): [("default_restore", JSON(target.fields)), ("refusal", .null)]
+        case .failure(let error): [("default_restore", .null), ("refusal", JSON("\(error)"))]
+        }
+    }
+
+    /// Prints the heading of a timeline, and returns its fields.
+    private func announce(_ timeline: UInt64) -> [(String, JSON)] {
+        let parent = catalog.parent(of: timeline)
+        let origin = parent.map {
             ", restored from timeline \($0.id.idText) at revision \($0.revision)"
         }
-        Console.say("timeline \(timeline.idText)\(parent ?? "")")
-        return catalog.chains.filter { $0.name.timeline == timeline }.reversed()
+        output.say("timeline \(timeline.idText)\(origin ?? "")")
+        return [
+            ("timeline", JSON(timeline.idText)), ("parent", JSON(parent?.id.idText)),
+            ("parent_revision", JSON(parent?.revision)),
+        ]
     }
 
-    @Sendable
-    private static func list(_ catalog: ArchiveCatalog, _ timelines: [UInt64], conflicts: [String])
-        throws(OfflineError)
-    {
-        for timeline in timelines {
-            let chains = try chains(of: timeline, in: catalog)
-            let windows = chains.flatMap(\.windows)
-            if windows.isEmpty { Console.say("  nothing can be restored") }
-            for (previous, window) in zip([nil] + windows, windows) {
-                if let previous {
-                    let isRollback = window.base.end.revision < previous.end.revision
-                    Console.say(
-                        isRollback ? "  rollback: revision numbers are used again" : "  gap")
-                }
-                Console.say("  \(window.text)")
-            }
-            if chains.contains(where: { $0.windows.last?.end.revision != $0.end?.revision }) {
-                Console.say(
-                    "  a file is missing, so later revisions cannot be restored: run \"martlet backup verify\""
-                )
-            }
-            let logBytes = chains.flatMap(\.segments).reduce(UInt64(0)) {
-                $0 &+ UInt64($1.byteCount)
-            }
-            Console.say(
-                "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(readableSize(logBytes)) of log"
+    // MARK: list
+
+    private func list() throws(OfflineError) {
+        let listed = timelines.map { timeline in
+            let chains = Array(catalog.ownChains(of: timeline).reversed())
+            let fields = announce(timeline)
+            describe(chains)
+            return JSON(fields + [("chains", JSON(chains.map(json)))])
+        }
+        if let last = catalog.scheduled.last {
+            output.say(
+                "\(Units.count(catalog.scheduled.count, "scheduled backup")); the newest is \(last.path)"
             )
         }
-        for conflict in conflicts { Console.say(conflict) }
+        let newest = newest(in: catalog)
+        switch newest {
+        case .success(let target):
+            output.say(
+                "a restore returns revision \(target.revision) of chain \(target.chain.name.text)")
+        case .failure(let error): output.say("a restore refuses: \(RowText.line("\(error)"))")
+        }
+        let scheduled = catalog.scheduled.map { backup in
+            JSON([
+                ("path", JSON(backup.path)), ("timeline", JSON(backup.timeline?.idText)),
+                ("revision", JSON(backup.revision)),
+                ("time", JSON(CivilTime.timestamp(backup.second))),
+            ])
+        }
+        try output.finish(
+            [("timelines", JSON(listed)), ("scheduled_backups", JSON(scheduled))]
+                + Self.fields(newest))
     }
 
-    @Sendable
-    private static func verify(
-        _ catalog: ArchiveCatalog, _ timelines: [UInt64], conflicts: [String]
-    )
-        throws(OfflineError)
-    {
-        var faultCount = 0
+    /// - Parameter chains: of one timeline, oldest first.
+    private func describe(_ chains: [ArchiveChain]) {
+        var previous: (chain: ArchiveChain, revision: Int64)?
+        for chain in chains {
+            for window in chain.windows {
+                if let previous,
+                    previous.chain.name == chain.name || chain.supersedes(previous.chain)
+                {
+                    let isRollback = window.base.end.revision < previous.revision
+                    output.say(isRollback ? "  rollback: revision numbers are used again" : "  gap")
+                }
+                output.say(
+                    "  \(window.text)\(chains.count > 1 ? " in chain \(chain.name.text)" : "")")
+                previous = (chain, window.end.revision)
+            }
+            for jump in chain.clockJumps {
+                output.say(
+                    "  the clock jumped from \(CivilTime.text(jump.from)) to \(CivilTime.text(jump.to)) at revision "
+                        + "\(jump.revision)")
+            }
+        }
+        if previous == nil { output.say("  nothing can be restored") }
+        if chains.contains(where: { $0.windows.last?.end.revision != $0.end?.revision }) {
+            output.say(
+                "  a file is missing, so later revisions cannot be restored: run \"martlet backup verify\""
+            )
+        }
+        let logBytes = chains.reduce(0) { $0 &+ Self.logBytes(of: $1) }
+        output.say(
+            "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(readableSize(logBytes)) of log"
+        )
+    }
+
+    private static func logBytes(of chain: ArchiveChain) -> UInt64 {
+        chain.segments.reduce(0) { $0 &+ UInt64($1.byteCount) }
+    }
+
+    private func json(_ chain: ArchiveChain) -> JSON {
+        let windows = chain.windows.map { window in
+            JSON([
+                ("first_revision", JSON(window.base.end.revision)),
+                ("last_revision", JSON(window.end.revision)),
+                ("first_time", JSON(CivilTime.timestamp(window.base.since))),
+                ("last_time", JSON(CivilTime.timestamp(max(window.end.second, window.base.since)))),
+            ])
+        }
+        let jumps = chain.clockJumps.map { jump in
+            JSON([
+                ("revision", JSON(jump.revision)), ("from", JSON(CivilTime.timestamp(jump.from))),
+                ("to", JSON(CivilTime.timestamp(jump.to))),
+            ])
+        }
+        return JSON([
+            ("chain", JSON(chain.name.text)), ("windows", JSON(windows)),
+            ("bases", JSON(chain.bases.count)),
+            ("log_bytes", JSON(Self.logBytes(of: chain))), ("clock_jumps", JSON(jumps)),
+        ])
+    }
+
+    // MARK: verify
+
+    private func verify() throws(OfflineError) {
+        var (verified, faults): ([JSON], [String]) = ([], [])
         for timeline in timelines {
-            for chain in try chains(of: timeline, in: catalog) {
+            let fields = announce(timeline)
+            var ranges: [JSON] = []
+            for chain in catalog.ownChains(of: timeline).reversed() {
                 for (position, base) in chain.bases.enumerated() {
                     let next = chain.bases.dropFirst(position + 1).first
                     let rebuild = try ArchiveRebuild(
                         from: catalog.store, beside: ScratchFile.systemPlace)
                     let result = try rebuild.verify(base, of: chain, until: next)
                     if let last = result.lastRevision {
-                        Console.say("  revisions \(base.end.revision) to \(last) can be restored")
+                        output.say("  revisions \(base.end.revision) to \(last) can be restored")
+                        ranges.append(
+                            JSON([
+                                ("chain", JSON(chain.name.text)),
+                                ("first_revision", JSON(base.end.revision)),
+                                ("last_revision", JSON(last)),
+                            ]))
                     }
                     guard let fault = result.fault else { continue }
-                    Console.say("  \(RowText.line(fault))")
-                    faultCount += 1
+                    output.say("  \(RowText.line(fault))")
+                    faults.append(fault)
                 }
             }
+            verified.append(JSON(fields + [("restorable", JSON(ranges))]))
         }
-        guard conflicts.isEmpty else { throw .refused(conflicts.joined(separator: "\n")) }
-        guard faultCount == 0 else { throw .refused("the archive has missing or corrupt files") }
-        Console.say("all files are intact")
+        let newest = try newestOnceCaughtUp()
+        let isIntact = if case .success = newest { faults.isEmpty } else { false }
+        try output.finish(
+            [
+                ("ok", JSON(isIntact)), ("timelines", JSON(verified)),
+                ("faults", JSON(strings: faults)),
+            ]
+                + Self.fields(newest))
+        for warning in try newest.get().warnings { Console.warn("martlet: \(warning)") }
+        guard faults.isEmpty else { throw .refused("the archive has missing or corrupt files") }
+        output.say("all files are intact")
+    }
+
+    /// A running cluster's scheduled backup can be ahead of its archive for as long as the objective allows.
+    private func newestOnceCaughtUp() throws(OfflineError) -> Result<ArchiveTarget, OfflineError> {
+        var catalog = catalog
+        for _ in 0..<Self.catchUpSeconds {
+            guard case .failure = newest(in: catalog), let chain = catalog.chains.first,
+                let backup = catalog.scheduledBackup(newerThan: chain, isAnyTimeline: false),
+                abs(WallClock.secondsSince1970 - backup.second) <= Self.catchUpSeconds
+            else { break }
+            sleep(1)
+            catalog = try catalog.refreshed()
+            _ = try catalog.timeline(named: named.text)
+        }
+        return newest(in: catalog)
     }
 }

@@ -12,7 +12,7 @@ extension Command {
         ] + MembersCommand.all + CertCommand.all + [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command,
             RestoreCommand.command(openArchive: ArchiveLocation.open),
-        ] + BackupCommands.all + [
+        ] + BackupCommands.all + ClusterArchiveCommands.all + [
             HistoryCommand.command, DiffCommand.command, UndoCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,

@@ -21,13 +21,13 @@ enum DiffCommand {
                 CommandFlag(
                     "to", default: "", "The later point. Defaults to the cluster's present state."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
-                HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag, HistoryOutput.flag,
+                HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + EndpointFlags.all, shared: []),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let (from, to) = (try HistoryPoint("from", of: flags), try HistoryPoint("to", of: flags))
-        let output = try HistoryOutput(flags)
+        let output = try OutputFormat(flags)
         let session = try HistorySession(flags, sourceFlag: "source")
         guard from != nil || session.hasSource else {
             throw .usage("--from is missing: expected \(HistoryPoint.forms)")
@@ -51,9 +51,9 @@ enum DiffCommand {
             }
             let change = $0.earlier == nil ? "created" : $0.later == nil ? "deleted" : "changed"
             if output.isJSON {
-                entries.append(HistoryOutput.entry($0.key, $0.object, [("change", JSON(change))]))
+                entries.append(KeyOutput.entry($0.key, $0.object, [("change", JSON(change))]))
             } else {
-                Console.say(HistoryOutput.line(change, $0.key, $0.object))
+                Console.say(KeyOutput.line(change, $0.key, $0.object))
             }
         }
         Console.warn(

@@ -22,13 +22,13 @@ struct HistoryCommand {
                 CommandFlag(
                     "since", default: "1h", "Where the list starts: \(HistoryPoint.forms)."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
-                ArchiveCatalog.timelineFlag, HistoryOutput.flag,
+                ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + EndpointFlags.all, shared: [])
     ) { (flags) throws(OfflineError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(
             session: try HistorySession(flags, sourceFlag: "source"), since: since,
-            output: try HistoryOutput(flags))
+            output: try OutputFormat(flags))
         try command.run(source: flags.text("source"), flags: flags)
     }
 
@@ -40,7 +40,7 @@ struct HistoryCommand {
     /// Changes before this second are not wanted.
     private var second: Int64 = 0
 
-    private init(session: HistorySession, since: HistoryPoint, output: HistoryOutput) {
+    private init(session: HistorySession, since: HistoryPoint, output: OutputFormat) {
         (self.session, self.since) = (session, since)
         listing = HistoryListing(output)
         switch since.kind {
@@ -53,7 +53,8 @@ struct HistoryCommand {
         if source.isEmpty {
             try listCluster()
         } else if ArchiveCatalog.isArchive(source) {
-            let (catalog, timeline) = try session.archive(of: nil)
+            let (catalog, named) = try session.archive(of: nil)
+            let timeline = if let named { named } else { try catalog.newestTimeline() }
             try list(catalog, timeline, through: .max, announces: true)
         } else {
             let file = try PastDatabase.open(source, for: session.bounds)
@@ -90,7 +91,8 @@ struct HistoryCommand {
             do throws(OfflineError) {
                 let (catalog, timeline) = try session.archive(
                     of: live, reaching: HistoryPoint(revision: live.compacted))
-                try list(catalog, timeline, through: live.compacted, announces: false)
+                try list(
+                    catalog, timeline ?? live.timeline, through: live.compacted, announces: false)
             } catch {
                 listing.note("the archive cannot be read: \(error)")
             }
@@ -104,20 +106,18 @@ struct HistoryCommand {
     private mutating func list(
         _ catalog: ArchiveCatalog, _ timeline: UInt64, through end: Int64, announces: Bool
     ) throws(OfflineError) {
-        let chains = try catalog.chains(of: timeline)
-        let start = try readingArchive { [second] () throws(ArchiveError) -> Int64 in
-            for (chain, _) in chains where second > 0 {
-                if let range = try chain.revisions(atStartOf: second, in: catalog.store) {
-                    return range.lowerBound
-                }
-            }
-            return 1
+        let chains = catalog.chains(of: timeline)
+        var start: Int64 = 1
+        for (chain, _) in chains where second > 0 {
+            guard let moment = try catalog.lookUp(second, in: chain) else { continue }
+            start = moment.lookup.revisions.lowerBound
+            break
         }
         if announces { announce(start) }
         done = max(done, start)
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
         for (chain, revisionMax) in chains.reversed() {
-            if let rivalry = catalog.rivalry(of: chain) { throw .refused(rivalry) }
+            try catalog.checkRivals(of: chain)
             if catalog.isDiscarded(chain), let last = chain.windows.last {
                 guard last.end.second >= second else { continue }
                 listing.note(

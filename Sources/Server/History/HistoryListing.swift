@@ -35,11 +35,11 @@ struct HistoryListing {
     private var burst: Group?
     private var largest: Group?
     private var lineCount = 0
-    private let output: HistoryOutput
+    private let output: OutputFormat
     private var entries: [JSON] = []
     private var notes: [String] = []
 
-    init(_ output: HistoryOutput) { self.output = output }
+    init(_ output: OutputFormat) { self.output = output }
 
     mutating func add(_ changes: RevisionChanges) {
         if revision?.revision == changes.revision { return revision?.add(changes) ?? () }
@@ -101,7 +101,7 @@ struct HistoryListing {
             ("mass_deletion", JSON(changes.deleted >= massDeletionMin)),
             ("key_is_prefix", JSON(changes.isPartial)),
         ]
-        return JSON(fields + HistoryOutput.fields(changes.prefix))
+        return JSON(fields + KeyOutput.fields(changes.prefix))
     }
 
     private func say(_ cells: [String], _ rest: String) {

@@ -7,6 +7,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
+internal import Storage
 internal import Transport
 
 /// A state of the keys.
@@ -27,6 +28,8 @@ final class HistorySession {
         "Only this Kubernetes namespace, and the objects in it.")
     /// How long the archive is given to catch up with a compaction.
     private static let archiveWaits = 15
+    /// The tolerance of the members' clocks, and a second each for rounding and for the request.
+    private static let skewSecondsMax = ClockReading.toleranceMilliseconds / 1000 + 2
 
     let prefix: String
     let client: ClusterClient
@@ -129,9 +132,13 @@ final class HistorySession {
     ///
     /// - Parameter isOffline: whether only the source is asked, as when the cluster is lost.
     func state(at point: HistoryPoint?, isOffline: Bool = false) throws(OfflineError) -> KeyState {
-        let live =
+        var live =
             isOffline
             ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
+        if case .time(let second) = point?.kind, var found = live {
+            try allowForSkew(of: &found, at: second)
+            live = found
+        }
         // The cluster's own times know of changes that a backup of it may lack.
         var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
         if let live, live.latest > 0, live.earliest == live.latest {
@@ -140,6 +147,7 @@ final class HistorySession {
         if hasSource, !ArchiveCatalog.isArchive(source) {
             let file = try PastDatabase.open(source, for: bounds)
             let isOwn = try file.timeline() == live?.timeline
+            if isOwn { try refuseAfterJump(point, live) }
             return try state(
                 of: file, at: try file.revision(at: isOwn ? exact ?? point : point), point, live)
         }
@@ -147,16 +155,41 @@ final class HistorySession {
             return state
         }
         let (catalog, timeline) = try archive(of: live, reaching: exact)
-        let isOwn = timeline == live?.timeline
         // After a rollback, the cluster's times no longer tell what it had in the discarded period.
-        let usesOwnTimes = isOwn && !catalog.isInEarlierChain(point, on: timeline)
-        let target = try catalog.locate(usesOwnTimes ? exact ?? point : point, on: timeline)
-        if usesOwnTimes, target.isAtEnd, let point, let live, target.revision < live.latest {
-            _ = try point.revision(among: target.revision...live.latest, in: catalog.store.location)
+        let own = live.flatMap {
+            timeline == $0.timeline && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
         }
-        if let note = target.endNote { Console.warn(note) }
+        try refuseAfterJump(point, own)
+        let target = try catalog.resolve(
+            own == nil ? point : exact ?? point, on: timeline, notAfter: own?.latest)
+        for warning in target.warnings { Console.warn("martlet: \(warning)") }
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
         return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+    }
+
+    /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.
+    private func allowForSkew(of live: inout ChangesResponse, at second: Int64) throws(OfflineError)
+    {
+        let skew = live.clock == 0 ? 0 : live.clock - WallClock.secondsSince1970
+        guard abs(skew) > Self.skewSecondsMax,
+            let shifted = try changes({ $0.second = max(1, second + skew) }),
+            shifted.earliest < live.earliest || shifted.latest > live.latest
+        else { return }
+        Console.warn(
+            "martlet: the cluster's clock is \(Units.duration(seconds: Double(abs(skew)))) "
+                + "\(skew > 0 ? "ahead of" : "behind") this machine's")
+        if live.labeled == 0 { live.labeled = live.latest }
+        (live.earliest, live.latest) = (
+            min(live.earliest, shifted.earliest), max(live.latest, shifted.latest)
+        )
+    }
+
+    /// Refuses a time that the cluster knows to be uncertain, although a backup of it may not.
+    private func refuseAfterJump(_ point: HistoryPoint?, _ live: ChangesResponse?)
+        throws(OfflineError)
+    {
+        guard let live, live.labeled > 0 else { return }
+        _ = try point?.revision(from: live.lookup, in: "the cluster")
     }
 
     /// The state from the cluster's history; nil if its archive has to be asked.
@@ -169,9 +202,9 @@ final class HistorySession {
                     "this server records no times: name a revision, or a backup with --\(sourceFlag)"
                 )
             }
-            if live.archive.isEmpty {
-                _ = try point.revision(
-                    among: live.earliest...max(live.earliest, live.latest), in: "the cluster")
+            // The archive has no times that the cluster lacks, except those of compacted revisions.
+            if live.archive.isEmpty || live.earliest > 0 && live.earliest >= live.compacted {
+                _ = try point.revision(from: live.lookup, in: "the cluster")
             }
             return nil
         }
@@ -188,24 +221,27 @@ final class HistorySession {
         )
     }
 
-    /// The archive that the flag names, or else the cluster's, and the timeline in it: the cluster's if it is there.
+    /// The archive that the flag names, or else the cluster's, and the timeline in it: the named one, else the cluster's if it is
+    /// there, else nil.
     ///
     /// - Parameter point: a revision that the cluster's archive is given some seconds to reach.
     func archive(
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil
-    ) throws(OfflineError) -> (ArchiveCatalog, timeline: UInt64) {
+    ) throws(OfflineError) -> (ArchiveCatalog, timeline: UInt64?) {
         var catalog = try ArchiveLocation.open(hasSource ? source : live?.archive ?? "")
-        if let named = try catalog.timeline(namedBy: flags) { return (catalog, named) }
+        if let named = try catalog.timeline(named: flags.text("timeline")) {
+            return (catalog, named)
+        }
         guard let live, !hasSource || catalog.timelines.contains(live.timeline) else {
-            return (catalog, try catalog.newestTimeline())
+            return (catalog, nil)
         }
         for _ in 0..<Self.archiveWaits where !live.archive.isEmpty {
-            let newest = catalog.newestChain(of: live.timeline)?.end?.revision
+            let newest = catalog.ownChains(of: live.timeline).first?.end?.revision
             guard case .revision(let revision) = point?.kind, revision > newest ?? .max,
                 revision <= live.revision
             else { break }
             sleep(1)
-            catalog = try ArchiveCatalog(catalog.store)
+            catalog = try catalog.refreshed()
         }
         return (catalog, live.timeline)
     }
@@ -243,5 +279,13 @@ final class HistorySession {
             let ours = try changes({ $0.revision = revision })?.second
         else { return false }
         return ours != 0 && ours != theirs
+    }
+}
+
+extension ChangesResponse {
+    /// What it says of the asked time.
+    fileprivate var lookup: TimeLookup {
+        TimeLookup(
+            revisions: earliest...max(earliest, latest), labeled: labeled > 0 ? labeled : nil)
     }
 }

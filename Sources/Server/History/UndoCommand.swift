@@ -45,7 +45,7 @@ struct UndoCommand {
                 CommandFlag(
                     "reverse", default: "",
                     "Undo an earlier undo from its plan file, also after a compaction."),
-                ArchiveCatalog.timelineFlag, HistoryOutput.flag,
+                ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + EndpointFlags.all, shared: []),
         run: run)
 

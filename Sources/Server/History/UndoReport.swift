@@ -15,7 +15,7 @@ final class UndoReport {
     /// Set when the plan file exists.
     var file: (path: String, resume: String, reverse: String)?
 
-    private let output: HistoryOutput
+    private let output: OutputFormat
     let isDryRun: Bool
     private var planned = UndoCounts()
     private var counts = (withLostLease: 0, terminating: 0, owned: 0, protected: 0, events: 0)
@@ -24,7 +24,7 @@ final class UndoReport {
     private var leftAlone: [JSON] = []
 
     init(_ flags: CommandFlags) throws(OfflineError) {
-        output = try HistoryOutput(flags)
+        output = try OutputFormat(flags)
         isDryRun = try flags.boolean("dry-run")
     }
 
@@ -34,22 +34,22 @@ final class UndoReport {
         planned.add(step.action)
         if !step.isDeletion, object?.isTerminating == true { counts.terminating += 1 }
         if step.action == .recreate, object?.owners.isEmpty == false { counts.owned += 1 }
-        list(HistoryOutput.line(step.action.rawValue, step.key, object))
+        list(KeyOutput.line(step.action.rawValue, step.key, object))
         guard output.isJSON else { return }
-        keys.append(HistoryOutput.entry(step.key, object, [("action", JSON(step.action.rawValue))]))
+        keys.append(KeyOutput.entry(step.key, object, [("action", JSON(step.action.rawValue))]))
     }
 
     func addLostLease(_ step: UndoStep, _ object: KubernetesObject?, isSkipped: Bool) {
         counts.withLostLease += 1
         guard isSkipped else { return }
-        if isDryRun { list(HistoryOutput.line("skip", step.key, object)) }
+        if isDryRun { list(KeyOutput.line("skip", step.key, object)) }
         record(step, object, reason: "lease-ended")
     }
 
     func addProtected(
         _ step: UndoStep, _ object: KubernetesObject?, _ protection: UndoProtection, isEvent: Bool
     ) {
-        let line = "\(HistoryOutput.line("keep", step.key, object)): \(protection.explanation)"
+        let line = "\(KeyOutput.line("keep", step.key, object)): \(protection.explanation)"
         if isEvent {
             counts.events += 1
             list(line)
@@ -70,7 +70,7 @@ final class UndoReport {
     private func record(_ step: UndoStep, _ object: KubernetesObject?, reason: String) {
         guard output.isJSON else { return }
         leftAlone.append(
-            HistoryOutput.entry(
+            KeyOutput.entry(
                 step.key, object,
                 [("action", JSON(step.action.rawValue)), ("reason", JSON(reason))]))
     }

@@ -20,8 +20,7 @@ final class Metrics: Sendable {
     let requests: RequestTimes
     /// Nil where no backups are scheduled: an alert on their age would ring for ever.
     let backup: BackupMetrics?
-    /// Nil without continuous backup.
-    let archive: ArchiveMetrics?
+    let archive: ArchiveMetrics
     /// What is counted of API v2; nil where it is not served.
     let v2: V2Statistics?
     /// In the order of the methods given to the initialiser.
@@ -41,11 +40,10 @@ final class Metrics: Sendable {
     ///   - methods: the methods with series, each once.
     ///   - level: extensive adds the time of each method.
     ///   - makesBackups: whether backups are scheduled.
-    ///   - archives: whether the backup is continuous.
     ///   - servesV2: whether clients find API v2.
     init(
         identity: MetricIdentity, methods: [MetricMethod], level: MetricsLevel,
-        makesBackups: Bool = false, archives: Bool = false, servesV2: Bool = false
+        makesBackups: Bool = false, servesV2: Bool = false
     ) {
         var registry = MetricRegistry()
         disk = DiskMetrics(&registry)
@@ -57,7 +55,7 @@ final class Metrics: Sendable {
         peers.register(&registry, ownID: identity.memberID)
         certificates.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil
-        archive = archives ? ArchiveMetrics(&registry) : nil
+        archive = ArchiveMetrics(&registry, member: identity.memberID)
         v2 = servesV2 ? V2Statistics() : nil
         v2?.register(&registry)
         identity.register(&registry)

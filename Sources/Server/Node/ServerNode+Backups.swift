@@ -23,12 +23,12 @@ extension ServerNode {
     static func archive(
         _ configuration: Configuration, _ identity: Identity, _ store: OpenedStore,
         _ checkpoints: CheckpointWork,
-        _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
-    ) throws(NodeError) -> ArchiveThread? {
+        _ inbox: ReplicaInbox, _ clocks: PeerClocks, _ metrics: Metrics, _ logger: Logger
+    ) throws(NodeError) -> ArchiveThread {
         try ArchiveThread(
-            configuration, store, writer: identity.memberID, checkpoints: checkpoints,
-            metrics: metrics.archive,
-            logger: logger, isOwnTurn: backupTurn(configuration, identity, status))
+            configuration, store, member: identity.memberID, checkpoints: checkpoints, inbox: inbox,
+            clocks: clocks, metrics: metrics.archive, logger: logger,
+            isOwnTurn: backupTurn(configuration, identity, inbox.status))
     }
 
     /// Tells whether this member is the one that makes backups and writes the archive.

@@ -70,7 +70,8 @@ final class ServerNode {
     /// Open until the ports for members are, on a member that begins.
     private var earlyPorts: EarlyPeerPorts?
     private let backups: BackupScheduler?
-    private let archive: ArchiveThread?
+    private let archive: ArchiveThread
+    private let clocks = PeerClocks()
     private let clusterFiles: ClusterFiles?
     private let statefulSet: StatefulSetWatch?
     private let ended: @Sendable (NodeEnd) -> Void
@@ -101,7 +102,8 @@ final class ServerNode {
         hasCompany = stored.initialMembers.count + stored.peers.count > 1
         metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
-        let settings = ServerNode.settings(configuration, stored, group)
+        var settings = ServerNode.settings(configuration, stored, group)
+        settings.readClocks = { [clocks] in clocks.read() }
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         (pages, log) = (opened.pages, opened.log)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
@@ -109,12 +111,13 @@ final class ServerNode {
         let checkpoints = ServerNode.checkpoints(configuration, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
         archive = try ServerNode.archive(
-            configuration, identity, opened, checkpoints, status, metrics, logger)
+            configuration, identity, opened, checkpoints, inbox, clocks, metrics, logger)
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
-        observer = MemberObserver(configuration, identity, status, metrics, activity, sink, memory)
+        observer = MemberObserver(
+            configuration, identity, status, metrics, activity, sink, memory, clocks: clocks)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
@@ -183,7 +186,7 @@ final class ServerNode {
             checkpointer.start()
             memoryMonitor.start()
             backups?.start()
-            archive?.start()
+            archive.start()
             statefulSet?.start()
         case .confirm:
             founderCheck?.start(
@@ -250,7 +253,7 @@ final class ServerNode {
         case .endTurns:
             replicaLoop.stop()
             clusterFiles?.stop()
-            archive?.stop()
+            archive.stop()
         case .disconnect: peers.stop()
         case .checkpoint: checkpointer.stop(startsAnew: startsAnew)
         case .sealLog: logWriter?.stop()
@@ -365,7 +368,7 @@ final class ServerNode {
                 clusterVersion: "3.6"), methods: methods,
             level: configuration.metricsLevel,
             makesBackups: !configuration.backup.directory.isEmpty,
-            archives: configuration.backup.isContinuous, servesV2: configuration.enableV2)
+            servesV2: configuration.enableV2)
     }
 
     private static func randomNumber() -> UInt64 {
@@ -403,7 +406,6 @@ final class ServerNode {
         settings.compactionSleepMilliseconds = UInt64(
             max(1, configuration.compactionSleepInterval.milliseconds))
         settings.loopCount = Array(group.makeIterator()).count
-        settings.wallClock = { WallClock.secondsSince1970 }
         (settings.seed, settings.incarnation) = (randomNumber(), randomNumber())
         return settings
     }

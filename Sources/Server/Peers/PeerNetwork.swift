@@ -49,7 +49,7 @@ final class PeerNetwork: @unchecked Sendable {
     let evidence: PeerEvidence?
     let metrics: PeerMetrics
     var reports: ReportExchange
-    private var probing: RepeatedTask?
+    private var timers: [RepeatedTask] = []
     private let removed: @Sendable () -> Void
 
     /// - Parameters:
@@ -117,7 +117,7 @@ final class PeerNetwork: @unchecked Sendable {
     func stop() {
         onLoop { [self] in
             isStopping = true
-            probing?.cancel()
+            for timer in timers { timer.cancel() }
             for link in links { link.stop() }
             (links, reports.observer) = ([], nil)
         }
@@ -142,7 +142,7 @@ final class PeerNetwork: @unchecked Sendable {
         let members = rows.map(\.id)
         metrics.update(members.filter { $0 != identity.memberID })
         for row in rows where row.id != identity.memberID { connect(to: row) }
-        if probing == nil, !links.isEmpty { probing = probe() }
+        if timers.isEmpty, !links.isEmpty { timers = [probe(), reportArchive()] }
         for place in links.indices {
             links[place].isLeaving = !members.contains(links[place].member)
         }
@@ -407,7 +407,8 @@ extension PeerNetwork: PeerHandler {
             guard let place = links.firstIndex(where: { $0.member == connection.member }) else {
                 break
             }
-            links[place].probe.take(bytes)
+            guard let lead = links[place].probe.take(bytes) else { break }
+            reports.observer?.clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.member)
         case (.log, .reportRequest): try takeReport(.reportRequest, bytes, connection)
         case (.log, .report): try takeReport(.report, bytes, connection)
         case (.log, .raft), (.forward, .raft):

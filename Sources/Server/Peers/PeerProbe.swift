@@ -55,21 +55,27 @@ struct PeerProbe {
     }
 
     /// Takes the answer to a question; what is no answer is passed over.
+    ///
+    /// - Returns: by how many nanoseconds the member's clock is ahead, if that is known within half a second.
+    @discardableResult
     mutating func take(
         _ answer: [UInt8], now: UInt64 = MonotonicClock.nanoseconds,
         timeOfDay: Int64 = WallClock.nanosecondsSince1970
-    ) {
-        guard answer.count == Self.questionBytes else { return }
+    ) -> Int64? {
+        guard answer.count == Self.questionBytes else { return nil }
         let (sent, time) = answer.withUnsafeBytes {
             (
                 UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)),
                 Int64(littleEndian: $0.loadUnaligned(fromByteOffset: 8, as: Int64.self))
             )
         }
-        guard sent <= now else { return }
+        guard sent <= now else { return nil }
         counts.roundTripSeconds.observe(nanoseconds: smoothed(now - sent))
         counts.roundTrips.add(nanoseconds: now - sent)
-        if time != 0 { compare(time, with: timeOfDay, roundTrip: now - sent, at: now) }
+        guard time != 0 else { return nil }
+        compare(time, with: timeOfDay, roundTrip: now - sent, at: now)
+        guard now - sent < Self.differenceNanoseconds else { return nil }
+        return time &- timeOfDay &+ Int64(now - sent) / 2
     }
 
     /// Takes a round trip into the mean, as an eighth of it, and returns that.

@@ -1,4 +1,4 @@
-// HistoryService.swift: the times of revisions, for `martlet history`, `diff` and `undo`.
+// HistoryService.swift: the times of revisions and the archive, for `martlet history`, `undo` and `backup`.
 // Belongs here: permissions. Never here: reading the history (Member/Range/ChangeScan.swift).
 
 internal import Etcd
@@ -16,7 +16,15 @@ final class HistoryService {
         (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
     }
 
-    var handlers: [Method: MethodHandler] { [.changes: MethodHandler(changes)] }
+    var handlers: [Method: MethodHandler] {
+        [
+            .changes: MethodHandler(changes),
+            // Only a member's own archiver may register a chain.
+            .archive: MethodHandler(by: desk) { (request: ArchiveRequest) in
+                .archive(ArchiveRequest(request.action == .register ? .read : request.action))
+            },
+        ]
+    }
 
     private func changes(_ call: any ServiceCall, _ request: ChangesRequest) throws(CallFailure) {
         let range = RangeRequest.with { ($0.key, $0.rangeEnd) = (request.key, request.rangeEnd) }
@@ -30,7 +38,10 @@ final class HistoryService {
                 try auth.authorize(call, reading: view) { (access) throws(EtcdError) in
                     try access.check(range)
                 }
-                if isRoot(call) { response.archive = context.limits.archiveLocation }
+                let ownPlace = context.limits.archiveLocation
+                if !ownPlace.isEmpty { response.archive = ownPlace }
+                if !isRoot(call) { response.archive = "" }
+                response.clock = context.environment.wallClockNanoseconds / 1_000_000_000
                 return response.encoded()
             }
         }

@@ -1,7 +1,7 @@
 // RevisionTimes.swift: the table that maps revisions to the leader's wall clock.
 // Belongs here: recording, trimming and looking up times. Never here: clocks, or any decision that depends on a time.
-// Source: Documentation/Undo.md, "How times are recorded". A leader of 0.9.0 or earlier records nothing, so each row
-// has its last revision too, and revisions outside of all rows have no time.
+// Source: Documentation/Undo.md, "How times are recorded". A leader whose clock is in doubt records nothing, so each
+// row has its last revision too, and revisions outside of all rows have no time.
 
 /// Consecutive revisions that were made in one second.
 package struct TimeSpan: Equatable, Sendable {
@@ -12,6 +12,18 @@ package struct TimeSpan: Equatable, Sendable {
 
     package init(first: Int64, last: Int64, second: Int64) {
         (self.first, self.last, self.second) = (first, last, second)
+    }
+}
+
+/// What the recorded times say of the revision at which a store was when a second began.
+package struct TimeLookup: Equatable, Sendable {
+    /// A single one if it is known; 0 stands for a time before the first record.
+    package var revisions: ClosedRange<Int64>
+    /// If a jump of the clock has made it uncertain: the latest revision that the labels alone allow.
+    package var labeled: Int64?
+
+    package init(revisions: ClosedRange<Int64>, labeled: Int64? = nil) {
+        (self.revisions, self.labeled) = (revisions, labeled)
     }
 }
 
@@ -33,7 +45,7 @@ package struct RevisionTimes {
     }
 
     /// The newest span that begins at or before a revision.
-    func span(atOrBefore revision: Int64) throws(StorageError) -> TimeSpan? {
+    package func span(atOrBefore revision: Int64) throws(StorageError) -> TimeSpan? {
         try row(of: atOrBefore, revision)
     }
 
@@ -65,8 +77,23 @@ package struct RevisionTimes {
         return spans.reversed()
     }
 
-    /// The revisions among which the store's was when a second began; a single one if the times are complete.
-    package func revisions(atStartOf second: Int64) throws(StorageError) -> ClosedRange<Int64> {
+    /// The recorded jumps of the clock, oldest first.
+    package func jumps() throws(StorageError) -> [ClockJump] {
+        try ClockJumpList(connection: connection).jumps
+    }
+
+    /// Finds the revision at the start of a second.
+    package func lookUp(_ second: Int64) throws(StorageError) -> TimeLookup {
+        let (labels, labeled) = (try jumps().labels(at: second), try revisions(atLabel: second))
+        guard labels.lowerBound < labels.upperBound else { return TimeLookup(revisions: labeled) }
+        let earliest = try revisions(atLabel: labels.lowerBound).lowerBound
+        let widened = earliest...max(earliest, try revisions(atLabel: labels.upperBound).upperBound)
+        return TimeLookup(
+            revisions: widened, labeled: widened == labeled ? nil : labeled.upperBound)
+    }
+
+    /// From the last revision with an earlier label to the one before the first with this or a later label.
+    private func revisions(atLabel second: Int64) throws(StorageError) -> ClosedRange<Int64> {
         let current = try KeyReader(connection: connection).currentRevision()
         var (low, high): (Int64, Int64) = (0, current)
         while low < high {
@@ -79,7 +106,7 @@ package struct RevisionTimes {
         }
         // The next span begins at `low + 1`, if there is one.
         let latest = max(1, low)
-        return min(try span(atOrBefore: low)?.last ?? 1, latest)...latest
+        return min(try span(atOrBefore: low)?.last ?? 0, latest)...latest
     }
 }
 
@@ -87,10 +114,6 @@ package struct RevisionTimes {
 package final class RevisionTimeWriter {
     /// Compacted revisions keep their times this long, so that the archive can still be asked for them.
     private static let keptSeconds: Int64 = 86_400
-    /// Times that are further ahead of the leader's clock come from a wrong clock, and are dropped.
-    private static let aheadSecondsMax: Int64 = 3600
-    /// The start of 2026: a clock that shows less has not been set, so it proves no other clock wrong.
-    package static let plausibleSecondMin: Int64 = 1_767_225_600
     private static let trimmedRowsMax = 64
     private static let droppedRowsMax = 10_000
 
@@ -100,6 +123,7 @@ package final class RevisionTimeWriter {
     private let trim: Statement
     private let drop: Statement
     private var newest: TimeSpan?
+    private var jumps: ClockJumpList
 
     package init(connection: Connection) throws(StorageError) {
         times = try RevisionTimes(connection: connection)
@@ -111,27 +135,34 @@ package final class RevisionTimeWriter {
             "\(delete) LIMIT \(Self.trimmedRowsMax)) AND last < ? AND second < ?")
         drop = connection.statement("\(delete) DESC LIMIT \(Self.droppedRowsMax)) AND second > ?")
         newest = try times.span(atOrBefore: .max)
+        jumps = try ClockJumpList(connection: connection)
     }
 
-    /// Records when a restored store began to serve, as the time of the revision that the restore raised it to.
-    package func recordRestore(to revision: Int64, at clock: Int64) throws(StorageError) {
+    /// Records when a new or restored store began to serve, as the time of its first revision.
+    package func recordStart(
+        at revision: Int64, _ reading: ClockReading, by clock: inout RevisionClock
+    )
+        throws(StorageError)
+    {
         guard newest?.last ?? 0 < revision else { return }
-        try record(revision...revision, at: clock, compacted: 0)
+        try record(revision...revision, reading, by: &clock, compacted: 0)
     }
 
-    /// Records the revisions of a batch; the time never decreases, and stands still while the clock is behind it.
+    /// Records the time of a batch's revisions, unless the clock is in doubt; recorded times never decrease.
     package func record(
-        _ revisions: ClosedRange<Int64>, at clock: Int64, compacted: Int64
+        _ revisions: ClosedRange<Int64>, _ reading: ClockReading, by clock: inout RevisionClock,
+        compacted: Int64
     ) throws(StorageError) {
-        if clock >= Self.plausibleSecondMin, newest?.second ?? clock > clock + Self.aheadSecondsMax
-        {
-            drop.bind(1, clock)
+        let verdict = clock.judge(reading, revision: revisions.lowerBound, newest: newest?.second)
+        for jump in verdict.jumps { try jumps.set(jump) }
+        guard let second = verdict.second else { return }
+        if newest?.second ?? second > second {
+            drop.bind(1, second)
             try drop.run()
             newest = try times.span(atOrBefore: .max)
             // The next batch drops more.
-            if newest?.second ?? clock > clock { return }
+            if newest?.second ?? second > second { return }
         }
-        let second = max(clock, newest?.second ?? clock)
         if let span = newest, span.second == second, span.last + 1 == revisions.lowerBound {
             extend.bind(1, span.first)
             extend.bind(2, revisions.upperBound)
@@ -142,6 +173,12 @@ package final class RevisionTimeWriter {
         trim.bind(1, compacted)
         trim.bind(2, second - Self.keptSeconds)
         try trim.run()
+        if let oldest = jumps.jumps.first, oldest.revision < compacted,
+            oldest.to < second - Self.keptSeconds, !oldest.affects(second - Self.keptSeconds),
+            try times.span(atOrBefore: oldest.revision) == nil
+        {
+            try jumps.remove(before: oldest.revision + 1)
+        }
         insert.bind(1, revisions.lowerBound)
         insert.bind(2, revisions.upperBound)
         insert.bind(3, second)

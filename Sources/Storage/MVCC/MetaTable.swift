@@ -36,6 +36,10 @@ public struct MetaTable {
         case parentTimeline = "parent_timeline"
         /// The revision at which it left that timeline.
         case parentRevision = "parent_revision"
+        /// The jumps of the clock that make recorded times uncertain (`ClockJumpList`); absent if there are none.
+        case clockJumps = "clock_jumps"
+        /// Where the continuous backup is written, and what operators have asked of it; encoded by the server.
+        case archive
         /// The current revision of a store whose newest change is older: a restore raised it.
         case revisionFloor = "revision_floor"
         /// Who votes in the Raft group, encoded by the server; absent until a membership changes.

@@ -6,12 +6,13 @@ import Testing
 @testable import Storage
 
 @Suite struct RevisionTimesTests {
-    private static let start = RevisionTimeWriter.plausibleSecondMin + 1000
+    private static let start = RevisionClock.plausibleSeconds.lowerBound + 1_000_000
 
     private final class Rig {
         let connection: Connection
         let keys: KeyWriter
         let writer: RevisionTimeWriter
+        var clock = RevisionClock()
 
         init(encodes: Bool = false) throws {
             connection = try Connection(path: ":memory:")
@@ -21,10 +22,10 @@ import Testing
             writer = try RevisionTimeWriter(connection: connection)
         }
 
-        /// Makes one revision, at a second after `start`; nil records no time.
+        /// Makes one revision, at a second after `start`; nil records no time. The wall clock is off by `error`.
         func put(
             _ key: String = "k", _ value: String = "", lease: Int64 = 0, at second: Int64?,
-            compacted: Int64 = 0
+            error: Int64 = 0, peerErrors: [Int64] = [], compacted: Int64 = 0
         ) throws {
             try Array(key.utf8).withUnsafeBytes { key in
                 try Array(value.utf8).withUnsafeBytes {
@@ -33,12 +34,15 @@ import Testing
             }
             keys.finishRequest()
             guard let second else { return }
+            let reading = ClockReading(
+                wall: 1000 * (start + second + error), monotonic: 1000 * second,
+                peerOffsets: peerErrors.map { 1000 * (start + $0) })
             try writer.record(
-                keys.revision...keys.revision, at: start + second, compacted: compacted)
+                keys.revision...keys.revision, reading, by: &clock, compacted: compacted)
         }
 
         func revisions(at second: Int64) throws -> ClosedRange<Int64> {
-            try RevisionTimes(connection: connection).revisions(atStartOf: start + second)
+            try RevisionTimes(connection: connection).lookUp(start + second).revisions
         }
 
         func seconds() throws -> [Int64?] {
@@ -52,7 +56,7 @@ import Testing
         let rig = try Rig()
         for second: Int64 in [10, 10, 10, 11, 20] { try rig.put(at: second) }
         let found = try [0, 10, 11, 12, 20, 21].map(rig.revisions)
-        #expect(found == [1...1, 1...1, 4...4, 5...5, 5...5, 6...6])
+        #expect(found == [0...1, 0...1, 4...4, 5...5, 5...5, 6...6])
         #expect(try rig.connection.integer("SELECT count(*) FROM revision_time") == 3)
     }
 
@@ -64,13 +68,67 @@ import Testing
         #expect(try [20, 31].map(rig.revisions) == [5...5, 6...7])
     }
 
-    @Test("times: they stand still behind a slow clock, and recover from one that was far ahead")
-    func jumps() throws {
+    @Test(
+        "times: a clock that is wrong for a moment labels nothing",
+        arguments: [3000, -3000, -1_000_000_000])
+    func transientJump(error: Int64) throws {
         let rig = try Rig()
-        for second: Int64 in [100, 50, 101, -1_000_000_000, 102, 900_000, 900_001, 103] {
-            try rig.put(at: second)
+        try rig.put(at: 10)
+        try rig.put(at: 20, error: error)
+        for second: Int64 in [30, 40] { try rig.put(at: second) }
+        #expect(try rig.seconds() == [10, nil, 30, 40])
+        #expect(try [15, 25, 35].map(rig.revisions) == [2...3, 2...3, 4...4])
+    }
+
+    @Test("times: a jump that lasts makes the times around it uncertain by its distance")
+    func lastingJump() throws {
+        let rig = try Rig()
+        for second: Int64 in [0, 100, 200] { try rig.put(at: second) }
+        for second: Int64 in [300, 400, 500] { try rig.put(at: second, error: 10) }
+        #expect(try rig.seconds() == [0, 100, 200, nil, 410, 510])
+        #expect(
+            try [50, 95, 105, 405, 415].map(rig.revisions) == [2...2, 2...3, 2...3, 4...5, 6...6])
+        let lookup = try RevisionTimes(connection: rig.connection).lookUp(Self.start + 105)
+        #expect(lookup.labeled == 3)
+    }
+
+    @Test(
+        "times: those of an earlier process that was far ahead are in doubt at once, and later removed"
+    )
+    func earlierProcessAhead() throws {
+        let rig = try Rig()
+        try rig.put(at: 0)
+        rig.clock = RevisionClock()
+        try rig.put(at: 10, error: 900_000)
+        rig.clock = RevisionClock()
+        try rig.put(at: 20)
+        #expect(try rig.revisions(at: 30) == 0...4)
+        try rig.put(at: 90)
+        #expect(try rig.seconds() == [0, nil, nil, 90])
+    }
+
+    @Test(
+        "times: a member that the others outvote labels nothing, and one wrong peer changes nothing"
+    )
+    func witnesses() throws {
+        let rig = try Rig()
+        try rig.put(at: 0, error: 3000, peerErrors: [0, 0])
+        try rig.put(at: 10, peerErrors: [0, 3000])
+        try rig.put(at: 20, peerErrors: [3000])
+        #expect(try rig.seconds() == [nil, 10, 20])
+        #expect(try RevisionTimes(connection: rig.connection).jumps().isEmpty)
+    }
+
+    @Test("times: the list of jumps is bounded, and keeps their uncertainty")
+    func manyJumps() throws {
+        let rig = try Rig()
+        for round: Int64 in 0..<100 {
+            for second in [200 * round, 200 * round + 100] {
+                try rig.put(at: second, error: 5 * round)
+            }
         }
-        #expect(try rig.seconds() == [100, 100, 101, 101, 102, nil, nil, 103])
+        let jumps = try RevisionTimes(connection: rig.connection).jumps()
+        #expect(jumps.count == 64 && jumps.labels(at: Self.start).upperBound == Self.start + 5 * 99)
     }
 
     @Test("times: rows go once they are compacted and a day old")

@@ -31,7 +31,8 @@ import Transport
         #expect(
             Set(root) == [
                 .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment,
-                .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .format, .authEnable,
+                .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .format, .archive,
+                .authEnable,
                 .authDisable,
                 .userAdd,
                 .userList, .userDelete, .userChangePassword, .userGrantRole, .userRevokeRole,

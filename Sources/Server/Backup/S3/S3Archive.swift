@@ -9,6 +9,11 @@ internal import Transport
 
 /// Objects below a prefix.
 final class S3Archive: ArchiveStore {
+    /// The errors of MinIO and Ceph for a full disk or an exhausted quota.
+    private static let fullCodes = [
+        "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", "QuotaExceeded",
+    ]
+
     private let bucket: S3Bucket
     private let root: String
     private let stopping: StopSignal
@@ -84,6 +89,8 @@ final class S3Archive: ArchiveStore {
             throw .stopped
         } catch .refused(404, let reason, _) where reason.hasPrefix("NoSuchKey") {
             throw .missing(file: location + path)
+        } catch .refused(_, let reason, _) where Self.fullCodes.contains(where: reason.hasPrefix) {
+            throw .full("\(location)\(path): \(RowText.line(reason))")
         } catch {
             throw .unavailable("\(location)\(path): \(RowText.line("\(error)"))")
         }

@@ -22,8 +22,7 @@ enum StatusCommand {
                 """,
             fileCount: 0,
             flags: [
-                CommandFlag(
-                    "format", short: "f", default: "table", "Output format: table or json."),
+                OutputFormat.flag,
                 CommandFlag("timeout", default: "2s", "Time within which the command finishes."),
                 CommandFlag(
                     "ignore", default: "", isList: true,
@@ -32,10 +31,7 @@ enum StatusCommand {
         failureStatus: 3, run: run)
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
-        let format = flags.text("format").lowercased()
-        guard ["table", "tabular", "json"].contains(format) else {
-            throw .usage("--format: \"\(format)\" is not valid: expected table or json")
-        }
+        let format = try OutputFormat(flags)
         let ignored = try MemberSeeds.words(of: flags.text("ignore")).map {
             (word) throws(OfflineError) in
             guard let kind = Finding.Kind(rawValue: word) else {
@@ -58,7 +54,7 @@ enum StatusCommand {
             } ?? false
         }
         addNames(to: &diagnosis, from: reached, endpoints, until: began + 88 * share)
-        Console.say(format == "json" ? JSON(diagnosis.jsonFields).text : diagnosis.text)
+        Console.say(format.isJSON ? JSON(diagnosis.jsonFields).text : diagnosis.text)
         _exit(diagnosis.exitStatus)
     }
 

@@ -3,36 +3,15 @@
 
 internal import Etcd
 
-/// A JSON text that is built from its parts.
-struct JSON {
-    let text: String
-
-    static let null = JSON(text: "null")
-
-    private init(text: String) { self.text = text }
-
-    init(_ value: String?) { text = value.map(JSONText.quoted) ?? "null" }
-
-    init(_ value: Bool) { text = "\(value)" }
-
-    init(_ value: (some BinaryInteger)?) { text = value.map { "\($0)" } ?? "null" }
-
+extension JSON {
     /// A number with at most three decimals.
     init(_ value: Double?) {
         guard let value, (value * 1000).isFinite else {
             self = .null
             return
         }
-        text = MetricFamily.number((value * 1000).rounded() / 1000)
+        self.init(literal: MetricFamily.number((value * 1000).rounded() / 1000))
     }
-
-    init(_ elements: [JSON]) { text = "[\(elements.map(\.text).joined(separator: ","))]" }
-
-    init(_ fields: [(String, JSON)]) {
-        text = "{\(fields.map { "\(JSONText.quoted($0.0)):\($0.1.text)" }.joined(separator: ","))}"
-    }
-
-    init(strings: [String]) { self.init(strings.map { JSON($0) }) }
 }
 
 extension Diagnosis {
@@ -71,10 +50,21 @@ extension Diagnosis {
             ("fsync_ms", JSON(report?.fsyncMicroseconds.milliseconds)),
             ("alarms", JSON(strings: report?.alarms ?? [])),
             ("last_backup", JSON(report?.lastBackup.timeText)),
+            ("archive", report?.archive.map(json) ?? .null),
             ("certificate_expiry", JSON(report?.certificateExpiry?.timeText)),
             ("links", JSON((report?.links ?? []).map(json))),
         ]
         return JSON(identity + figures)
+    }
+
+    private func json(_ archive: ArchiveProgress) -> JSON {
+        JSON([
+            ("writer", JSON(archive.writer == 0 ? nil : survey.name(of: archive.writer))),
+            ("chain", JSON(archive.chain.isEmpty ? nil : archive.chain)),
+            ("revision", JSON(archive.revision.known)),
+            ("lag_seconds", JSON(Double(archive.lagMilliseconds) / 1000)),
+            ("conflict", JSON(archive.hasConflict)),
+        ])
     }
 
     private func json(_ link: LinkReport) -> JSON {

@@ -34,6 +34,7 @@ struct Finding {
         case clockSkew = "clock-skew"
         case desiredSize = "desired-size"
         case noBackups = "no-backups"
+        case archive
         case loggedError = "logged-error"
     }
 
@@ -78,7 +79,7 @@ struct Diagnosis {
         self.survey = survey
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
-        all += survey.memberFindings
+        all += survey.archiveFindings + survey.memberFindings
         // An error in the log is news only where nothing else explains it.
         if all.allSatisfy({ $0.impact == .risk }) {
             let isBackupFailing = survey.reporting.contains {

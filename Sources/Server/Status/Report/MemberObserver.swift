@@ -47,6 +47,10 @@ final class MemberObserver: Sendable {
         var snapshots: (count: Double, time: Int64) = (0, 0)
     }
 
+    /// How far the archive may lag behind its objective, as during a leader change, before that is a finding.
+    private static let archiveGraceSeconds: Int64 = 10
+
+    let clocks: PeerClocks
     private let configuration: Configuration
     private let identity: Identity
     private let status: SharedStatus
@@ -59,9 +63,10 @@ final class MemberObserver: Sendable {
 
     init(
         _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus,
-        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
+        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil,
+        clocks: PeerClocks = PeerClocks()
     ) {
-        self.memory = memory
+        (self.memory, self.clocks) = (memory, clocks)
         (self.configuration, self.identity, self.status) = (configuration, identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
         var first = State(
@@ -197,13 +202,41 @@ final class MemberObserver: Sendable {
         let fsync = state.history.fsyncSeconds(until: metrics.disk.walFsyncSeconds.total)
         report.fsyncMicroseconds = Int64((fsync * 1e6).rounded(.up))
         report.lastBackup = max(state.snapshots.time, Int64(metrics.backup?.lastSeconds.value ?? 0))
-        let lag = metrics.archive?.lagSeconds.map { Int64($0) }
-        if let lag, metrics.backup == nil { report.lastBackup = WallClock.secondsSince1970 - lag }
-        let lagMax = configuration.backup.rpo.components.seconds + 60
-        report.set(.backupFailing, if: state.backups.isFailing || lag ?? 0 > lagMax)
+        addArchive(to: &report)
+        report.set(.backupFailing, if: state.backups.isFailing)
         report.set(.uploadFailing, if: state.uploads.isFailing)
         let refused = state.history.sample(secondsAgo: 60).refusedConnections
         report.set(.atConnectionLimit, if: metrics.network.connectionsRefused.value > refused)
+    }
+
+    private func addArchive(to report: inout MemberReport) {
+        let backup = configuration.backup
+        report.set(.archives, if: backup.isContinuous)
+        report.set(
+            .lacksArchiveFlags,
+            if: !backup.isContinuous && metrics.archive.monitor.withLock { $0.isExpected })
+        report.archive = metrics.archive.progress
+        guard let lag = report.archive.map({ Int64(clamping: $0.lagMilliseconds / 1000) }) else {
+            return
+        }
+        if metrics.backup == nil { report.lastBackup = WallClock.secondsSince1970 - lag }
+        report.set(.archiveLags, if: lag > backup.rpo.components.seconds + Self.archiveGraceSeconds)
+    }
+
+    /// What this member tells the others of the archive each second; nil unless it leads, or writes one.
+    var archiveReport: MemberReport? {
+        let progress = metrics.archive.progress ?? .empty
+        guard status.leader == identity.memberID || progress.writer == identity.memberID else {
+            return nil
+        }
+        return MemberReport(id: identity.memberID, archive: progress)
+    }
+
+    /// Takes what another member tells of it.
+    func note(_ progress: ArchiveProgress, of member: UInt64) {
+        metrics.archive.monitor.withLock {
+            $0.take(progress, from: member, now: MonotonicClock.now)
+        }
     }
 
     /// A number that all members derive from a text, and from which nobody else can derive the text.

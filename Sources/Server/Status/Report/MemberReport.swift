@@ -12,6 +12,9 @@ struct MemberReport: FieldMessage {
     enum Condition: String {
         case diskFull, corrupt, stalled, receivingSnapshot, hung, atConnectionLimit
         case backupFailing, uploadFailing, skipsFsync, compactsAutomatically, failsOverFast
+        /// It has the flags of the continuous backup, or lacks them although the leaders write one.
+        case archives, lacksArchiveFlags
+        case archiveLags
         /// The report was pieced together from etcd's Status and metrics, and lacks the other conditions.
         case partial
     }
@@ -68,7 +71,9 @@ struct MemberReport: FieldMessage {
     var memoryLimitBytes: Int64 = 0
     /// The names of the memory shortages of the last minute.
     var memoryShortages: [String] = []
-    /// Which request of a peer it responds to.
+    /// Nil if the cluster has no archive.
+    var archive: ArchiveProgress?
+    /// Which request of a peer it responds to; 0 in one that only tells of the archive.
     var round: UInt64 = 0
 
     static var empty: Self { Self() }
@@ -126,6 +131,7 @@ struct MemberReport: FieldMessage {
         try fields.field(39, &failoverMilliseconds)
         try fields.field(40, &memoryLimitBytes)
         try fields.field(41, &memoryShortages)
+        try fields.field(42, &archive)
     }
 }
 

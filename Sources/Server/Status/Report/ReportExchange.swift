@@ -1,6 +1,6 @@
 // ReportExchange.swift: members ask each other for their reports, on the connections that they have anyway.
 // Belongs here: one round of requests, and what the connections tell of themselves. Never here: when a round begins
-// (ClusterReporter.swift). Nothing is sent unless somebody looks at the status.
+// (ClusterReporter.swift). Only the progress of the archive is sent unless somebody looks at the status.
 
 internal import Calls
 internal import Etcd
@@ -95,6 +95,7 @@ extension PeerNetwork {
             return (report, history?.address ?? listed ?? "")
         }
         reports.observer?.note(view)
+        reports.observer?.clocks.keep(only: links.filter(\.log.isConnected).map(\.member))
     }
 
     /// Fulfills a promise with this member's report, and those of the peers that respond in time; from any thread.
@@ -119,6 +120,17 @@ extension PeerNetwork {
         }
     }
 
+    /// Tells the other members how far the archive is, again and again; older releases ignore a report without a round.
+    func reportArchive() -> RepeatedTask {
+        let interval = TimeAmount.milliseconds(Int64(ArchiveMonitor.reportMilliseconds))
+        return loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak self] _ in
+            guard let self, let report = reports.observer?.archiveReport?.encoded() else { return }
+            for link in links where link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports {
+                _ = link.log.send([(PeerFrame.report.rawValue, report)])
+            }
+        }
+    }
+
     /// Responds to a peer's request, or takes its response.
     func takeReport(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection)
         throws(WireError)
@@ -130,6 +142,9 @@ extension PeerNetwork {
             own.round = received.round
             _ = connection.send(kind: PeerFrame.report.rawValue, own.encoded())
             return
+        }
+        if received.round == 0, let progress = received.archive {
+            reports.observer?.note(progress, of: connection.member)
         }
         guard reports.round?.number == received.round, received.id == connection.member,
             let place = reports.round?.awaited.firstIndex(of: received.id)

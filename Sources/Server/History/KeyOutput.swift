@@ -1,35 +1,10 @@
-// HistoryOutput.swift: what the output of `martlet history`, `diff` and `undo` has in common.
-// Belongs here: --format, and how a key is shown. Never here: what each command says.
+// KeyOutput.swift: what the output of `martlet history`, `diff` and `undo` has in common.
+// Belongs here: how a key is shown. Never here: what each command says.
 
 internal import Etcd
-internal import Offline
 
-/// Text for people, or one JSON document.
-struct HistoryOutput {
-    static let flag = CommandFlag(
-        "format", short: "f", default: "table", "Output format: table or json.")
-
-    let isJSON: Bool
-
-    init(_ flags: CommandFlags) throws(OfflineError) {
-        let format = flags.text("format").lowercased()
-        guard ["table", "tabular", "json"].contains(format) else {
-            throw .usage("--format: \"\(format)\" is not valid: expected table or json")
-        }
-        isJSON = format == "json"
-    }
-
-    /// Prints text for people, which goes to standard error if standard output is for the document.
-    func say(_ text: String) {
-        if isJSON { Console.warn(text) } else { Console.say(text) }
-    }
-
-    /// Prints the document, if one was asked for.
-    func finish(_ fields: [(String, JSON)]) throws(OfflineError) {
-        guard isJSON, !Console.write(Array((JSON(fields).text + "\n").utf8)) else { return }
-        throw .refused("the result cannot be written to standard output")
-    }
-
+/// Shows keys in lines and in JSON documents.
+enum KeyOutput {
     /// A word, the key, and what it is to Kubernetes.
     static func line(_ word: String, _ key: Bytes, _ object: KubernetesObject?) -> String {
         let padding = String(repeating: " ", count: max(2, 10 - word.count))

@@ -1,0 +1,96 @@
+// ArchiveMessages.swift: the messages of /martletpb.History/Archive, and what members tell each other of the archive.
+// Belongs here: fields and their numbers. Never here: what follows from them (Member/Archive).
+
+/// Reads or changes the cluster's record of its archive.
+///
+/// It has no field 1, so that an older leader takes it for the revocation of lease 0, and refuses it.
+package struct ArchiveRequest: FieldMessage, Hashable {
+    package struct Action: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        package static let read = Action(rawValue: 0)
+        /// Records the place and the chain that the leader writes.
+        package static let register = Action(rawValue: 1)
+        /// Makes a change that has no revision, for `martlet backup check`.
+        package static let check = Action(rawValue: 2)
+        package static let requestBase = Action(rawValue: 3)
+        /// Forgets the place and the chain.
+        package static let disable = Action(rawValue: 4)
+    }
+
+    package var action = Action.read
+    package var place = ""
+    package var chain = ""
+
+    package init(_ action: Action, place: String = "", chain: String = "") {
+        (self.action, self.place, self.chain) = (action, place, chain)
+    }
+
+    package static var empty: Self { Self(.read) }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(2, &action)
+        try fields.field(3, &place)
+        try fields.field(4, &chain)
+    }
+}
+
+/// What the cluster stores of its archive; also the response to an `ArchiveRequest`.
+package struct ArchiveRecord: FieldMessage, Hashable {
+    /// The timeline that the other fields belong to.
+    package var timeline: UInt64 = 0
+    /// The directory or bucket that the leaders write; empty if they are not expected to.
+    package var place = ""
+    package var chain = ""
+    /// How many checks and bases operators have requested.
+    package var checks: UInt64 = 0
+    package var baseRequests: UInt64 = 0
+    /// The log entry of the last change to this record.
+    package var index: UInt64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &timeline)
+        try fields.field(2, &place)
+        try fields.field(3, &chain)
+        try fields.field(4, &checks)
+        try fields.field(5, &baseRequests)
+        try fields.field(6, &index)
+    }
+}
+
+/// How far the archive is, as one member knows it; never stored, because storing it would be a change to archive.
+package struct ArchiveProgress: FieldMessage, Hashable {
+    /// The member that writes the chain; 0 if none is known to.
+    package var writer: UInt64 = 0
+    package var chain = ""
+    /// The newest state that can be restored; the hash is 0 if there is none.
+    package var revision: Int64 = 0
+    package var hash: UInt64 = 0
+    package var index: UInt64 = 0
+    /// The time since the archive last had all committed changes.
+    package var lagMilliseconds: UInt64 = 0
+    /// How many of the record's `baseRequests` the newest base has served.
+    package var baseRequests: UInt64 = 0
+    /// Whether the place has another chain that a restore cannot tell from this cluster's.
+    package var hasConflict = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &writer)
+        try fields.field(2, &chain)
+        try fields.field(3, &revision)
+        try fields.field(4, &hash)
+        try fields.field(5, &lagMilliseconds)
+        try fields.field(6, &baseRequests)
+        try fields.field(7, &hasConflict)
+        try fields.field(8, &index)
+    }
+}

@@ -1,0 +1,121 @@
+// ArchiveChain+Times.swift: finds the revision of a time in one chain.
+// Belongs here: the search. Never here: choosing among chains (Offline/Archive), recording times (Storage/History).
+// The times in file names only say where to look: the result rests on the times that the leaders recorded.
+
+package import Storage
+
+extension ArchiveChain {
+    /// The result of a search.
+    package struct Moment {
+        package let lookup: TimeLookup
+        /// Whether nothing shows that the chain still had all changes at that time.
+        package let isAfterEnd: Bool
+    }
+
+    /// The files that one search reads in each direction; beyond them the result is a wider range.
+    private static let readsMax = 64
+
+    /// The jumps that were recorded, or else those that the names of an older release show.
+    package var clockJumps: [ClockJump] {
+        guard jumps.isEmpty else {
+            let retracted = jumps.filter(\.isRetracted)
+            return jumps.filter { !retracted.contains(where: $0.isSame) }
+        }
+        return zip(segments, segments.dropFirst()).compactMap { earlier, later in
+            let distance = earlier.end.second - later.end.second
+            guard distance > ClockReading.toleranceMilliseconds / 1000 else { return nil }
+            return ClockJump(
+                revision: later.end.revision, from: earlier.end.second, to: later.end.second)
+        }
+    }
+
+    /// Finds the revision at the start of a second; nil if the chain starts later.
+    ///
+    /// - Parameter jumps: its own and those of later chains.
+    package func lookUp(
+        _ second: Int64, jumps: [ClockJump], in store: any ArchiveStore
+    ) throws(ArchiveError) -> Moment? {
+        let labels = Self.withoutReversals(jumps.labels(at: second), jumps)
+        guard let end, let high = try bounds(atLabel: labels.upperBound, in: store) else {
+            return nil
+        }
+        let latest = high.latest ?? end.revision
+        var lookup = TimeLookup(revisions: min(high.earliest, latest)...latest)
+        if labels.lowerBound < labels.upperBound {
+            let earliest = try bounds(atLabel: labels.lowerBound, in: store)?.earliest ?? 0
+            lookup.revisions = min(earliest, lookup.revisions.lowerBound)...latest
+            lookup.labeled = try bounds(atLabel: second, in: store).map {
+                $0.latest ?? end.revision
+            }
+        }
+        guard high.latest == nil else { return Moment(lookup: lookup, isAfterEnd: false) }
+        return Moment(lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)
+    }
+
+    /// Widens a range of labels until neither end is one that a clock showed twice.
+    private static func withoutReversals(
+        _ labels: ClosedRange<Int64>, _ jumps: [ClockJump]
+    ) -> ClosedRange<Int64> {
+        var (low, high) = (labels.lowerBound, labels.upperBound)
+        while let jump = jumps.first(where: {
+            $0.to < $0.from && low <= $0.from && high > $0.to && (low > $0.to || high <= $0.from)
+        }) {
+            (low, high) = (min(low, jump.to), max(high, jump.from + 1))
+        }
+        return low...high
+    }
+
+    /// The last revision with an earlier label, and the one before the first with this or a later label, if any.
+    private func bounds(
+        atLabel second: Int64, in store: any ArchiveStore
+    ) throws(ArchiveError) -> (earliest: Int64, latest: Int64?)? {
+        guard let base = bases.first, let end else { return nil }
+        let hint = segments.firstIndex { $0.end.second >= second } ?? segments.count
+        let next = try search(segments.indices[hint...], in: store) {
+            $0.first { $0.second >= second }
+        }
+        let latest = next.span.map { $0.first - 1 } ?? (next.isComplete ? nil : end.revision)
+        let earlier = segments.indices.prefix(next.span == nil ? hint : next.position + 1)
+            .reversed()
+        let previous = try search(earlier, in: store) { $0.last { $0.second < second } }
+        if let earliest = previous.span?.last, earliest > base.end.revision {
+            return (earliest, latest)
+        }
+        guard base.since <= second, latest ?? .max >= base.end.revision else { return nil }
+        let isKnown = origin?.isClockInDoubt != true || previous.span?.last == base.end.revision
+        return (isKnown ? base.end.revision : 0, latest)
+    }
+
+    /// Reads the segments at some positions until one has the wanted span.
+    private func search(
+        _ positions: some Sequence<Int>, in store: any ArchiveStore,
+        for wanted: ([ArchivedSpan]) -> ArchivedSpan?
+    ) throws(ArchiveError) -> (span: ArchivedSpan?, position: Int, isComplete: Bool) {
+        var reads = 0
+        for position in positions {
+            let segment = segments[position]
+            if position > 0, segments[position - 1].end.revision == segment.end.revision {
+                continue
+            }
+            guard reads < Self.readsMax else { return (nil, position, false) }
+            reads += 1
+            if let span = wanted(try contents(of: segment, in: store).spans) {
+                return (span, position, true)
+            }
+        }
+        return (nil, 0, true)
+    }
+
+    /// Whether release b88ff637 wrote all of it.
+    package func isOfOlderRelease(in store: any ArchiveStore) throws(ArchiveError) -> Bool {
+        try WriterMark.read(of: name, in: store) == nil && origin?.isOrdered == false
+    }
+
+    /// The second up to which its writer has confirmed that there was no later change; 0 if none has.
+    private func completeSecond(in store: any ArchiveStore) throws(ArchiveError) -> Int64 {
+        guard let mark = try WriterMark.read(of: name, in: store), mark.hash == end?.hash else {
+            return 0
+        }
+        return mark.completeSecond
+    }
+}

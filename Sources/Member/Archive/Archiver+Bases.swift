@@ -1,0 +1,196 @@
+// Archiver+Bases.swift: when a writer takes a base, and when it removes old files.
+// Belongs here: that timing, and the age of the archive. Never here: the files of a base (BaseUpload.swift), which
+// files are too old (ArchiveRetention.swift).
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Archiver {
+    private static let baseAgeSecondsMax: Int64 = 86_400
+    private static let removalsPerStep = 8
+    /// Failed steps are seconds apart, and nothing else can be done until there is space.
+    private static let removalsPerFailure = 1000
+    private static let objectivesPerCheck: UInt64 = 10
+
+    // MARK: age
+
+    /// Counts the age of the archive on from what a chain has recorded last; the time since then is not counted.
+    func continueAge(of chain: ArchiveChain?, at moment: Moment) throws(ArchiveError) {
+        guard ageOrigin == nil || chain != nil && chain?.end?.hash != ownEnd?.position.hash else {
+            return
+        }
+        var age: Int64 = 0
+        if let chain, let base = chain.bases.last {
+            age = try chain.intactManifest(of: base, in: store)?.age ?? 0
+        }
+        do throws(ArchiveError) {
+            if let chain, let last = chain.segments.last {
+                age = max(age, try chain.contents(of: last, in: store).age)
+            }
+        } catch {
+            guard error.isOfFile else { throw error }
+        }
+        ageOrigin = (age, moment.clocks.monotonic)
+    }
+
+    func age(at moment: Moment) -> Int64 {
+        ageOrigin.map { $0.age + moment.clocks.monotonic - $0.monotonic } ?? 0
+    }
+
+    /// The first second that a base completed now can restore, whether or not a recent jump of the clock was right.
+    private func since(at moment: Moment) -> Int64 {
+        min(max(second, moment.clocks.second), 1 << 47) + 1
+    }
+
+    // MARK: bases
+
+    /// Reads the newest manifest now and then: a bucket takes uploads although somebody has removed it.
+    func checkBase(now: Tick) throws(ArchiveError) {
+        let last = chain?.baseCheckedAt ?? now
+        chain?.baseCheckedAt = last
+        guard let name = chain?.name, let base = chain?.base,
+            now.since(last) >= Self.objectivesPerCheck * settings.rpoMilliseconds
+        else { return }
+        chain?.baseCheckedAt = now
+        _ = try store.read(name.path + BaseName.folder + base.text)
+    }
+
+    /// A base bounds the time of a restore, and lets retention remove what is before it.
+    func startBaseIfDue(at moment: Moment) throws(ArchiveError) {
+        guard let open = chain, open.upload == nil else { return }
+        let (requests, state) = (try record().baseRequests, pages.committedState)
+        if let base = open.base {
+            let bytesMax = max(
+                settings.logBytesPerBaseMin, 2 * Int(state.pageCount) * PageLimits.pageBytes)
+            let ageMax = min(settings.retentionSeconds, Self.baseAgeSecondsMax)
+            let isRequested = requests > open.baseRequests
+            guard
+                isRequested || open.logBytesSinceBase >= bytesMax
+                    || abs(since(at: moment) - base.since) >= ageMax
+            else { return }
+            // An operator has said which cluster the archive belongs to.
+            if isRequested, try lookForRivals(now: moment.now), chain?.hasConflict == true {
+                return try startChain(at: moment, followsRollback: true)
+            }
+        }
+        var manifest = BaseManifest(
+            writer: settings.member, isOrdered: true, baseRequests: requests)
+        (manifest.predecessors, manifest.followsRollback) = (
+            try predecessors(), open.followsRollback
+        )
+        chain?.upload = BaseUpload(
+            in: open.name, at: open.tail.end, state: state, nonce: nonce(), manifest: manifest)
+        chain?.logBytesSinceBase = 0
+    }
+
+    /// Writes the next file of a base; true if there is more to do at once.
+    func proceedWithBase(at moment: Moment) throws(ArchiveError) -> Bool {
+        if chain?.base == nil { try startBaseIfDue(at: moment) }
+        guard var upload = chain?.upload else { return false }
+        guard !upload.hasAllParts else { return try finish(upload, at: moment) }
+        let now = moment.now
+        guard now >= nextPart else { return false }
+        let byteCount = try upload.copyPart(of: pages, pagesMax: settings.partPages, to: store)
+        chain?.upload = upload
+        guard let rate = settings.bytesPerSecond else { return true }
+        // Time that was spent waiting for the next poll counts, up to one poll.
+        let start = max(
+            nextPart.milliseconds,
+            now.milliseconds - min(now.milliseconds, settings.pollMilliseconds))
+        nextPart = Tick(milliseconds: start + UInt64(Int64(byteCount) * 1000 / rate))
+        return true
+    }
+
+    private func finish(_ upload: BaseUpload, at moment: Moment) throws(ArchiveError) -> Bool {
+        guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
+            let timeline = try reading(StoreTimeline.init(storedOn:))
+        else { return false }
+        // An empty directory takes the place of one that is unmounted, and would take the manifest alone.
+        guard try ownsChain(claiming: true) else {
+            suspend()
+            return true
+        }
+        try writeJumps()
+        var upload = upload
+        let (label, age) = (try label(of: upload.end.header.revision), age(at: moment))
+        (upload.manifest.parent, upload.manifest.parentRevision) = (
+            timeline.parent, timeline.parentRevision
+        )
+        upload.manifest.age = age
+        upload.manifest.isClockInDoubt = !label.isExact && trustedSecond == nil
+        let name = try upload.finish(
+            logEnd: tail.end.index, second: label.second, since: since(at: moment), in: store)
+        chain?.upload = nil
+        chain?.base = name
+        ownEnd = (tail.chain, tail.end)
+        chain?.baseRequests = upload.manifest.baseRequests
+        chain?.followsRollback = false
+        // The next upload looks for rivals, which may have been written during this one.
+        chain?.neighbors = nil
+        isRetentionDue = true
+        report(.wroteBase(revision: name.end.revision, byteCount: upload.byteCount))
+        if try record().baseRequests > upload.manifest.baseRequests {
+            try startBaseIfDue(at: moment)
+        }
+        return true
+    }
+
+    // MARK: retention
+
+    /// Removes a few obsolete files; true if there are more, which after a failure wait for the next base.
+    func removeSome() -> Bool {
+        guard chain?.base != nil else { return false }
+        return remove(count: Self.removalsPerStep, emergency: nil)
+    }
+
+    /// Lets retention run although nothing can be written, because that may be for lack of space.
+    func removeAfterFailure(_ error: ArchiveError, at moment: Moment) {
+        #if SIMULATION
+            if ArchiveBug.fullPlaceNeverPruned.isPlanted { return }
+        #endif
+        switch error {
+        case .full:
+            isRetentionDue = obsolete.isEmpty
+            _ = remove(count: Self.removalsPerFailure, emergency: (age(at: moment), trustedSecond))
+        case .unavailable where chain != nil:
+            _ = remove(count: Self.removalsPerStep, emergency: nil)
+        default: break
+        }
+    }
+
+    private func remove(count: Int, emergency: (age: Int64, second: Int64?)?) -> Bool {
+        do throws(ArchiveError) {
+            if isRetentionDue {
+                isRetentionDue = false
+                obsolete = try obsoletePaths(emergency: emergency).reversed()
+            }
+            for _ in 0..<count {
+                guard let path = obsolete.popLast() else { break }
+                try store.remove(path)
+            }
+        } catch {
+            obsolete = []
+            report(.removalFailed(error))
+        }
+        return !obsolete.isEmpty
+    }
+
+    private func obsoletePaths(emergency: (age: Int64, second: Int64?)?) throws(ArchiveError)
+        -> [String]
+    {
+        let chains = try ArchiveChain.list(
+            in: store, timeline: try record().timeline, isTailEnough: true)
+        let based = chains.filter { !$0.bases.isEmpty }
+        // The chain that is being written may have no base yet.
+        guard
+            let current = based.first(where: { $0.name == chain?.name })
+                ?? based.heads.first(where: { $0.writer == settings.member })
+        else { return [] }
+        let retention = ArchiveRetention(
+            keepingSeconds: settings.retentionSeconds, store: store, emergency: emergency)
+        return try retention.obsoletePaths(
+            behind: current,
+            among: chains.filter { $0.name == current.name || $0.name != chain?.name })
+    }
+}

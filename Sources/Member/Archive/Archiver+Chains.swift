@@ -1,0 +1,206 @@
+// Archiver+Chains.swift: which chain a writer continues, when it starts one, and how it notices other writers.
+// Belongs here: those decisions. Never here: comparing a chain with the log (ChainResumption.swift), the order of
+// chains (ChainOrder.swift).
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Archiver {
+    /// How long a chain may be ahead of this member before that counts as a rollback.
+    private static let aheadMilliseconds: UInt64 = 5000
+    private static let rivalSearchMilliseconds: UInt64 = 60_000
+    static let releasedReason = "the WAL no longer has the entries that follow the archive"
+    private static let divergedReason =
+        "the archive has changes that this member lacks: its data directory is an older copy, or a copy of it was "
+        + "started with the same backup flags"
+
+    /// Continues the newest chain of this timeline, or starts one; does neither while that is not yet clear.
+    func resume(at moment: Moment) throws(ArchiveError) {
+        let record = try record()
+        guard record.timeline != 0 else { return }
+        let chains = try ArchiveChain.list(in: store, timeline: record.timeline, isTailEnough: true)
+        if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
+            !chains.contains(where: { $0.name.text == record.chain && $0.end != nil })
+        {
+            missingChain = record.chain
+            let reason =
+                "the cluster wrote the chain \(record.chain) to \(record.place), and this member does not find it: "
+                + "check that the place is mounted, and the same for all members"
+            report(.gap(after: nil, reason: reason))
+        }
+        // Older releases did not record the writer.
+        let own = chains.heads.filter {
+            $0.writer == settings.member || $0.origin?.isOrdered == false
+        }
+        let candidates =
+            own.filter { $0.name.text == record.chain }
+            + own.filter { $0.name.text != record.chain }
+        try continueAge(of: candidates.first { !$0.bases.isEmpty }, at: moment)
+        var gap: (revision: Int64, isRollback: Bool)?
+        for candidate in candidates {
+            guard let end = candidate.end else { continue }
+            let resumption = try ChainResumption(
+                candidate.name, endingAt: end, state: pages.committedState, log: log)
+            switch resumption {
+            case .continues(let tail):
+                try resume(candidate, with: tail)
+                try lookForRivals(now: moment.now)
+                return
+            case .uncommitted: return
+            case .ahead where !moment.isAlone:
+                let since = aheadSince ?? moment.now
+                aheadSince = since
+                guard moment.now.since(since) >= Self.aheadMilliseconds else { return }
+                gap = gap ?? (end.revision, true)
+            case .ahead, .diverged: gap = gap ?? (end.revision, true)
+            case .released: gap = gap ?? (end.revision, false)
+            }
+        }
+        try startChain(at: moment, followsRollback: gap?.isRollback ?? false)
+        guard let gap else { return }
+        report(
+            .gap(
+                after: gap.revision,
+                reason: gap.isRollback ? Self.divergedReason : Self.releasedReason))
+    }
+
+    private func resume(_ found: ArchiveChain, with tail: LogTail) throws(ArchiveError) {
+        var opened = OpenChain(tail: tail, jumps: found.jumps)
+        // What the chain lacks has waited already, with the member that wrote it before.
+        opened.bufferedSince = Tick(milliseconds: 0)
+        opened.logBytesSinceBase = found.segments.reduce(0) { min($0 + $1.byteCount, 1 << 60) }
+        let newest = found.bases.last
+        let reach = newest.flatMap(found.reach)
+        if let newest, reach?.index == tail.end.index,
+            let manifest = try found.intactManifest(of: newest, in: store)
+        {
+            (opened.base, opened.baseRequests) = (newest, manifest.baseRequests)
+        }
+        (chain, aheadSince, isRetentionDue) = (opened, nil, true)
+        if !found.bases.isEmpty { ownEnd = (found.name, tail.end) }
+        if missingChain == found.name.text { missingChain = nil }
+        report(.resumed(found.name, revision: tail.end.revision))
+        if let newest, opened.base == nil {
+            report(
+                .gap(after: (reach ?? newest.end).revision, reason: "a file is missing or corrupt"))
+        }
+    }
+
+    func startChain(at moment: Moment, followsRollback: Bool) throws(ArchiveError) {
+        let name = ChainName(timeline: try record().timeline, created: second, nonce: nonce())
+        for folder in [""] + ChainName.folders { try store.createFolder(name.path + folder) }
+        try WriterMark(token: token).write(to: name, in: store)
+        let state = pages.committedState
+        let end = ArchivePosition(
+            index: state.index, hash: state.databaseHash, revision: state.header.revision,
+            second: try label(of: state.header.revision).second)
+        suspend()
+        chain = OpenChain(
+            tail: LogTail(chain: name, end: end, cursor: state.index), isClaimed: true,
+            followsRollback: followsRollback)
+        report(.started(name))
+    }
+
+    /// Whether the chain still ends where this member left it; asked before each upload.
+    ///
+    /// The token makes that one request, as long as no other process has written to the chain.
+    ///
+    /// - Throws: `missing` if the chain is gone.
+    func ownsChain(claiming: Bool) throws(ArchiveError) -> Bool {
+        #if SIMULATION
+            if ArchiveBug.writerUnchecked.isPlanted { return true }
+        #endif
+        guard
+            let (name, end, isClaimed, hasBase) = chain.map({
+                ($0.name, $0.tail.end, $0.isClaimed, $0.base != nil)
+            })
+        else { return false }
+        let mark = try WriterMark.read(of: name, in: store)
+        if isClaimed, mark?.token == token { return true }
+        let missing = ArchiveError.missing(file: store.location + name.path + WriterMark.name)
+        // Chains of older releases have no mark before the first claim.
+        guard mark != nil || !isClaimed else { throw missing }
+        chain?.isClaimed = false
+        // First, so that whoever writes after the listing below finds this token.
+        if claiming { try WriterMark(token: token).write(to: name, in: store) }
+        let found = try ArchiveChain(name, in: store, isTailEnough: true)
+        guard !hasBase || !found.bases.isEmpty else { throw missing }
+        chain?.isClaimed = claiming
+        return found.end.map { ($0.index, $0.hash) == (end.index, end.hash) } ?? true
+    }
+
+    /// Looks at the place after an upload, and begins a base if one is due.
+    func checkPlace(at moment: Moment) throws(ArchiveError) {
+        try checkBase(now: moment.now)
+        if try mayHaveRivals(now: moment.now), try !lookForRivals(now: moment.now),
+            let revision = chain?.tail.end.revision
+        {
+            try startChain(at: moment, followsRollback: true)
+            return report(.gap(after: revision, reason: Self.divergedReason))
+        }
+        try startBaseIfDue(at: moment)
+    }
+
+    /// Listing all chains is expensive, so unless there is a new one, those that have ended are looked at rarely.
+    private func mayHaveRivals(now: Tick) throws(ArchiveError) -> Bool {
+        guard let (names, seen) = chain?.neighbors else { return true }
+        return try ArchiveChain.names(in: store) != names
+            || names.count > 1 && now.since(seen) >= Self.rivalSearchMilliseconds
+    }
+
+    /// Notes whether another writer has a chain beside this one; false if one has replaced it.
+    @discardableResult
+    func lookForRivals(now: Tick) throws(ArchiveError) -> Bool {
+        #if SIMULATION
+            if ArchiveBug.writerUnchecked.isPlanted { return true }
+        #endif
+        let chains = try ArchiveChain.list(in: store, isTailEnough: true)
+        guard let own = chains.first(where: { $0.name == chain?.name }), !own.bases.isEmpty else {
+            return true
+        }
+        let rivals = chains.rivals(of: own).map(\.name)
+        if !rivals.isEmpty, chain?.hasConflict == false { report(.conflict(rivals)) }
+        chain?.hasConflict = !rivals.isEmpty
+        let successors = chains.filter { $0.supersedes(own) }
+        // Another writer may be at work: on its first base, or in a chain that this one has replaced.
+        let isPending = chains.contains { $0.bases.isEmpty && !own.supersedes($0) }
+        let isSettled = successors.isEmpty && !isPending && own.origin?.followsRollback != true
+        chain?.neighbors = isSettled ? (chains.map(\.name), now) : nil
+        return !successors.contains { $0.name.timeline == own.name.timeline }
+    }
+
+    /// What a base that begins now records of the other chains.
+    func predecessors() throws(ArchiveError) -> [ChainEnd] {
+        guard let chain else { return [] }
+        let others = try ArchiveChain.list(in: store, isTailEnough: true).filter {
+            $0.name != chain.name
+        }
+        let former = others.first { $0.name == ownEnd?.chain }
+        let parent = try reading(StoreTimeline.init(storedOn:))?.parent
+        return others.compactMap { other in
+            var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
+            guard !chain.followsRollback else {
+                // A rollback takes a restart, so whatever else was written since the start is not this cluster's.
+                if let position = ownEnd?.position, other.name == former?.name {
+                    (end.isForeign, end.ownRevision) = (
+                        other.end?.hash != position.hash, position.revision
+                    )
+                } else if other.name.timeline != parent, former?.supersedes(other) != true {
+                    let isSibling =
+                        other.name.timeline == chain.name.timeline
+                        && other.writer != settings.member
+                    end.isForeign = !isSibling && other.latestSecond > settings.startSecond
+                }
+                return end
+            }
+            guard other.name.timeline == chain.name.timeline else { return end }
+            guard other.writer == settings.member || other.origin?.isOrdered == false else {
+                return nil
+            }
+            // A deposed leader can finish an upload late, with entries that this chain's first base includes.
+            let late = chain.base == nil ? pages.committedState.index : 0
+            return ChainEnd(chain: end.chain, index: max(end.index, late))
+        }
+    }
+}

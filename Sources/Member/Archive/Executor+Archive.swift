@@ -1,0 +1,45 @@
+// Executor+Archive.swift: the cluster's record of its archive, in the replicated state.
+// Belongs here: reading and changing it. Never here: writing the archive (Archiver.swift).
+// It changes with a new chain or on an operator's request, never with the archive's progress: each change has to be
+// archived in turn, and an idle cluster must write nothing.
+
+package import Etcd
+package import Storage
+
+extension ArchiveRecord {
+    /// Reads the record of a database; that of the cluster from which it was restored does not count.
+    package init(storedOn connection: Connection) throws(StorageError) {
+        let timeline = try StoreTimeline(storedOn: connection)?.id ?? 0
+        let stored = try MetaTable(connection: connection).bytes(.archive).flatMap(
+            Self.init(valid:))
+        self =
+            stored.flatMap { $0.timeline == timeline ? $0 : nil }
+            ?? .with { $0.timeline = timeline }
+    }
+}
+
+extension Executor {
+    /// Changes the record as requested, and returns it.
+    func archive(_ request: ArchiveRequest) throws(RequestFailure) -> [UInt8] {
+        let connection = keys.reader.connection
+        let stored = try storing { () throws(StorageError) in
+            try ArchiveRecord(storedOn: connection)
+        }
+        var record = stored
+        switch request.action {
+        case .register: (record.place, record.chain) = (request.place, request.chain)
+        case .check: record.checks += 1
+        case .requestBase: record.baseRequests += 1
+        case .disable: (record.place, record.chain) = ("", "")
+        default: break
+        }
+        guard record != stored else { return record.encoded() }
+        try refuseIfCorrupt()
+        record.index = batch.logIndex
+        let bytes = record.encoded()
+        try storing { () throws(StorageError) in
+            try MetaTable(connection: connection).set(.archive, to: bytes)
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,248 @@
+// ArchiveCatalog+Points.swift: resolves a revision, a time or "the newest" to one state of an archive.
+// Belongs here: the search, and refusing a result that may not be what was asked for. Never here: choosing a timeline
+// (+Timelines), replay (ArchiveRebuild.swift).
+// Every command that reads an archive resolves its point here.
+
+package import Etcd
+package import Member
+internal import Storage
+
+/// A state to rebuild.
+package struct ArchiveTarget {
+    package let chain: ArchiveChain
+    package let revision: Int64
+    /// Changes without a revision, such as those of users, count if they were committed before this second.
+    let second: Int64?
+    /// What the user should know of the choice.
+    package var warnings: [String] = []
+
+    /// Its fields in a JSON document.
+    package var fields: [(String, JSON)] {
+        [
+            ("timeline", JSON(chain.name.timeline.idText)), ("chain", JSON(chain.name.text)),
+            ("revision", JSON(revision)), ("warnings", JSON(strings: warnings)),
+        ]
+    }
+}
+
+extension ArchiveCatalog {
+    private typealias Candidate = (chain: ArchiveChain, revisionMax: Int64)
+
+    /// Finds a point.
+    ///
+    /// - Parameters:
+    ///   - point: nil for the newest state.
+    ///   - named: nil for the newest timeline, and for a point that it lacks, any that is related to it.
+    ///   - latest: a revision that the store had not passed at the time of the point, if that is known.
+    package func resolve(
+        _ point: HistoryPoint?, on named: UInt64?, notAfter latest: Int64? = nil
+    ) throws(OfflineError) -> ArchiveTarget {
+        let timeline = if let named { named } else { try newestTimeline() }
+        let lineage = chains(of: timeline)
+        guard let newest = lineage.first?.chain, newest.name.timeline == timeline else {
+            throw .refused(
+                "\(store.location) has nothing of this cluster's timeline, \(timeline.idText)")
+        }
+        let branches = chains.filter { named == nil && isRelated($0.name.timeline, timeline) }
+        var target: ArchiveTarget
+        switch point?.kind {
+        case .revision(let revision): target = try find(revision, in: lineage, orElse: branches)
+        case .time(let second) where point?.isNow == false || latest != nil:
+            let others = branches.filter { chain in
+                !lineage.contains { $0.chain.name == chain.name }
+            }
+            target = try find(
+                point, at: second, in: lineage.map(\.chain) + others, notAfter: latest)
+        case .time, nil:
+            target = ArchiveTarget(chain: newest, revision: newest.end?.revision ?? 0, second: .max)
+        }
+        try checkRivals(of: target.chain)
+        if target.chain.name == newest.name, target.second != nil,
+            target.revision == newest.end?.revision
+        {
+            try checkNothingNewer(than: newest, isAnyTimeline: named == nil)
+        }
+        if isDiscarded(target.chain), ownRevision(of: target.chain, on: timeline) == nil {
+            target.warnings.append(
+                "revision \(target.revision) comes from a history that ended at "
+                    + "\(CivilTime.text(target.chain.latestSecond)), when the data directory was put back from a copy. "
+                    + "The cluster may have used the number again")
+        }
+        if named == nil, target.chain.name.timeline == timeline {
+            target.warnings += omissions(of: timeline)
+        }
+        return target
+    }
+
+    private func find(
+        _ revision: Int64, in lineage: [Candidate], orElse branches: [ArchiveChain]
+    ) throws(OfflineError) -> ArchiveTarget {
+        let timeline = lineage[0].chain.name.timeline
+        func has(_ chain: ArchiveChain) -> Bool {
+            let last = ownRevision(of: chain, on: timeline) ?? chain.end?.revision ?? 0
+            return chain.bases[0].end.revision <= revision && revision <= last
+        }
+        let others = branches.filter(has)
+        let own = lineage.first { has($0.chain) && revision <= $0.revisionMax }?.chain
+        guard let chain = own ?? others.first else {
+            throw outside(
+                "revision \(revision)", branches.isEmpty ? lineage.map(\.chain) : branches)
+        }
+        var target = ArchiveTarget(chain: chain, revision: revision, second: nil)
+        if own == nil {
+            guard others.allSatisfy({ $0.name.timeline == chain.name.timeline }) else {
+                throw .refused(
+                    "several timelines of \(store.location) have a revision \(revision), and the newest has none: "
+                        + "choose one with --timeline. They have:\(windows(of: others))")
+            }
+            target.warnings.append(
+                "revision \(revision) is in timeline \(chain.name.timeline.idText), not in the newest one"
+            )
+        }
+        return target
+    }
+
+    /// - Parameter candidates: the newest chain first.
+    private func find(
+        _ point: HistoryPoint?, at second: Int64, in candidates: [ArchiveChain],
+        notAfter latest: Int64?
+    ) throws(OfflineError) -> ArchiveTarget {
+        for (position, chain) in candidates.enumerated() {
+            guard let point, let end = chain.end, let moment = try lookUp(second, in: chain) else {
+                continue
+            }
+            // Nothing is known of the time after a chain that another has replaced.
+            guard position == 0 || !moment.isAfterEnd else { continue }
+            let limit = ownRevision(of: chain, on: candidates[0].name.timeline)
+            guard moment.lookup.revisions.upperBound < limit ?? .max else { continue }
+            let revision = try point.revision(from: moment.lookup, in: store.location)
+            var target = ArchiveTarget(chain: chain, revision: revision, second: second)
+            var isKnown = !moment.isAfterEnd || latest == end.revision
+            #if SIMULATION
+                if ArchiveBug.endStandsForLaterTimes.isPlanted { isKnown = true }
+            #endif
+            guard !isKnown else { return target }
+            let ending =
+                "the last change in \(store.location) was made at \(CivilTime.text(chain.latestSecond))"
+            // Release b88ff637 never confirms the end of a chain.
+            guard latest == nil,
+                try readingArchive({ () throws(ArchiveError) in
+                    try chain.isOfOlderRelease(in: store)
+                })
+            else {
+                throw .refused(
+                    "\(ending), and the cluster may have made others before \(CivilTime.text(second)). For the newest "
+                        + "archived state, name revision \(revision)")
+            }
+            target.warnings.append("\(ending). If the cluster had later ones, they are missing")
+            return target
+        }
+        throw outside(CivilTime.text(second), candidates)
+    }
+
+    /// The last revision of a chain that is not another writer's, as a timeline sees it; nil for all.
+    private func ownRevision(of chain: ArchiveChain, on timeline: UInt64) -> Int64? {
+        chains(of: timeline).map(\.chain).ownRevision(of: chain)
+    }
+
+    /// Looks a time up in one chain, whose labels the jumps of later chains put in doubt too.
+    package func lookUp(_ second: Int64, in chain: ArchiveChain) throws(OfflineError)
+        -> ArchiveChain.Moment?
+    {
+        var jumps = chain.clockJumps
+        for later in chains + baseless where later.name != chain.name && !chain.supersedes(later) {
+            jumps += later.clockJumps.filter { !jumps.contains($0) }
+        }
+        return try readingArchive { [jumps] () throws(ArchiveError) in
+            try chain.lookUp(second, jumps: jumps, in: store)
+        }
+    }
+
+    /// Whether a time falls into a chain of a timeline that a later chain has replaced.
+    package func isInEarlierChain(_ point: HistoryPoint?, on timeline: UInt64) -> Bool {
+        guard case .time(let second) = point?.kind else { return false }
+        let own = ownChains(of: timeline)
+        return own.first?.bases[0].since ?? 0 > second
+            && own.dropFirst().contains {
+                $0.bases[0].since <= second && second <= $0.end?.second ?? 0
+            }
+    }
+
+    /// Refuses the end of a chain if the place has later changes.
+    ///
+    /// - Parameter isAnyTimeline: whether those of other timelines count.
+    private func checkNothingNewer(than chain: ArchiveChain, isAnyTimeline: Bool)
+        throws(OfflineError)
+    {
+        guard let end = chain.end else { return }
+        let remedy =
+            "To use the older state, pass --timeline=\(chain.name.timeline.idText) --to=\(end.revision)"
+        for other in baseless where !chain.supersedes(other) {
+            guard let later = other.end else { continue }
+            let isOwn = other.name.timeline == chain.name.timeline
+            let isLater = (other.latestSecond, later.revision) > (chain.latestSecond, end.revision)
+            guard later.hash != end.hash,
+                isOwn ? isLater || later.index > end.index : isAnyTimeline && isLater
+            else { continue }
+            throw .refused(
+                "\(store.location)\(other.name.path) has later changes, up to revision \(later.revision), but its "
+                    + "base is missing or not yet complete. \(remedy)")
+        }
+        guard let backup = scheduledBackup(newerThan: chain, isAnyTimeline: isAnyTimeline) else {
+            return
+        }
+        throw .refused(
+            "the archive ends at revision \(end.revision), but the scheduled backup \(backup.path) is newer, with "
+                + "revision \(backup.revision): restore that file. \(remedy)")
+    }
+
+    /// The newest scheduled backup that has changes after a chain's end, which no other chain has either.
+    package func scheduledBackup(newerThan chain: ArchiveChain, isAnyTimeline: Bool)
+        -> ScheduledBackup?
+    {
+        scheduled.last { backup in
+            let isArchived = chains.contains {
+                $0.name.timeline == backup.timeline ?? chain.name.timeline
+                    && $0.end?.revision ?? 0 >= backup.revision
+            }
+            return !isArchived
+                && (backup.timeline == chain.name.timeline
+                    || isAnyTimeline && backup.second > chain.latestSecond)
+        }
+    }
+
+    /// Says which changes of its ancestors a timeline lacks.
+    ///
+    /// An idle cluster writes nothing, so the archive cannot tell a test restore beside it from its successor.
+    private func omissions(of timeline: UInt64) -> [String] {
+        lineage(of: timeline).dropFirst().compactMap { id, revision in
+            let last = ownChains(of: id).first?.end?.revision ?? 0
+            guard last > revision else { return nil }
+            return
+                "using timeline \(timeline.idText), which left timeline \(id.idText) at revision \(revision) and lacks "
+                + "its changes up to revision \(last). If that restore was only a test, use --timeline=\(id.idText)"
+        }
+    }
+
+    private func outside(_ point: String, _ chains: [ArchiveChain]) -> OfflineError {
+        let backups = scheduled.last.map {
+            "\n  scheduled backups up to revision \($0.revision): \($0.path)"
+        }
+        return .refused(
+            "\(store.location) does not have \(point). It has:\(windows(of: chains))\(backups ?? "")"
+        )
+    }
+
+    private func windows(of chains: [ArchiveChain]) -> String {
+        chains.flatMap { chain in
+            let isShared = self.chains.ownRevision(of: chain) != nil
+            let note =
+                isShared
+                ? ", with changes of another writer: to use them, pass --timeline=\(chain.name.text)"
+                : ""
+            return chain.windows.reversed().map {
+                "\n  timeline \(chain.name.timeline.idText): \($0.text)\(note)"
+            }
+        }.joined()
+    }
+}

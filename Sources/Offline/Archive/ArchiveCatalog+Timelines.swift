@@ -1,0 +1,114 @@
+// ArchiveCatalog+Timelines.swift: the tree of timelines, and which of them a command means.
+// Belongs here: that choice, and refusing it where the archive leaves a doubt. Never here: finding a point (+Points),
+// the order of two chains (Member/Archive/ChainOrder.swift).
+
+internal import Etcd
+package import Member
+
+extension ArchiveCatalog {
+    package static let timelineFlag = CommandFlag(
+        "timeline", default: "",
+        "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
+    )
+
+    /// The timelines, newest first.
+    package var timelines: [UInt64] {
+        var seen = Set<UInt64>()
+        return chains.map(\.name.timeline).filter { seen.insert($0).inserted }
+    }
+
+    /// The value of `--timeline`; nil if it is empty.
+    ///
+    /// If it names a chain, the other chains of its timeline are left out, except those that it replaced.
+    package mutating func timeline(named text: String) throws(OfflineError) -> UInt64? {
+        guard !text.isEmpty else { return nil }
+        if let chain = chains.first(where: { [$0.name.text, $0.name.path].contains(text) }) {
+            chains.removeAll {
+                $0.name.timeline == chain.name.timeline && $0.name != chain.name
+                    && !chain.supersedes($0)
+            }
+            return chain.name.timeline
+        }
+        if let timeline = UInt64(text, radix: 16), timelines.contains(timeline) { return timeline }
+        throw .usage(
+            "--timeline: \(store.location) has \(timelines.map(\.idText).joined(separator: ", ")), but not \(text)"
+        )
+    }
+
+    /// The timeline from which another was restored, and at which revision; nil if none is known.
+    package func parent(of timeline: UInt64) -> (id: UInt64, revision: Int64)? {
+        chains.lazy.filter { $0.name.timeline == timeline }.compactMap(\.origin).first.flatMap {
+            $0.parent == 0 ? nil : ($0.parent, $0.parentRevision)
+        }
+    }
+
+    /// A timeline and its ancestors, each with its last revision that belongs to the first one's history.
+    func lineage(of timeline: UInt64) -> [(id: UInt64, revision: Int64)] {
+        var lineage = [(id: timeline, revision: Int64.max)]
+        while let last = lineage.last, let parent = parent(of: last.id),
+            !lineage.contains(where: { $0.id == parent.id })
+        {
+            lineage.append((parent.id, min(parent.revision, last.revision)))
+        }
+        return lineage
+    }
+
+    /// Whether two timelines have a common ancestor.
+    func isRelated(_ one: UInt64, _ other: UInt64) -> Bool {
+        lineage(of: one).last?.id == lineage(of: other).last?.id
+    }
+
+    /// The timeline that began after all others had ended.
+    ///
+    /// - Throws: if there is none, or if it may be a cluster that was bootstrapped empty by mistake.
+    package func newestTimeline() throws(OfflineError) -> UInt64 {
+        let heads = chains.heads.map(\.name.timeline)
+        guard let newest = heads.first else {
+            throw .refused("\(store.location) has no complete base")
+        }
+        let unrelated = timelines.filter { !isRelated($0, newest) }
+        let isRestored = parent(of: newest).map { timelines.contains($0.id) } ?? false
+        let isConcurrent = heads.contains { $0 != newest }
+        guard isConcurrent || !unrelated.isEmpty && !isRestored else { return newest }
+        let kind =
+            unrelated.isEmpty
+            ? "timelines that were written at the same time" : "unrelated timelines"
+        let remedy =
+            isConcurrent
+            ? "\"martlet backup now\" on the right cluster makes it the newest again"
+            : "moving the chains of the wrong one away ends the doubt"
+        throw .refused(
+            "\(store.location) has \(kind) (\(timelines.map(\.idText).joined(separator: ", "))): choose one with "
+                + "--timeline. \"martlet backup list\" describes them, and \(remedy)")
+    }
+
+    /// The chains of one timeline, newest first.
+    package func ownChains(of timeline: UInt64) -> [ArchiveChain] {
+        chains.filter { $0.name.timeline == timeline }.newestFirst
+    }
+
+    /// The chains of a timeline and of its ancestors, in the order in which they are searched.
+    package func chains(of timeline: UInt64) -> [(chain: ArchiveChain, revisionMax: Int64)] {
+        lineage(of: timeline).flatMap { id, revision in ownChains(of: id).map { ($0, revision) } }
+    }
+
+    /// Refuses a chain if another of its timeline was written at the same time, and neither has been replaced.
+    package func checkRivals(of chain: ArchiveChain) throws(OfflineError) {
+        let own = ownChains(of: chain.name.timeline)
+        let names = own.rivals(of: chain).map(\.name.text)
+        guard !names.isEmpty, own.heads.contains(where: { $0.name == chain.name }) else { return }
+        throw .refused(
+            "the chains \(chain.name.text) and \(names.joined(separator: " and ")) of \(store.location) were written "
+                + "at the same time, probably by a cluster and a copy of its data directory. Each member logs its "
+                + "chain: name the right one with --timeline. To end the doubt, stop the copy and run "
+                + "\"martlet backup now\" on the right cluster")
+    }
+
+    /// Whether a later chain starts before this one's end, which takes a rollback.
+    package func isDiscarded(_ chain: ArchiveChain) -> Bool {
+        chains.contains {
+            $0.name.timeline == chain.name.timeline && $0.supersedes(chain)
+                && $0.bases[0].end.revision < chain.end?.revision ?? 0
+        }
+    }
+}

@@ -1,0 +1,34 @@
+// OutputFormat.swift: the flag --format of the commands that print text or one JSON document.
+// Belongs here: reading the flag, and where each kind of output goes. Never here: what a command says.
+
+package import Etcd
+
+/// Text for people, or one JSON document.
+package struct OutputFormat: Sendable {
+    package static let flag = CommandFlag(
+        "format", short: "f", default: "table", "Output format: table or json.")
+    static let text = OutputFormat(isJSON: false)
+
+    package let isJSON: Bool
+
+    /// Prints text for people, which goes to standard error if standard output is for the document.
+    package func say(_ text: String) {
+        if isJSON { Console.warn(text) } else { Console.say(text) }
+    }
+
+    /// Prints the document, if one was asked for.
+    package func finish(_ fields: [(String, JSON)]) throws(OfflineError) {
+        guard isJSON, !Console.write(Array((JSON(fields).text + "\n").utf8)) else { return }
+        throw .refused("the result cannot be written to standard output")
+    }
+}
+
+extension OutputFormat {
+    package init(_ flags: CommandFlags) throws(OfflineError) {
+        let format = flags.text("format").lowercased()
+        guard ["table", "tabular", "json"].contains(format) else {
+            throw .usage("--format: \"\(format)\" is not valid: expected table or json")
+        }
+        isJSON = format == "json"
+    }
+}

@@ -1,0 +1,234 @@
+// ClusterArchiveCommands.swift: the backup commands that talk to a running cluster.
+// Belongs here: their requests, waiting, and what is said. Never here: reading the archive (Offline/Archive).
+// Source: the commands "check" and "backup" of pgBackRest, for what they prove.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Settings
+internal import Storage
+internal import Transport
+
+/// `martlet backup check`, `backup now` and `backup off`.
+struct ClusterArchiveCommands {
+    static let all = [
+        command(
+            "check [DIR|s3://BUCKET/PREFIX]", "prove that a change made now can be restored",
+            """
+            Makes a change that touches no key, waits until it is in the archive, and replays the state that a
+            restore without flags would return. It exits with status 0 only if that state has the change. Without
+            an operand it reads the place that the cluster names. It needs space for one copy of the database in
+            TMPDIR, or in /var/tmp.
+            """, wait: "1m"
+        ) { (command) throws(OfflineError) in try command.check() },
+        command(
+            "now", "write a new base to the archive",
+            """
+            Makes the cluster write a new base, and waits until it is complete. If a copy of the cluster has written
+            to the archive too, the base starts a new chain, which restores then take for the newest.
+            """, wait: "1h"
+        ) { (command) throws(OfflineError) in try command.takeBase() },
+        command(
+            "off", "tell the cluster that it has no archive any more",
+            """
+            Ends the alerts of a cluster whose archive is no longer written. First restart every member without
+            --martlet-backup-continuous. The files of the archive stay.
+            """, wait: nil
+        ) { (command) throws(OfflineError) in try command.disable() },
+    ]
+
+    private static let pollMicroseconds: UInt32 = 500_000
+
+    private let flags: CommandFlags
+    private let client: ClusterClient
+    private let output: OutputFormat
+    private let deadline: Tick
+
+    private static func command(
+        _ usage: String, _ purpose: String, _ summary: String, wait: String?,
+        _ run: @escaping @Sendable (ClusterArchiveCommands) throws(OfflineError) -> Void
+    ) -> Command {
+        let waitFlags = wait.map {
+            [CommandFlag("wait", default: $0, "How long to wait for the archive.")]
+        }
+        let form = CommandForm(
+            usage: "backup \(usage)", purpose: purpose,
+            summary: summary
+                + "\nFlags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.",
+            fileCount: 0, takesMoreFiles: usage.contains(" "),
+            flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all, shared: [])
+        return Command(words: ["backup", String(usage.prefix { $0 != " " })], form: form) {
+            (flags) throws(OfflineError) in
+            let text = wait == nil ? "0s" : flags.text("wait")
+            guard let span = GoDuration.parse(text), span >= .zero else {
+                throw .usage("--wait: \"\(text)\" is not valid: expected a duration such as 90s")
+            }
+            try run(
+                ClusterArchiveCommands(
+                    flags: flags, client: ClusterClient(try EndpointFlags(flags)),
+                    output: try OutputFormat(flags),
+                    deadline: MonotonicClock.now.advanced(milliseconds: UInt64(span.milliseconds))))
+        }
+    }
+
+    // MARK: the commands
+
+    private func check() throws(OfflineError) {
+        guard flags.operands.count <= 1 else {
+            throw .usage("expected at most one place; see --help")
+        }
+        try requireArchive(try reports())
+        let place = if let named = flags.operands.first { named } else { try ownPlace() }
+        let (record, began) = (try ask(.check), MonotonicClock.now)
+        let (catalog, target) = try waiting {
+            () throws(OfflineError) -> (ArchiveCatalog, ArchiveTarget) in
+            let catalog = try ArchiveLocation.open(place)
+            let target = try catalog.resolve(nil, on: nil)
+            guard target.chain.name.timeline == record.timeline else {
+                throw .refused(
+                    "a restore from \(place) would return timeline \(target.chain.name.timeline.idText), and this "
+                        + "cluster has \(record.timeline.idText)")
+            }
+            guard target.chain.end?.index ?? 0 >= record.index else {
+                throw .refused(
+                    "the change has not reached \(place), which ends at revision \(target.revision)"
+                )
+            }
+            // A copy of the cluster has the same timeline, and may have a longer log.
+            let writers = try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
+            guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
+                throw .refused(
+                    "a restore from \(place) would return the chain \(target.chain.name.text), which this cluster does "
+                        + "not write. Run \"martlet backup now\", and check again")
+            }
+            guard writers.contains(where: { $0.index >= record.index }) else {
+                throw .refused("no member has archived the change")
+            }
+            return (catalog, target)
+        }
+        let milliseconds = MonotonicClock.now.since(began)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        let restored = try rebuild.run(to: target)
+        try rebuild.verifyDatabase()
+        let found = try reading(place) { () throws(StorageError) in
+            try ArchiveRecord(storedOn: restored.reader.connection)
+        }
+        guard found.checks >= record.checks, found.index >= record.index else {
+            throw .refused(
+                "the state that a restore from \(place) returns lacks the change: a copy of the cluster may write there"
+            )
+        }
+        for name in try membersWithoutFlags() {
+            Console.warn(
+                "martlet: \(name) lacks --martlet-backup-continuous: nothing is archived while it leads"
+            )
+        }
+        output.say(
+            "the change reached \(place) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
+                + "restore returns it with revision \(target.revision)")
+        try output.finish([
+            ("place", JSON(place)), ("timeline", JSON(record.timeline.idText)),
+            ("chain", JSON(target.chain.name.text)), ("revision", JSON(target.revision)),
+            ("archived_after_ms", JSON(milliseconds)),
+        ])
+    }
+
+    private func takeBase() throws(OfflineError) {
+        try requireArchive(try reports())
+        let record = try ask(.requestBase)
+        let progress = try waiting { () throws(OfflineError) -> ArchiveProgress in
+            let writers = try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
+            guard let first = writers.first else {
+                throw .refused("no member writes the archive: \"martlet status\" says why")
+            }
+            guard writers.allSatisfy({ $0.baseRequests >= record.baseRequests }) else {
+                throw .refused(
+                    "the base is not complete; the writer goes on with it, and logs any failure")
+            }
+            return first
+        }
+        output.say(
+            "the chain \(progress.chain) has a new base, and ends at revision \(progress.revision)")
+        try output.finish([("chain", JSON(progress.chain)), ("revision", JSON(progress.revision))])
+    }
+
+    private func disable() throws(OfflineError) {
+        let reports = try reports()
+        let configured = reports.filter { $0.has(.archives) }.map { name(of: $0.id, in: reports) }
+        guard configured.isEmpty else {
+            throw .refused(
+                "restart \(configured.joined(separator: ", ")) without --martlet-backup-continuous first: a leader "
+                    + "with that flag turns the archive on again")
+        }
+        _ = try ask(.disable)
+        output.say("the cluster no longer expects an archive")
+        try output.finish([("enabled", JSON(false))])
+    }
+
+    // MARK: the cluster
+
+    private func ask(_ action: ArchiveRequest.Action) throws(OfflineError) -> ArchiveRecord {
+        try EndpointFlags.asking { () throws(ClientError) in
+            do throws(ClientError) {
+                return try client.attempt(.archive, ArchiveRequest(action).encoded())
+            } catch .refused(let status)
+                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
+            {
+                throw .foreign(reason: Self.tooOld)
+            } catch .refused(EtcdError.permissionDenied.status) {
+                throw .foreign(reason: "etcdserver: permission denied: the role root is needed")
+            }
+        }
+    }
+
+    private static let tooOld =
+        "the leader or this endpoint runs an older release, or is not Martlet"
+
+    /// Those of the members that respond; also checks that the caller may use these commands.
+    private func reports() throws(OfflineError) -> [MemberReport] {
+        _ = try ask(.read)
+        return (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
+    }
+
+    private func requireArchive(_ reports: [MemberReport]) throws(OfflineError) {
+        guard !reports.contains(where: { $0.has(.archives) }) else { return }
+        throw .refused("no member that responds has --martlet-backup-continuous")
+    }
+
+    private func ownPlace() throws(OfflineError) -> String {
+        let response: ChangesResponse = try client.call(
+            .changes, ChangesRequest.with { $0.key = [0] })
+        guard response.archive.isEmpty else { return response.archive }
+        throw .usage("this member does not know where the archive is: name the directory or bucket")
+    }
+
+    private func membersWithoutFlags() throws(OfflineError) -> [String] {
+        let reports = try reports()
+        return reports.filter { $0.has(.lacksArchiveFlags) }.map { name(of: $0.id, in: reports) }
+    }
+
+    private func name(of member: UInt64, in reports: [MemberReport]) -> String {
+        RowText.line(reports.first?.members.first { $0.id == member }?.name ?? member.idText)
+    }
+
+    /// Repeats an attempt until it succeeds; after `--wait`, its last error is the command's.
+    private func waiting<Result>(_ attempt: () throws(OfflineError) -> Result) throws(OfflineError)
+        -> Result
+    {
+        var pause = Self.pollMicroseconds / 4
+        while true {
+            do throws(OfflineError) {
+                return try attempt()
+            } catch .refused(let reason) {
+                guard MonotonicClock.now < deadline else {
+                    throw .refused("after \(flags.text("wait")): \(reason)")
+                }
+                usleep(pause)
+                pause = min(2 * pause, Self.pollMicroseconds)
+            }
+        }
+    }
+}

@@ -1,0 +1,60 @@
+// Survey+Archive.swift: findings about the continuous backup.
+// Belongs here: when the archive is at risk, and the advice. Never here: scheduled backups (Survey+Storage.swift).
+
+internal import Etcd
+
+extension Survey {
+    var archiveFindings: [Finding] {
+        [archiveLag, archiveConflict, archiveFlags].compactMap { $0 }
+    }
+
+    private var archiveLag: Finding? {
+        let lagging = reporting.filter { $0.report.has(.archiveLags) }
+        // Members that cannot reach the writer do not know what it has archived.
+        guard
+            let report =
+                (lagging.first { $0.report.id == leader?.row.id || $0.report.archive?.writer != 0 })?
+                .report,
+            let progress = report.archive
+        else { return nil }
+        let lag = Units.duration(seconds: Double(progress.lagMilliseconds) / 1000)
+        let writer = progress.writer == 0 ? nil : name(of: progress.writer)
+        return Finding(
+            .noBackups, .risk, "The archive lacks the changes of the last \(lag).",
+            evidence: [
+                writer.map { "\($0) is its writer." } ?? "No member writes it.",
+                progress.revision > 0
+                    ? "It is known to have revision \(progress.revision)."
+                    : "No revision is known.",
+            ],
+            fix: writer.map { "\"journalctl -u martlet -p err\" on \($0) shows why." }
+                ?? "Give the leader the backup flags. If the archive is no longer wanted, run \"martlet backup off\"."
+        )
+    }
+
+    private var archiveConflict: Finding? {
+        guard let progress = reporting.compactMap(\.report.archive).first(where: \.hasConflict)
+        else {
+            return nil
+        }
+        return Finding(
+            .archive, .risk, "Another cluster, or a copy of this one, has written to the archive.",
+            evidence: [
+                "This cluster writes the chain \(progress.chain). A restore refuses without --timeline."
+            ],
+            fix:
+                "Stop the other writer or take its backup flags away, and then run \"martlet backup now\"."
+        )
+    }
+
+    private var archiveFlags: Finding? {
+        let names = reporting.filter { $0.report.has(.lacksArchiveFlags) }.map(\.name)
+        guard !names.isEmpty else { return nil }
+        return Finding(
+            .archive, .risk, "Nothing is archived while a member without the backup flags leads.",
+            evidence: names.map { "\($0) lacks --martlet-backup-continuous." },
+            fix:
+                "Give all members the same backup flags. If the archive is no longer wanted, run "
+                + "\"martlet backup off\".")
+    }
+}

@@ -1,0 +1,110 @@
+// ClockJump.swift: a step of the clock that labels revisions, and the uncertainty that follows from it.
+// Belongs here: the record, its row in `meta`, and the margin of a time. Never here: detecting a jump
+// (RevisionClock.swift).
+// Source: Documentation/Undo.md, "How times are recorded".
+
+/// Two clocks, or one clock before and after a step, disagreed; it is not known which was right.
+package struct ClockJump: Equatable, Sendable {
+    /// The revision at which it was noticed.
+    package var revision: Int64
+    /// What the earlier clock showed or would have shown, in seconds since 1970.
+    package var from: Int64
+    /// What the later clock showed at that moment.
+    package var to: Int64
+    /// Whether the later clock was proven wrong before it labeled any revision.
+    package var isRetracted = false
+
+    /// How long after a jump the later clock is in doubt at most.
+    private static let doubtSecondsMax: Int64 = 8 * 86_400
+
+    package init(revision: Int64, from: Int64, to: Int64, isRetracted: Bool = false) {
+        (self.revision, self.from, self.to, self.isRetracted) = (revision, from, to, isRetracted)
+    }
+
+    var distance: Int64 { abs(to - from) }
+
+    /// Whether the labels around a time may be off by the distance.
+    ///
+    /// The earlier clock may have been wrong from the beginning. The later one is trusted once it has run for twice
+    /// the distance, and so has passed every time that either clock could have been mistaken for.
+    package func affects(_ second: Int64) -> Bool {
+        !isRetracted && second <= to + min(2 * distance, Self.doubtSecondsMax)
+    }
+
+    /// Whether it is the same jump, retracted or not.
+    package func isSame(as other: ClockJump) -> Bool {
+        (revision, from, to) == (other.revision, other.from, other.to)
+    }
+}
+
+extension [ClockJump] {
+    /// The labels that the clocks may have shown at a true time.
+    package func labels(at second: Int64) -> ClosedRange<Int64> {
+        #if SIMULATION
+            if ArchiveBug.jumpsIgnored.isPlanted { return second...second }
+        #endif
+        let margin = lazy.filter { $0.affects(second) }.reduce(0) { $0 + $1.distance }
+        return second - margin...second + margin
+    }
+}
+
+/// The list of jumps in the table `meta`, oldest first.
+struct ClockJumpList {
+    private static let countMax = 64
+    private static let numbersPerJump = 4
+
+    private let meta: MetaTable
+    private(set) var jumps: [ClockJump]
+
+    init(connection: Connection) throws(StorageError) {
+        meta = MetaTable(connection: connection)
+        let numbers = (try meta.bytes(.clockJumps) ?? []).withUnsafeBytes { bytes in
+            (0..<bytes.count / 8).map { place in
+                let number = bytes.loadUnaligned(fromByteOffset: 8 * place, as: Int64.self)
+                return Int64(littleEndian: number) & (1 << 48 - 1)
+            }
+        }
+        jumps = (0..<numbers.count / Self.numbersPerJump).map { place in
+            let at = place * Self.numbersPerJump
+            return ClockJump(
+                revision: numbers[at], from: numbers[at + 1], to: numbers[at + 2],
+                isRetracted: numbers[at + 3] != 0)
+        }
+    }
+
+    /// Adds a jump, or replaces its earlier record.
+    mutating func set(_ jump: ClockJump) throws(StorageError) {
+        guard !jumps.contains(jump) else { return }
+        jumps.removeAll(where: jump.isSame)
+        jumps.append(jump)
+        if jumps.count > Self.countMax { shorten() }
+        try save()
+    }
+
+    /// Drops a retracted jump, or else merges the two oldest into one that causes at least their uncertainty.
+    private mutating func shorten() {
+        if let place = jumps.dropLast().firstIndex(where: \.isRetracted) {
+            jumps.remove(at: place)
+            return
+        }
+        let oldest = jumps.removeFirst()
+        let distance = oldest.distance + jumps[0].distance
+        jumps[0].to = max(oldest.to, jumps[0].to)
+        jumps[0].from = max(0, jumps[0].to - distance)
+    }
+
+    /// Forgets the jumps before a revision.
+    mutating func remove(before revision: Int64) throws(StorageError) {
+        guard jumps.contains(where: { $0.revision < revision }) else { return }
+        jumps.removeAll { $0.revision < revision }
+        try save()
+    }
+
+    private func save() throws(StorageError) {
+        let numbers: [Int64] = jumps.flatMap {
+            [$0.revision, $0.from, $0.to, $0.isRetracted ? 1 : 0]
+        }
+        guard !numbers.isEmpty else { return try meta.remove(.clockJumps) }
+        try meta.set(.clockJumps, to: numbers.map(\.littleEndian).withUnsafeBytes { Array($0) })
+    }
+}

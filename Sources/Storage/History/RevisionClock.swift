@@ -1,0 +1,119 @@
+// RevisionClock.swift: decides whether the wall clock can be trusted to label revisions.
+// Belongs here: comparing it with its witnesses. Never here: reading clocks, tables (RevisionTimes.swift).
+// Source: Documentation/Undo.md, "How times are recorded". The witnesses are the process's monotonic clock, the clocks
+// of the other members, and the newest recorded time.
+
+/// The clocks of a member at one moment, in milliseconds.
+package struct ClockReading: Equatable, Sendable {
+    /// Since 1970.
+    package let wall: Int64
+    /// Of a clock that is never set, and that runs while the machine is suspended.
+    package let monotonic: Int64
+    /// How far the clocks of the majority are ahead; 0 unless they outvote this member.
+    let peerLead: Int64
+
+    /// Clocks that differ by no more than this agree.
+    package static let toleranceMilliseconds: Int64 = 2000
+
+    /// - Parameter peerOffsets: each peer's wall clock less this member's monotonic clock.
+    package init(wall: Int64, monotonic: Int64, peerOffsets: some Collection<Int64> = []) {
+        (self.wall, self.monotonic) = (wall, monotonic)
+        let leads = peerOffsets.map { $0 - (wall - monotonic) }.filter {
+            abs($0) > Self.toleranceMilliseconds
+        }
+        let isOutvoted = 2 * leads.count > peerOffsets.count + 1
+        peerLead = isOutvoted ? leads.min { (abs($0), $0) < (abs($1), $1) } ?? 0 : 0
+    }
+
+    package var second: Int64 { wall / 1000 }
+
+    fileprivate var offset: Int64 { wall - monotonic }
+
+    fileprivate func agrees(withOffset other: Int64) -> Bool {
+        abs(offset - other) <= Self.toleranceMilliseconds
+    }
+}
+
+/// What one process knows of its wall clock.
+package struct RevisionClock {
+    /// What follows from one reading.
+    package struct Verdict {
+        /// The time to record; nil while the clock is in doubt.
+        package var second: Int64?
+        /// Jumps to record or to retract.
+        var jumps: [ClockJump] = []
+    }
+
+    /// The start of 2026: a clock that shows less has not been set, so it proves no other clock wrong.
+    package static let plausibleSeconds: Range<Int64> = 1_767_225_600..<1 << 36
+    /// How long a clock has to be steady after a jump before it is used again.
+    static let probationMilliseconds: Int64 = 60_000
+
+    /// The wall clock less the monotonic clock when this process last recorded a time; nil if it has not.
+    private var offset: Int64?
+    /// The clock since its last jump, while that is on probation.
+    private var suspect: (offset: Int64, since: Int64, jump: ClockJump)?
+    /// Whether recorded times are ahead of a clock that has passed its probation, so that they have to be removed.
+    private(set) var overridesLaterTimes = false
+
+    package init() {}
+
+    /// The time by the clock as it was last trusted, in seconds since 1970.
+    package func estimate(_ reading: ClockReading) -> Int64 {
+        offset.map { (reading.monotonic + $0) / 1000 } ?? (reading.wall + reading.peerLead) / 1000
+    }
+
+    /// Judges a reading.
+    ///
+    /// - Parameters:
+    ///   - revision: the first one that is to be labeled.
+    ///   - newest: the latest recorded time, which another process may have recorded.
+    package mutating func judge(_ reading: ClockReading, revision: Int64 = 0, newest: Int64? = nil)
+        -> Verdict
+    {
+        #if SIMULATION
+            if ArchiveBug.clockTrusted.isPlanted { return Verdict(second: reading.second) }
+        #endif
+        guard Self.plausibleSeconds.contains(reading.second) else { return Verdict() }
+        guard reading.peerLead == 0 else { return outvoted(reading, revision: revision) }
+        var verdict = Verdict()
+        if newest ?? 0 <= reading.second { overridesLaterTimes = false }
+        if var jump = suspect?.jump, suspect.map({ reading.agrees(withOffset: $0.offset) }) == false
+        {
+            suspect = nil
+            jump.isRetracted = expectation(contradicting: reading, newest: newest) == nil
+            verdict.jumps.append(jump)
+        }
+        if suspect == nil, let expected = expectation(contradicting: reading, newest: newest) {
+            let jump = ClockJump(revision: revision, from: expected, to: reading.second)
+            (suspect, overridesLaterTimes) = ((reading.offset, reading.monotonic, jump), false)
+        }
+        if let (_, since, jump) = suspect {
+            // With each batch, because an earlier one may not have been committed.
+            verdict.jumps.append(jump)
+            guard reading.monotonic - since >= Self.probationMilliseconds else { return verdict }
+            (suspect, offset, overridesLaterTimes) = (nil, reading.offset, true)
+        }
+        guard newest ?? 0 <= reading.second || overridesLaterTimes else { return verdict }
+        offset = offset ?? reading.offset
+        verdict.second = reading.second
+        return verdict
+    }
+
+    /// What a witness expects the clock to show; nil if all agree with it.
+    private func expectation(contradicting reading: ClockReading, newest: Int64?) -> Int64? {
+        if let offset, !reading.agrees(withOffset: offset) { return estimate(reading) }
+        guard let newest, !overridesLaterTimes,
+            newest > reading.second + ClockReading.toleranceMilliseconds / 1000
+        else { return nil }
+        return newest
+    }
+
+    /// The majority has other clocks, which puts in doubt whatever this one has labeled.
+    private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Verdict {
+        guard let offset, reading.agrees(withOffset: offset) else { return Verdict() }
+        self.offset = nil
+        let majority = max(0, (reading.wall + reading.peerLead) / 1000)
+        return Verdict(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)])
+    }
+}

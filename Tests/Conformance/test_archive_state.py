@@ -1,0 +1,222 @@
+"""test_archive_state.py: what a cluster knows of its archive, and the commands that rely on it.
+
+Belongs here: lag, missing chains, other writers, `backup check`, `now` and `off`, the default restore, and JSON. Never
+here: replay and damaged files (test_archive.py), clocks (test_archive_clock.py).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import time
+
+import pytest
+
+from archives import CONTINUOUS, archiving, contents, next_second, restored, wait_archived
+from auth import Auth
+from client import Client
+from cluster import Cluster, wait_until
+from migration import martlet, refused
+from server import Server
+from test_archive import metric, put_archived, with_copy
+
+pytestmark = pytest.mark.martlet
+# What the archive leaves free on a disk of its own.
+SPARE_BYTES = 16 << 20
+
+
+def flags(folder, *more):
+    return [f"--martlet-backup-dir={folder}", *CONTINUOUS, *more]
+
+
+def document(*arguments, status=0):
+    return json.loads(martlet(*arguments, "--format=json", status=status).stdout)
+
+
+def findings(endpoints):
+    return [finding["id"] for finding in document("status", f"--endpoints={endpoints}", status=None)["findings"]]
+
+
+def start(cluster, flags_of_members):
+    for member, own in zip(cluster.members, flags_of_members, strict=True):
+        member.flags += own
+        member.start(wait=False)
+    cluster.wait_agreed(cluster.members)
+
+
+def test_check_proves_a_change_without_a_revision_and_now_takes_a_base(tmp_path):
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        at = f"--endpoints={server.endpoint}"
+        revision = put_archived(client, folder, b"/a")
+        shutil.copytree(folder, tmp_path / "stale")
+        checked = document("backup", "check", at)
+        assert checked["revision"] == revision == client.revision() and checked["place"] == str(folder)
+        refused("backup", "check", tmp_path / "stale", "--wait=1s", at, saying="has not reached")
+        assert document("backup", "now", at)["chain"] == checked["chain"]
+        [timeline] = document("backup", "list", folder)["timelines"]
+        assert [chain["bases"] for chain in timeline["chains"]] == [2]
+        files = sorted(folder.glob("archive/*/*/*"))
+        time.sleep(2.5)
+        assert sorted(folder.glob("archive/*/*/*")) == files, "an idle cluster has written to its archive"
+        refused("backup", "off", at, saying="without --martlet-backup-continuous first")
+    verified = document("backup", "verify", folder)
+    assert verified["ok"] and verified["default_restore"]["revision"] == revision
+    made = document("snapshot", "restore", f"--from={folder}", f"--data-dir={tmp_path / 'new'}", "--bump-revision=7")
+    assert (made["point"]["chain"], made["revision"]) == (checked["chain"], revision + 7)
+
+
+def test_the_commands_need_an_archive_and_the_role_root():
+    with Server() as server, Client(server.endpoint) as client:
+        at = f"--endpoints={server.endpoint}"
+        refused("backup", "check", at, saying="no member that responds has")
+        assert metric(server, "lag_seconds") == 0
+        auth = Auth(client)
+        for user in ("root", "alice"):
+            auth.add_user(user, "secret")
+        auth.add_role("root")
+        auth.grant_role("root", "root")
+        auth.enable()
+        for command in ("check", "now", "off"):
+            refused("backup", command, at, "--user=alice:secret", saying="the role root")
+
+
+@pytest.mark.cluster
+def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path):
+    with Cluster(3, start=False) as cluster:
+        start(cluster, [flags(tmp_path), flags(tmp_path), []])
+        writer, other, bare = cluster.members
+        cluster.hand_over(writer)
+        done = martlet("backup", "check", f"--endpoints={other.endpoint}")
+        assert f"{bare.name} lacks --martlet-backup-continuous" in done.stderr
+        revision = put_archived(cluster.client(writer), tmp_path, b"/a")
+        wait_until(lambda: all(metric(member, "revision") == revision and metric(member, "lag_seconds") < 1
+                               for member in cluster.members), "all members know the archive's revision")
+        assert "archive" in findings(cluster.endpoints)
+        cluster.hand_over(bare)
+        wait_until(lambda: metric(writer, "lag_seconds") < 1 and "archives nothing" in bare.log(), "the new turn")
+        wait_until(lambda: cluster.client(bare).put(b"/b")
+                   and all(metric(member, "lag_seconds") > 4 for member in cluster.members), "the lag on all members")
+        refused("backup", "check", "--wait=1s", f"--endpoints={bare.endpoint}", saying="has not reached")
+        for member in (writer, other):
+            member.flags = [flag for flag in member.flags if "backup" not in flag]
+            member.restart()
+        cluster.wait_agreed(cluster.members)
+        martlet("backup", "off", f"--endpoints={cluster.endpoints}")
+        wait_until(lambda: all(metric(member, "lag_seconds") == 0 for member in cluster.members), "no lag")
+        assert "archive" not in findings(cluster.endpoints)
+
+
+@pytest.mark.cluster
+def test_a_directory_that_is_not_shared_is_noticed_by_the_next_leader(tmp_path):
+    with Cluster(3, start=False) as cluster:
+        start(cluster, [flags(tmp_path / str(number)) for number in range(3)])
+        leader, follower = cluster.members[cluster.leader()], cluster.members[cluster.follower()]
+        martlet("backup", "check", f"--endpoints={leader.endpoint}")
+        cluster.hand_over(follower)
+        wait_until(lambda: "the same for all members" in follower.log(), "the alert")
+        assert metric(follower, "gaps_total") >= 1
+
+
+@pytest.mark.cluster
+def test_members_with_their_own_chains_can_share_a_place(tmp_path):
+    with Cluster(3, start=False) as cluster:
+        start(cluster, [flags(tmp_path, "--martlet-backup-from=member")] * 3)
+        martlet("backup", "now", f"--endpoints={cluster.endpoints}")
+        cluster.members[cluster.follower()].stop()
+        put_archived(cluster.client(cluster.leader()), tmp_path, b"/a")
+        martlet("backup", "check", f"--endpoints={cluster.members[cluster.leader()].endpoint}")
+        assert all(metric(member, "conflict") == metric(member, "gaps_total") == 0 for member in cluster.running)
+    assert len(list((tmp_path / "archive").iterdir())) == 3
+    martlet("backup", "verify", tmp_path)
+    with restored(tmp_path) as client:
+        assert contents(client) == {b"/a": b"v"}
+
+
+def test_a_copy_that_wrote_into_the_chain_is_noticed_with_the_next_change(tmp_path):
+    restore = ("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}")
+    with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
+        at = f"--endpoints={server.endpoint}"
+        wait_until(lambda: "continuing the archive" in server.log(), "the original's turn")
+        with Client(copy.start().endpoint) as other:
+            put_archived(other, tmp_path, b"/a", b"copy")
+            polluted = next_second()
+            put_archived(other, tmp_path, b"/a", b"copy again")
+            client.put(b"/a", b"original")
+            martlet("backup", "check", at)
+            assert metric(server, "gaps_total") == 1
+            refused(*restore, f"--to={polluted}", saying="changes of another writer")
+            put_archived(other, tmp_path, b"/a", b"copy once more")
+        copy.stop()
+        refused("backup", "verify", tmp_path, saying="at the same time")
+        refused("backup", "check", "--wait=1s", at, saying="at the same time")
+        wait_until(lambda: metric(server, "conflict") == 1, "the alert")
+        assert "archive" in findings(server.endpoint)
+        martlet("backup", "now", at)
+        martlet("backup", "check", at)
+        assert metric(server, "conflict") == 0
+    with restored(tmp_path) as client:
+        assert contents(client) == {b"/a": b"original"}
+
+
+def test_a_second_restore_attempt_needs_no_timeline_and_blocks_nothing(tmp_path):
+    with archiving(tmp_path) as server, Client(server.endpoint) as client:
+        early, late, _ = (client.put(b"/a", value).header.revision for value in (b"1", b"2", b"3"))
+    for point, value in [(early, b"1"), (late, b"2")]:
+        with restored(tmp_path, f"--to={point}", serving=flags(tmp_path)) as client:
+            assert contents(client) == {b"/a": value}
+            client.put(b"/attempt", value)
+            martlet("backup", "check", f"--endpoints={client.endpoint}")
+    martlet("backup", "verify", tmp_path)
+    with restored(tmp_path) as client:
+        assert contents(client) == {b"/a": b"2", b"/attempt": b"2"}
+        assert document("status", f"--endpoints={client.endpoint}", status=None)["members"][0]["archive"] is None
+
+
+def test_a_newer_scheduled_backup_is_not_passed_over(tmp_path):
+    with archiving(tmp_path) as server, Client(server.endpoint) as client:
+        archived = put_archived(client, tmp_path, b"/a", b"archived")
+        server.flags = [f"--martlet-backup-dir={tmp_path}", "--martlet-backup-interval=1s"]
+        server.restart()
+        last = client.wait_ready().put(b"/a", b"later").header.revision
+        wait_until(lambda: list(tmp_path.glob(f"martlet-*Z-{last}-*.db")), "a scheduled backup")
+    for file in tmp_path.glob("martlet-*.db"):
+        # So that verify does not wait for the archive to catch up.
+        parts = file.name.split("-")
+        file.rename(tmp_path / "-".join([*parts[:2], "20260101T000000Z", *parts[3:]]))
+    refused("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path / 'new'}", saying="restore that file")
+    verified = document("backup", "verify", tmp_path, status=1)
+    assert not verified["ok"] and not verified["faults"] and f"revision {last}" in verified["refusal"]
+    with restored(tmp_path, f"--to={archived}") as client:
+        assert contents(client) == {b"/a": b"archived"}
+
+
+def test_restore_checks_its_target_before_it_replays(tmp_path):
+    with archiving(tmp_path / "backups") as server:
+        message = refused("snapshot", "restore", f"--from={tmp_path / 'backups'}", f"--data-dir={server.data_dir}",
+                          saying="not empty")
+        assert "reading the base" not in message
+
+
+def test_a_full_disk_recovers_with_a_lower_retention(tmp_path):
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "martlet", tmp_path], check=False).returncode:
+        pytest.skip("cannot mount here")
+    try:
+        with archiving(tmp_path) as server, Client(server.endpoint) as client:
+            client.put(b"/large", os.urandom(1 << 20))
+            for _ in range(3):
+                martlet("backup", "now", f"--endpoints={server.endpoint}")
+            with (tmp_path / "other").open("wb") as file:
+                os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(tmp_path).free - SPARE_BYTES)
+            last = client.put(b"/a", b"last").header.revision
+            wait_until(lambda: "lower --martlet-backup-retention" in server.log(), "the failure")
+            server.flags.append("--martlet-backup-retention=1s")
+            server.restart()
+            wait_archived(tmp_path, last)
+        (tmp_path / "other").unlink()
+        with restored(tmp_path) as client:
+            assert client.get(b"/a").value == b"last"
+    finally:
+        subprocess.run(["umount", "-l", tmp_path], check=True)
