@@ -54,7 +54,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready test crash soak statefulset upgrade patroni browser v2 \
-        recovery greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
+        recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab deb tarball image try-packages clean
 
 help:
@@ -82,6 +82,7 @@ help:
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
+	@echo '  make archive-model   test backup and restore under random actions of operators (SEEDS=1..1000)'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both, from Debian and PyPI)'
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
@@ -167,6 +168,7 @@ unit-build: setup lint
 unit-run:
 	$(UNIT)
 	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
+	MARTLET_PLANT=1 $(UNIT) --filter OperatorModelTests/plantedBugs
 
 # Every test runs once. Those that assert a wall-clock limit run last and serially, because a process that shares two
 # cores with seven other tests can miss any limit. The seed is printed first, so that a run that is killed shows it too.
@@ -229,6 +231,10 @@ upgrade: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow \
 	    test_rolling_upgrade.py test_format_upgrade.py
+
+archive-model: SEEDS = 1..1000
+archive-model: unit-build
+	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter OperatorModelTests
 
 recovery: build
 	Tests/Conformance/tools.sh

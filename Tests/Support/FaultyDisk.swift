@@ -111,9 +111,14 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
     ///
     /// This disk is dead from then on.
     package func afterCrash(_ survival: Survival) -> FaultyDisk {
+        guarded { isDead = true }
+        return copy(survival)
+    }
+
+    /// The disk as it would be found after a power loss now.
+    package func copy(_ survival: Survival) -> FaultyDisk {
         monitor.lock()
         defer { monitor.unlock() }
-        isDead = true
         var coin = SurvivalCoin(survival)
         var survivors = durableNames
         for change in unsyncedNames where coin.survives() { change.apply(to: &survivors) }

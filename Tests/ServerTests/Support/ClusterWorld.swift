@@ -42,11 +42,15 @@ final class ClusterWorld {
             clientURLs: [], role: role)
     }
 
-    init(_ count: Int, _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }) throws {
+    /// - Parameter stored: the disks of the members, if they have data already.
+    init(
+        _ count: Int, stored: [FaultyDisk] = [],
+        _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }
+    ) throws {
         self.adjust = adjust
         rigs = Array(repeating: nil, count: count)
-        disks = []
-        for _ in 0..<count { try addDisk() }
+        disks = stored
+        for _ in stored.count..<count { try addDisk() }
         ids = (0..<count).map(Self.id)
         for place in 0..<count { try start(place, initialMembers: count) }
     }

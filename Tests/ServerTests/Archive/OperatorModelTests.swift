@@ -1,0 +1,60 @@
+// OperatorModelTests.swift: runs the model of operators' actions, with and without planted bugs.
+// Belongs here: which seeds. Never here: the model (OperatorModel.swift).
+// MARTLET_SEEDS=FIRST..LAST runs other seeds, as `make archive-model` does.
+
+import Glibc
+import Storage
+import Testing
+
+@Suite struct OperatorModelTests {
+    private static let seeds: ClosedRange<UInt64> = {
+        let text = getenv("MARTLET_SEEDS").map { String(cString: $0) } ?? "1..20"
+        let numbers = text.split(separator: ".").compactMap { UInt64($0) }
+        return numbers[0]...numbers[numbers.count - 1]
+    }()
+
+    /// Returns how many commands have returned a state.
+    @discardableResult
+    private static func run(seed: UInt64) throws -> (newest: Int, revision: Int, time: Int) {
+        let model = try OperatorModel(seed: seed)
+        do {
+            try model.run(actionCount: 16)
+        } catch {
+            throw ModelFailure("seed \(seed): \(error); after \(model.actions.map { "\($0)" })")
+        }
+        return model.successes
+    }
+
+    @Test("archive: commands return the state of their point or refuse, and alerts are true")
+    func seeded() {
+        var total = [0, 0, 0]
+        for seed in Self.seeds {
+            do {
+                let counts = try Self.run(seed: seed)
+                total = zip(total, [counts.newest, counts.revision, counts.time]).map(+)
+            } catch {
+                Issue.record("\(error)")
+            }
+        }
+        print("archive model: the newest state, a revision and a time were restored \(total) times")
+        // Refusing everything would satisfy the oracle.
+        #expect(total.allSatisfy { $0 >= 4 * Self.seeds.count })
+    }
+
+    #if SIMULATION
+        @Test(
+            "archive: the model finds each planted bug",
+            .enabled(if: getenv("MARTLET_PLANT") != nil, "a planted bug affects the whole process"))
+        func plantedBugs() throws {
+            defer { ArchiveBug.planted = nil }
+            for bug in ArchiveBug.allCases {
+                ArchiveBug.planted = bug
+                let seed = try #require(
+                    (1...200).first { (try? Self.run(seed: $0)) == nil }, "\(bug) is not found")
+                ArchiveBug.planted = nil
+                try Self.run(seed: seed)
+                print("archive model: \(bug) is found with seed \(seed)")
+            }
+        }
+    #endif
+}
