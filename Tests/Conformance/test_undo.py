@@ -293,7 +293,7 @@ def test_keys_whose_lease_is_gone_are_skipped_or_detached():
 
 @pytest.mark.cluster
 def test_it_survives_a_leader_kill_and_is_resumed_after_its_own(shim):
-    keys = {b"/app/%05d" % number: b"%d" % number for number in range(10_000)}
+    keys = {b"/app/%05d" % number: b"%d" % number for number in range(20_000)}
     with Cluster(3, shim=shim) as cluster:
         leader = cluster.members[cluster.leader()]
         client = cluster.client(cluster.follower())
@@ -308,15 +308,15 @@ def test_it_survives_a_leader_kill_and_is_resumed_after_its_own(shim):
         wait_until(lambda: client.get(b"/app/00000"), "the first transaction")
         process.kill()
         process.communicate()
-        assert not client.get(b"/app/09999") and Path(resume[2]).stat().st_mode & 0o077 == 0
-        client.compact(client.put(b"/app/09999", b"newer").header.revision)
+        assert not client.get(b"/app/19999") and Path(resume[2]).stat().st_mode & 0o077 == 0
+        client.compact(client.put(b"/app/19999", b"newer").header.revision)
         with serving() as (other, _):
             refused(*resume[:3], f"--endpoints={other.endpoint}", saying="is for cluster")
         with subprocess.Popen([binary(), *resume], text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as again:
             again.stdout.readline()
             leader.kill()
             assert "left 1 key alone" in again.stderr.read()
-        assert contents(client) == keys | {b"/app/09999": b"newer"}
+        assert contents(client) == keys | {b"/app/19999": b"newer"}
         refused(*resume, saying="has finished")
 
 

@@ -38,15 +38,15 @@ DEFINITION = {
 
 
 @pytest.fixture
-def control(tmp_path, monkeypatch):
+def control(tmp_path, monkeypatch, request):
     assert os.environ.get("KUBE_BIN"), "KUBE_BIN has to name a directory with Kubernetes' binaries"
     plane = Control(tmp_path, find_tools(Path(os.environ["KUBE_BIN"])) | {"martlet": str(binary())}, 1)
     plane.processes.environment.update(ETCD_MARTLET_BACKUP_DIR=str(tmp_path / "backups"),
                                        ETCD_MARTLET_BACKUP_CONTINUOUS="true")
     usual = plane.plane.api_server
-    # The default is five minutes.
+    interval = getattr(request, "param", "5m")
     monkeypatch.setattr(plane.plane, "api_server", lambda number: [
-        *usual(number), "--etcd-compaction-interval=5s", "--delete-collection-workers=16"])
+        *usual(number), f"--etcd-compaction-interval={interval}", "--delete-collection-workers=16"])
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     for name, value in plane.plane.store_variables().items():
         monkeypatch.setenv(name, value)
@@ -90,6 +90,7 @@ def is_gone(control):
     return False
 
 
+@pytest.mark.parametrize("control", ["5s"], ids=["compacted"], indirect=True)
 @pytest.mark.parametrize("controllers", ["stopped", "restarted"])
 def test_a_deleted_namespace_returns_with_its_uids_and_owners(control, tmp_path, controllers):
     def start(name):
@@ -103,7 +104,8 @@ def test_a_deleted_namespace_returns_with_its_uids_and_owners(control, tmp_path,
     wait_until(lambda: is_gone(control), "the end of the namespace", 120)
     undo = ("undo", "/registry/", "--namespace=shop", f"--to={moment}")
     wait_archived(tmp_path / "backups", 1)
-    wait_until(lambda: "/archive/" in martlet(*undo, "--dry-run").stdout, "a compaction", 60)
+    # A run during which the point is compacted is refused.
+    wait_until(lambda: "/archive/" in martlet(*undo, "--dry-run", status=None).stdout, "a compaction", 60)
     manager.stop()
     if controllers == "restarted":
         manager = start("restarted")
@@ -147,18 +149,18 @@ def start_scheduler(control):
     return gated
 
 
-def request(control, path, method="GET", seconds=120):
+def open_request(control, path, method="GET"):
     return urllib.request.urlopen(urllib.request.Request(
         f"https://{control.plane.host}:{control.plane.api_servers[1]}{path}", method=method,
-        headers={"Authorization": f"Bearer {control.plane.tokens['admin']}"}), timeout=seconds, context=control.trust)
+        headers={"Authorization": f"Bearer {control.plane.tokens['admin']}"}), timeout=120, context=control.trust)
 
 
 def added_by_resumed_watches(control, version):
     """The pods that an informer sees if its watch breaks after every 37 events and resumes at the last version."""
-    names, count = set(), 1
-    while count and len(names) < POD_COUNT:
-        count = 0
-        with request(control, f"{PODS}?watch=true&resourceVersion={version}&timeoutSeconds=20") as events:
+    names, deadline = set(), time.monotonic() + 60
+    # The API server also closes watches itself, even before their first event, and informers then reconnect.
+    while len(names) < POD_COUNT and time.monotonic() < deadline:
+        with open_request(control, f"{PODS}?watch=true&resourceVersion={version}&timeoutSeconds=20") as events:
             for count, event in enumerate(map(json.loads, events), 1):
                 assert event["type"] == "ADDED", event
                 version = event["object"]["metadata"]["resourceVersion"]
@@ -181,12 +183,14 @@ def test_informers_see_every_restored_pod_in_ten_runs(control):
         wait_until(lambda: gated() == POD_COUNT, "the pods in the scheduler", 120)
         for run in range(10):
             moment = next_second()
-            with request(control, PODS, "DELETE") as response:
+            with open_request(control, PODS, "DELETE") as response:
                 response.read()
             wait_until(lambda: gated() == 0, "the deletions in the scheduler", 120)
             version = control.ask("GET", PODS)["metadata"]["resourceVersion"]
-            martlet("undo", "/registry/pods/shop/", f"--to={moment}", "--yes")
-            assert len(added_by_resumed_watches(control, version)) == POD_COUNT
+            watching = pool.submit(added_by_resumed_watches, control, version)
+            done = martlet("undo", "/registry/pods/shop/", f"--to={moment}", "--yes")
+            assert f"Plan: {POD_COUNT} to recreate" in done.stdout
+            assert len(watching.result()) == POD_COUNT, control.api_servers[1].log.read_text()[-3000:]
             wait_until(lambda: gated() == POD_COUNT, "all restored pods in the scheduler", 60)
             print(f"run {run + 1}: the scheduler and a resumed watch saw {POD_COUNT} pods")
 
