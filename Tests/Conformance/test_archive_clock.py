@@ -95,7 +95,8 @@ def test_a_cluster_whose_clock_differs_from_the_commands_is_not_trusted(library)
         with Client(server.start().endpoint) as client:
             point = next_second()
             client.put(b"/a")
-            refused("undo", "/", f"--to={point}", "--yes", f"--endpoints={server.endpoint}", saying="behind this machine")
+            refused("undo", "/", f"--to={point}", "--yes", f"--endpoints={server.endpoint}",
+                    saying="behind this machine")
 
 
 @pytest.mark.cluster

@@ -81,8 +81,8 @@ package struct HistoryPoint: Equatable, Sendable {
         guard earliest < latest else { return latest }
         if let labeled = lookup.labeled {
             throw .refused(
-                "a clock of \(source) has jumped or is wrong, so \"\(text)\" may stand for any revision from \(max(1, earliest)) "
-                    + "to \(latest): name a revision instead. By the recorded times it is \(labeled); "
+                "a clock of \(source) has jumped or is wrong, so \"\(text)\" may stand for any revision from "
+                    + "\(max(1, earliest)) to \(latest): name one instead. By the recorded times it is \(labeled); "
                     + "\"martlet history\" shows the changes around it")
         }
         guard earliest > 0 else {

@@ -221,8 +221,7 @@ final class HistorySession {
         )
     }
 
-    /// The archive that the flag names, or else the cluster's, and the timeline in it: the named one, else the cluster's if it is
-    /// there, else nil.
+    /// The archive that the flag names, or else the cluster's; and the named timeline, or the cluster's if it is there.
     ///
     /// - Parameter point: a revision that the cluster's archive is given some seconds to reach.
     func archive(

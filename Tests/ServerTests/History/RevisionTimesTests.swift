@@ -22,7 +22,7 @@ import Testing
             writer = try RevisionTimeWriter(connection: connection)
         }
 
-        /// Makes one revision, at a second after `start`; nil records no time. The wall clock is off by `error`.
+        /// Makes one revision, at a second after `start`; nil records no time, and `error` shifts the wall clock.
         func put(
             _ key: String = "k", _ value: String = "", lease: Int64 = 0, at second: Int64?,
             error: Int64 = 0, peerErrors: [Int64] = [], compacted: Int64 = 0
