@@ -89,6 +89,20 @@ def test_clocks_that_differ_across_a_restart_put_earlier_times_in_doubt(tmp_path
     assert "the clock jumped" in martlet("backup", "list", tmp_path).stdout
 
 
+def test_a_clock_that_is_corrected_is_noticed_without_a_write(tmp_path, library):
+    with Server([f"--martlet-backup-dir={tmp_path}", *CONTINUOUS], start=False) as server:
+        shift = shiftable(server, library)
+        with started(server) as client:
+            server.stop()
+            shift(3000)
+            server.start()
+            wait_archived(tmp_path, client.wait_ready().put(b"/a").header.revision)
+            shift(0)
+            wait_until(lambda: "the clock jumped" in martlet("backup", "list", tmp_path).stdout, "the record")
+            refused("undo", "/", f"--to={next_second()}", "--yes", f"--endpoints={server.endpoint}",
+                    saying="has jumped")
+
+
 def test_a_cluster_whose_clock_differs_from_the_commands_is_not_trusted(library):
     with Server(start=False) as server:
         shiftable(server, library)(-600)

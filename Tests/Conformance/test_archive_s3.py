@@ -50,7 +50,7 @@ def test_an_idle_member_makes_no_request_and_a_busy_one_checks_around_each_uploa
         assert bucket.requests == []
         revision = client.put(b"/b").header.revision
         wait_until(lambda: metric(server, "revision") == revision, "the upload")
-        assert [method for method, path in bucket.requests if "/base/" not in path] == ["GET", "PUT", "GET"]
+        assert [method for method, path in bucket.requests if "/base/" not in path] == ["GET", "GET", "PUT", "GET"]
 
 
 def test_a_dead_bucket_costs_a_gap_and_no_write(bucket):

@@ -193,6 +193,51 @@ def test_a_newer_scheduled_backup_is_not_passed_over(tmp_path):
         assert contents(client) == {b"/a": b"archived"}
 
 
+@pytest.mark.parametrize("loss", ["pages", "base", "log", "put back"])
+def test_files_that_vanish_beneath_the_writer_are_a_gap_that_heals(tmp_path, loss):
+    folder = tmp_path / "backups"
+    with archiving(folder) as server, Client(server.endpoint) as client:
+        put_archived(client, folder, b"/a")
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+        shutil.copytree(folder / "archive", tmp_path / "copy")
+        put_archived(client, folder, b"/b")
+        [chain] = (folder / "archive").iterdir()
+        shutil.rmtree(folder / "archive" if loss == "put back" else chain / loss)
+        if loss == "put back":
+            (tmp_path / "copy").rename(folder / "archive")
+        wait_until(lambda: client.put(b"/c") and metric(server, "gaps_total") > 0, "the alert")
+        martlet("backup", "now", f"--endpoints={server.endpoint}")
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+    with restored(folder) as client:
+        assert set(contents(client)) == {b"/a", b"/b", b"/c"}
+
+
+def test_a_stale_copy_is_not_taken_for_the_original_after_its_restart(tmp_path):
+    with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
+        revision, _ = (put_archived(client, tmp_path, b"/a", value) for value in (b"original", b"later"))
+        with Client(copy.start().endpoint) as other:
+            other.put(b"/a", b"copy")
+            martlet("backup", "check", f"--endpoints={copy.endpoint}")
+        copy.stop()
+        assert "another history reaches" in martlet("backup", "verify", tmp_path).stderr
+        server.restart()
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+    with restored(tmp_path, f"--to={revision}") as client:
+        assert contents(client) == {b"/a": b"original"}
+
+
+def test_a_cluster_without_a_parent_raises_a_conflict_until_it_is_confirmed(tmp_path):
+    with archiving(tmp_path) as server, Client(server.endpoint) as client:
+        client.put(b"/first")
+    with archiving(tmp_path) as server, Client(server.endpoint) as client:
+        client.put(b"/second")
+        wait_until(lambda: metric(server, "conflict") == 1, "the alert")
+        refused("backup", "verify", tmp_path, saying="unrelated timelines")
+        martlet("backup", "now", f"--endpoints={server.endpoint}")
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+        assert metric(server, "conflict") == 0
+
+
 def test_restore_checks_its_target_before_it_replays(tmp_path):
     with archiving(tmp_path / "backups") as server:
         message = refused("snapshot", "restore", f"--from={tmp_path / 'backups'}", f"--data-dir={server.data_dir}",
@@ -200,7 +245,8 @@ def test_restore_checks_its_target_before_it_replays(tmp_path):
         assert "reading the base" not in message
 
 
-def test_a_full_disk_recovers_with_a_lower_retention(tmp_path):
+@pytest.mark.parametrize("is_newest_corrupt", [False, True])
+def test_a_full_disk_recovers_with_a_lower_retention(tmp_path, is_newest_corrupt):
     if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "martlet", tmp_path], check=False).returncode:
         pytest.skip("cannot mount here")
     try:
@@ -208,6 +254,8 @@ def test_a_full_disk_recovers_with_a_lower_retention(tmp_path):
             client.put(b"/large", os.urandom(1 << 20))
             for _ in range(3):
                 martlet("backup", "now", f"--endpoints={server.endpoint}")
+            if is_newest_corrupt:
+                max(tmp_path.glob("archive/*/pages/*.pages")).write_bytes(b"")
             with (tmp_path / "other").open("wb") as file:
                 os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(tmp_path).free - SPARE_BYTES)
             last = client.put(b"/a", b"last").header.revision

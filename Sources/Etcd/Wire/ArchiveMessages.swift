@@ -18,6 +18,11 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         package static let requestBase = Action(rawValue: 3)
         /// Forgets the place and the chain.
         package static let disable = Action(rawValue: 4)
+        /// Does nothing, but makes the leader judge its clock.
+        package static let checkClock = Action(rawValue: 5)
+
+        /// Whether only members send it, so that no user is checked.
+        package var isInternal: Bool { self == .register || self == .checkClock }
     }
 
     package var action = Action.read

@@ -44,9 +44,7 @@ extension ArchiveChain {
         if labels.lowerBound < labels.upperBound {
             let earliest = try bounds(atLabel: labels.lowerBound, in: store)?.earliest ?? 0
             lookup.revisions = min(earliest, lookup.revisions.lowerBound)...latest
-            lookup.labeled = try bounds(atLabel: second, in: store).map {
-                $0.latest ?? end.revision
-            }
+            lookup.labeled = max(1, try bounds(atLabel: second, in: store)?.earliest ?? 1)
         }
         guard high.latest == nil else { return Moment(lookup: lookup, isAfterEnd: false) }
         return Moment(lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)

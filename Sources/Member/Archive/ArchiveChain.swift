@@ -107,7 +107,7 @@ package struct ArchiveChain {
     }
 
     /// The same; nil if it is missing or corrupt.
-    func intactManifest(
+    package func intactManifest(
         of base: BaseName, in store: any ArchiveStore
     ) throws(ArchiveError) -> BaseManifest? {
         do throws(ArchiveError) {
@@ -138,5 +138,18 @@ extension ArchiveChain {
         // After the log, because a jump is written before the times that it concerns.
         jumps = try list(ClockJump.folder).compactMap(ClockJump.init(name:))
         for base in bases where origin == nil { origin = try intactManifest(of: base, in: store) }
+    }
+}
+
+extension ChainName {
+    /// Whether the chain has a file for each part of a base.
+    func hasParts(of base: BaseName, _ manifest: BaseManifest, in store: any ArchiveStore)
+        throws(ArchiveError) -> Bool
+    {
+        let names = try store.list(
+            path + PartName.folder, after: NumberedName.padded(base.start),
+            before: NumberedName.padded(base.start + 1))
+        return names.compactMap(PartName.init).count { $0.nonce == base.nonce }
+            >= manifest.partCount
     }
 }

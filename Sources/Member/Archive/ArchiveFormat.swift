@@ -141,6 +141,8 @@ package struct BaseManifest: FieldMessage {
     var isClockInDoubt = false
     /// How many of the operators' requests for a base were made before it began.
     var baseRequests: UInt64 = 0
+    /// The recovery point objective of its writer.
+    package var rpoMilliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -157,6 +159,7 @@ package struct BaseManifest: FieldMessage {
         try fields.field(9, &followsRollback)
         try fields.field(10, &isClockInDoubt)
         try fields.field(11, &baseRequests)
+        try fields.field(12, &rpoMilliseconds)
         // Whatever a file says must leave room for arithmetic.
         age &= 1 << 48 - 1
     }

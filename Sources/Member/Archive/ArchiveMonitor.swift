@@ -65,7 +65,10 @@ package struct ArchiveMonitor: Sendable {
     package func progress(at now: Tick) -> ArchiveProgress {
         var progress = known
         progress.lagMilliseconds = now.since(completeAt)
-        guard !isWriter else { return progress }
+        guard !isWriter else {
+            progress.lagMilliseconds = max(progress.lagMilliseconds, known.lagMilliseconds)
+            return progress
+        }
         let writers = fresh(now).filter { $0.progress.writer == $0.member }.map(\.progress)
         if let best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) { return best }
         (progress.writer, progress.hasConflict) = (0, false)

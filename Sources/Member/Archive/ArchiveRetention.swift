@@ -33,10 +33,15 @@ struct ArchiveRetention {
         var (paths, removed): ([String], [ChainName]) = ([], [])
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
-            guard let kept = try newestExpiredBase(of: chain, end: end) else { continue }
+            // Checking a base can mean reading it.
+            guard chain.bases.count > 1 || chains.count > 1,
+                let kept = try newestExpiredBase(of: chain, end: end)
+            else { continue }
             paths += try files(of: chain.name, before: kept)
             for other in chains where other.name != current.name && !removed.contains(other.name) {
-                let isCovered = other.isSibling(of: chain) && other.end?.index ?? 0 < kept.start
+                let isCovered =
+                    other.isSibling(of: chain) && !other.bases.isEmpty
+                    && other.end?.index ?? 0 < kept.start
                 guard chain.supersedes(other) || isCovered else { continue }
                 removed.append(other.name)
                 paths += try files(of: other.name, before: nil)
@@ -84,17 +89,29 @@ struct ArchiveRetention {
     private func isWhole(
         _ base: BaseName, _ manifest: BaseManifest, of chain: ChainName, next: BaseName?
     ) throws(ArchiveError) -> Bool {
+        guard try chain.hasParts(of: base, manifest, in: store) else { return false }
         let start = NumberedName.padded(base.start)
-        let parts = try store.list(
-            chain.path + PartName.folder, after: start, before: NumberedName.padded(base.start + 1))
-        guard
-            parts.compactMap(PartName.init).count(where: { $0.nonce == base.nonce })
-                >= manifest.partCount
-        else { return false }
         let limit = next.map { NumberedName.padded(max($0.end.index, base.end.index) + 1) }
         let log = try store.list(chain.path + SegmentName.folder, after: start, before: limit)
-        return ArchiveChain(name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
-            .reach(of: base) != nil
+        let listed = ArchiveChain(
+            name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
+        guard listed.reach(of: base) != nil else { return false }
+        // Otherwise later bases stand in for this one.
+        guard emergency != nil else { return true }
+        do throws(ArchiveError) {
+            for number in 0..<manifest.partCount {
+                let name = PartName(start: base.start, nonce: base.nonce, number: number)
+                let _: ArchivePart = try ArchiveFile.read(
+                    chain.path + PartName.folder + name.text, from: store)
+            }
+            for segment in listed.segments where segment.first <= base.end.index {
+                _ = try listed.contents(of: segment, in: store)
+            }
+            return true
+        } catch {
+            guard error.isOfFile else { throw error }
+            return false
+        }
     }
 
     /// The files that a base does not need; all of them for nil.

@@ -14,6 +14,8 @@ package protocol ArchiveStore: AnyObject {
     ///   - before: nil for no upper limit.
     func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String]
     func read(_ path: String) throws(ArchiveError) -> [UInt8]
+    /// Whether a file exists.
+    func contains(_ name: String, in folder: String) throws(ArchiveError) -> Bool
     /// Creates a folder, where that means anything.
     func createFolder(_ path: String) throws(ArchiveError)
     /// Stores a file durably; readers see all of it or nothing.
@@ -22,6 +24,12 @@ package protocol ArchiveStore: AnyObject {
     func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError)
     /// Removes a file, or an empty folder if the path ends with a slash; a missing one is no error.
     func remove(_ path: String) throws(ArchiveError)
+}
+
+extension ArchiveStore {
+    package func contains(_ name: String, in folder: String) throws(ArchiveError) -> Bool {
+        try list(folder, after: String(name.dropLast()), before: name + "~").contains(name)
+    }
 }
 
 /// Why an archive could not be read or written.

@@ -45,7 +45,7 @@ extension Archiver {
 
     // MARK: bases
 
-    /// Reads the newest manifest now and then: a bucket takes uploads although somebody has removed it.
+    /// Looks for the files of the newest base now and then: a place takes uploads although somebody has removed them.
     func checkBase(now: Tick) throws(ArchiveError) {
         let last = chain?.baseCheckedAt ?? now
         chain?.baseCheckedAt = last
@@ -53,11 +53,17 @@ extension Archiver {
             now.since(last) >= Self.objectivesPerCheck * settings.rpoMilliseconds
         else { return }
         chain?.baseCheckedAt = now
-        _ = try store.read(name.path + BaseName.folder + base.text)
+        let listed = ArchiveChain(name: name, bases: [base], segments: [])
+        guard let manifest = try listed.intactManifest(of: base, in: store),
+            try name.hasParts(of: base, manifest, in: store)
+        else {
+            throw .missing(
+                file: "a file of \(store.location)\(name.path)\(BaseName.folder)\(base.text)")
+        }
     }
 
     /// A base bounds the time of a restore, and lets retention remove what is before it.
-    func startBaseIfDue(at moment: Moment) throws(ArchiveError) {
+    private func startBaseIfDue(at moment: Moment) throws(ArchiveError) {
         guard let open = chain, open.upload == nil else { return }
         let (requests, state) = (try record().baseRequests, pages.committedState)
         if let base = open.base {
@@ -86,7 +92,8 @@ extension Archiver {
 
     /// Writes the next file of a base; true if there is more to do at once.
     func proceedWithBase(at moment: Moment) throws(ArchiveError) -> Bool {
-        if chain?.base == nil { try startBaseIfDue(at: moment) }
+        if chain?.base == nil || chain?.mayNeedBase == true { try startBaseIfDue(at: moment) }
+        chain?.mayNeedBase = false
         guard var upload = chain?.upload else { return false }
         guard !upload.hasAllParts else { return try finish(upload, at: moment) }
         let now = moment.now
@@ -117,7 +124,7 @@ extension Archiver {
         (upload.manifest.parent, upload.manifest.parentRevision) = (
             timeline.parent, timeline.parentRevision
         )
-        upload.manifest.age = age
+        (upload.manifest.age, upload.manifest.rpoMilliseconds) = (age, settings.rpoMilliseconds)
         upload.manifest.isClockInDoubt = !label.isExact && trustedSecond == nil
         let name = try upload.finish(
             logEnd: tail.end.index, second: label.second, since: since(at: moment), in: store)
@@ -126,13 +133,10 @@ extension Archiver {
         ownEnd = (tail.chain, tail.end)
         chain?.baseRequests = upload.manifest.baseRequests
         chain?.followsRollback = false
-        // The next upload looks for rivals, which may have been written during this one.
-        chain?.neighbors = nil
         isRetentionDue = true
         report(.wroteBase(revision: name.end.revision, byteCount: upload.byteCount))
-        if try record().baseRequests > upload.manifest.baseRequests {
-            try startBaseIfDue(at: moment)
-        }
+        chain?.mayNeedBase = try record().baseRequests > upload.manifest.baseRequests
+        try lookForRivals(now: moment.now)
         return true
     }
 

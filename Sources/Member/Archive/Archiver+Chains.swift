@@ -29,10 +29,10 @@ extension Archiver {
                 + "check that the place is mounted, and the same for all members"
             report(.gap(after: nil, reason: reason))
         }
-        // Older releases did not record the writer.
-        let own = chains.heads.filter {
-            $0.writer == settings.member || $0.origin?.isOrdered == false
-        }
+        var own = chains.heads.filter { $0.writer == settings.member }
+        // Older releases did not record the writer, so of several such chains no member knows its own.
+        let unclaimed = chains.heads.filter { $0.origin?.isOrdered == false }
+        if own.isEmpty, unclaimed.count == 1 { own = unclaimed }
         let candidates =
             own.filter { $0.name.text == record.chain }
             + own.filter { $0.name.text != record.chain }
@@ -57,6 +57,14 @@ extension Archiver {
             case .released: gap = gap ?? (end.revision, false)
             }
         }
+        // If the cluster's chain still leads to this state, then the chains that replaced it are those of a copy.
+        if let recorded = chains.first(where: { $0.name.text == record.chain }),
+            let end = recorded.end,
+            case .continues = try ChainResumption(
+                recorded.name, endingAt: end, state: pages.committedState, log: log)
+        {
+            ownEnd = (recorded.name, end)
+        }
         try startChain(at: moment, followsRollback: gap?.isRollback ?? false)
         guard let gap else { return }
         report(
@@ -66,6 +74,8 @@ extension Archiver {
     }
 
     private func resume(_ found: ArchiveChain, with tail: LogTail) throws(ArchiveError) {
+        // Somebody may have removed one, and the chains of older releases lack the last.
+        for folder in ChainName.folders { try store.createFolder(found.name.path + folder) }
         var opened = OpenChain(tail: tail, jumps: found.jumps)
         // What the chain lacks has waited already, with the member that wrote it before.
         opened.bufferedSince = Tick(milliseconds: 0)
@@ -73,11 +83,15 @@ extension Archiver {
         let newest = found.bases.last
         let reach = newest.flatMap(found.reach)
         if let newest, reach?.index == tail.end.index,
-            let manifest = try found.intactManifest(of: newest, in: store)
+            let manifest = try found.intactManifest(of: newest, in: store),
+            try found.name.hasParts(of: newest, manifest, in: store)
         {
             (opened.base, opened.baseRequests) = (newest, manifest.baseRequests)
         }
-        (chain, aheadSince, isRetentionDue) = (opened, nil, true)
+        let next = try label(of: tail.end.revision + 1)
+        behindSince = next.isExact ? next.second : nil
+        opened.mayNeedBase = try record().baseRequests > opened.baseRequests
+        (chain, aheadSince, isRetentionDue, unstartedChain) = (opened, nil, true, nil)
         if !found.bases.isEmpty { ownEnd = (found.name, tail.end) }
         if missingChain == found.name.text { missingChain = nil }
         report(.resumed(found.name, revision: tail.end.revision))
@@ -88,7 +102,10 @@ extension Archiver {
     }
 
     func startChain(at moment: Moment, followsRollback: Bool) throws(ArchiveError) {
-        let name = ChainName(timeline: try record().timeline, created: second, nonce: nonce())
+        // Each failed attempt would leave another empty folder.
+        let timeline = try record().timeline
+        let name = unstartedChain ?? ChainName(timeline: timeline, created: second, nonce: nonce())
+        unstartedChain = name
         for folder in [""] + ChainName.folders { try store.createFolder(name.path + folder) }
         try WriterMark(token: token).write(to: name, in: store)
         let state = pages.committedState
@@ -99,12 +116,13 @@ extension Archiver {
         chain = OpenChain(
             tail: LogTail(chain: name, end: end, cursor: state.index), isClaimed: true,
             followsRollback: followsRollback)
+        unstartedChain = nil
         report(.started(name))
     }
 
     /// Whether the chain still ends where this member left it; asked before each upload.
     ///
-    /// The token makes that one request, as long as no other process has written to the chain.
+    /// The token makes that two requests, as long as no other process has written to the chain.
     ///
     /// - Throws: `missing` if the chain is gone.
     func ownsChain(claiming: Bool) throws(ArchiveError) -> Bool {
@@ -117,7 +135,13 @@ extension Archiver {
             })
         else { return false }
         let mark = try WriterMark.read(of: name, in: store)
-        if isClaimed, mark?.token == token { return true }
+        if isClaimed, mark?.token == token {
+            // A place that was put back from a copy has the token too.
+            guard let last = chain?.tail.lastSegment?.text,
+                try !store.contains(last, in: name.path + SegmentName.folder)
+            else { return true }
+            throw .missing(file: store.location + name.path + SegmentName.folder + last)
+        }
         let missing = ArchiveError.missing(file: store.location + name.path + WriterMark.name)
         // Chains of older releases have no mark before the first claim.
         guard mark != nil || !isClaimed else { throw missing }
@@ -130,16 +154,15 @@ extension Archiver {
         return found.end.map { ($0.index, $0.hash) == (end.index, end.hash) } ?? true
     }
 
-    /// Looks at the place after an upload, and begins a base if one is due.
+    /// Looks at the place after an upload.
     func checkPlace(at moment: Moment) throws(ArchiveError) {
         try checkBase(now: moment.now)
         if try mayHaveRivals(now: moment.now), try !lookForRivals(now: moment.now),
             let revision = chain?.tail.end.revision
         {
             try startChain(at: moment, followsRollback: true)
-            return report(.gap(after: revision, reason: Self.divergedReason))
+            report(.gap(after: revision, reason: Self.divergedReason))
         }
-        try startBaseIfDue(at: moment)
     }
 
     /// Listing all chains is expensive, so unless there is a new one, those that have ended are looked at rarely.
@@ -159,7 +182,7 @@ extension Archiver {
         guard let own = chains.first(where: { $0.name == chain?.name }), !own.bases.isEmpty else {
             return true
         }
-        let rivals = chains.rivals(of: own).map(\.name)
+        let rivals = (chains.rivals(of: own) + chains.strangers(to: own.name.timeline)).map(\.name)
         if !rivals.isEmpty, chain?.hasConflict == false { report(.conflict(rivals)) }
         chain?.hasConflict = !rivals.isEmpty
         let successors = chains.filter { $0.supersedes(own) }
@@ -181,7 +204,8 @@ extension Archiver {
         return others.compactMap { other in
             var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
             guard !chain.followsRollback else {
-                // A rollback takes a restart, so whatever else was written since the start is not this cluster's.
+                // A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else that
+                // came after that chain, or after the start, is not this cluster's.
                 if let position = ownEnd?.position, other.name == former?.name {
                     (end.isForeign, end.ownRevision) = (
                         other.end?.hash != position.hash, position.revision
@@ -190,7 +214,8 @@ extension Archiver {
                     let isSibling =
                         other.name.timeline == chain.name.timeline
                         && other.writer != settings.member
-                    end.isForeign = !isSibling && other.latestSecond > settings.startSecond
+                    end.isForeign =
+                        !isSibling && (former != nil || other.latestSecond > settings.startSecond)
                 }
                 return end
             }

@@ -81,6 +81,10 @@ package final class Archiver {
     /// The chain that this member writes; nil between turns.
     var chain: OpenChain?
     var aheadSince: Tick?
+    /// When the oldest change was made that the chain lacked at the start of this turn, until it has caught up.
+    var behindSince: Int64?
+    /// The name of a chain that could not be started yet.
+    var unstartedChain: ChainName?
     /// The last state that this process has written to a chain, or found there to be its own.
     var ownEnd: (chain: ChainName, position: ArchivePosition)?
     /// The cluster's chain whose absence has been reported.
@@ -101,6 +105,8 @@ package final class Archiver {
         var base: BaseName?
         var baseCheckedAt: Tick?
         var upload: BaseUpload?
+        /// Whether something has happened that can make a base due.
+        var mayNeedBase = false
         var logBytesSinceBase = 0
         var bufferedSince: Tick?
         /// How many of the operators' requests for a base `base` has served.
@@ -134,10 +140,11 @@ package final class Archiver {
         chain.map { $0.tail.end.index - min($0.tail.end.index, 1) } ?? 0
     }
 
-    /// What the other members are told, less the writer and the lag.
+    /// What the other members are told, less the writer; the lag is only that from before this turn.
     package var progress: ArchiveProgress {
         .with { progress in
             guard let chain else { return }
+            progress.lagMilliseconds = 1000 * UInt64(clamping: second - (behindSince ?? second))
             (progress.chain, progress.hasConflict) = (chain.name.text, chain.hasConflict)
             guard chain.base != nil else { return }
             (progress.revision, progress.hash) = (chain.tail.end.revision, chain.tail.end.hash)
@@ -226,7 +233,7 @@ package final class Archiver {
             try startChain(at: moment, followsRollback: false)
             report(.gap(after: chain.tail.end.revision, reason: Self.releasedReason))
         } else if chain.tail.cursor >= committed, chain.base != nil {
-            completeAt = moment.now
+            (completeAt, behindSince) = (moment.now, nil)
         }
         return isFull
     }
@@ -238,6 +245,7 @@ package final class Archiver {
         chain?.tail = tail
         if chain?.base != nil { ownEnd = (tail.chain, tail.end) }
         chain?.bufferedSince = nil
+        chain?.mayNeedBase = true
         chain?.logBytesSinceBase += byteCount
         report(.wroteSegment(revision: tail.end.revision, byteCount: byteCount))
     }
@@ -250,8 +258,6 @@ package final class Archiver {
         }
         for jump in jumps where !known.contains(jump) {
             guard !jump.isRetracted || known.contains(where: jump.isSame) else { continue }
-            // The chains of older releases lack the folder.
-            try store.createFolder(name.path + ClockJump.folder)
             let path = name.path + ClockJump.folder + jump.name
             try store.write(path, ArchiveFile.seal([], as: path))
             chain?.jumps.append(jump)

@@ -32,7 +32,7 @@ extension ArchiveChain {
     }
 
     /// Nil if its writer did not know the other chain.
-    private func hasSeenEnd(of other: ArchiveChain) -> Bool? {
+    fileprivate func hasSeenEnd(of other: ArchiveChain) -> Bool? {
         origin?.predecessors.first { $0.chain == other.name.path }.map {
             $0.index >= other.end?.index ?? 0
         }
@@ -91,6 +91,20 @@ extension [ArchiveChain] {
             marks += later.origin?.predecessors.filter(\.isForeign) ?? []
         }
         return marks.filter { $0.chain == chain.name.path }.map(\.ownRevision).min()
+    }
+
+    /// The chains of earlier clusters, if a timeline may have been bootstrapped empty by mistake in their stead.
+    ///
+    /// That is not so if it was restored from another, or if an operator has asked it for a base.
+    package func strangers(to timeline: UInt64) -> [ArchiveChain] {
+        let own = filter { $0.name.timeline == timeline }
+        guard own.compactMap(\.origin).allSatisfy({ $0.parent == 0 && $0.baseRequests == 0 }) else {
+            return []
+        }
+        return filter { other in
+            guard other.name.timeline != timeline, let origin = other.origin else { return false }
+            return origin.parent != timeline && !own.contains { other.hasSeenEnd(of: $0) != nil }
+        }
     }
 
     /// The heads with a base that were written at the same time as a chain, and are not copies of its history.

@@ -10,6 +10,8 @@ struct LogTail {
     let chain: ChainName
     /// Where the chain's files end.
     private(set) var end: ArchivePosition
+    /// The last file that was written from here.
+    private(set) var lastSegment: SegmentName?
     /// The last entry that was read from the log.
     private(set) var cursor: UInt64
     private var entries: [ArchivedEntry] = []
@@ -90,6 +92,7 @@ struct LogTail {
         let path = chain.path + SegmentName.folder + name.text
         try store.write(path, ArchiveFile.seal(message, as: path))
         (end, newest, entries, byteCount) = (position, position, [], 0)
+        lastSegment = name
         return name.byteCount
     }
 }

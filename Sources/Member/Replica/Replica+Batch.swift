@@ -174,10 +174,14 @@ extension Replica {
     private func commit(_ tip: Tip) throws(StorageError) -> [[UInt8]]? {
         let executor = tip.executor
         let first = pages.tipState.header.revision + 1
-        if first <= executor.keys.revision, let read = settings.readClocks {
-            try executor.times.record(
-                first...executor.keys.revision, read(), by: &revisionClock,
-                compacted: executor.compacted)
+        if let reading = settings.readClocks?() {
+            if first <= executor.keys.revision {
+                try executor.times.record(
+                    first...executor.keys.revision, reading, by: &revisionClock,
+                    compacted: executor.compacted)
+            } else {
+                try executor.times.check(reading, by: &revisionClock, before: first)
+            }
         }
         try tip.commit.run()
         if background.takeFreelistOrder() {

@@ -157,7 +157,7 @@ package final class Replica {
     /// The pages for which a batch was executed again since the last one that succeeded.
     var repeatedPages: [UInt32] = []
     /// Outlives every term, because it compares the wall clock with the process's monotonic clock.
-    var revisionClock = RevisionClock()
+    var revisionClock: RevisionClock
     /// Tells when the quota comes near.
     var quotaWatch = QuotaWatch()
 
@@ -167,6 +167,7 @@ package final class Replica {
     ) {
         diskRoom = ClusterDiskSpace(of: node.id, space)
         self.settings = settings
+        revisionClock = RevisionClock(start: settings.readClocks?())
         isHeldBack = settings.isUnconfirmedFounder
         self.node = node
         self.log = log

@@ -83,7 +83,7 @@ extension ReplicaRequest.Body {
         case .auth(let command): RequestKind(command.method, [.logged, .vital])
         case .format: RequestKind(.format, [.logged, .vital])
         case .archive(let request):
-            RequestKind(request.action == .register ? nil : .archive, .logged)
+            RequestKind(request.action.isInternal ? nil : .archive, .logged)
         case .v2: RequestKind(nil, .logged)
         case .moveLeader: RequestKind(.moveLeader, .vital)
         case .defragment: RequestKind(.defragment, .vital)

@@ -62,12 +62,7 @@ extension ArchiveCatalog {
         {
             try checkNothingNewer(than: newest, isAnyTimeline: named == nil)
         }
-        if isDiscarded(target.chain), ownRevision(of: target.chain, on: timeline) == nil {
-            target.warnings.append(
-                "revision \(target.revision) comes from a history that ended at "
-                    + "\(CivilTime.text(target.chain.latestSecond)), when the data directory was put back from a copy. "
-                    + "The cluster may have used the number again")
-        }
+        target.warnings += warnings(of: target, in: lineage)
         if named == nil, target.chain.name.timeline == timeline {
             target.warnings += omissions(of: timeline)
         }
@@ -88,18 +83,12 @@ extension ArchiveCatalog {
             throw outside(
                 "revision \(revision)", branches.isEmpty ? lineage.map(\.chain) : branches)
         }
-        var target = ArchiveTarget(chain: chain, revision: revision, second: nil)
-        if own == nil {
-            guard others.allSatisfy({ $0.name.timeline == chain.name.timeline }) else {
-                throw .refused(
-                    "several timelines of \(store.location) have a revision \(revision), and the newest has none: "
-                        + "choose one with --timeline. They have:\(windows(of: others))")
-            }
-            target.warnings.append(
-                "revision \(revision) is in timeline \(chain.name.timeline.idText), not in the newest one"
-            )
+        guard own != nil || others.allSatisfy({ $0.name.timeline == chain.name.timeline }) else {
+            throw .refused(
+                "several timelines of \(store.location) have a revision \(revision), and the newest has none: "
+                    + "choose one with --timeline. They have:\(windows(of: others))")
         }
-        return target
+        return ArchiveTarget(chain: chain, revision: revision, second: nil)
     }
 
     /// - Parameter candidates: the newest chain first.
@@ -107,13 +96,19 @@ extension ArchiveCatalog {
         _ point: HistoryPoint?, at second: Int64, in candidates: [ArchiveChain],
         notAfter latest: Int64?
     ) throws(OfflineError) -> ArchiveTarget {
+        let timeline = candidates[0].name.timeline
+        // From then on, whatever another timeline has was written beside the cluster.
+        let start = ownChains(of: timeline).last?.bases[0].since ?? .max
         for (position, chain) in candidates.enumerated() {
-            guard let point, let end = chain.end, let moment = try lookUp(second, in: chain) else {
+            guard let point, let end = chain.end,
+                chain.name.timeline == timeline || second <= start,
+                let moment = try lookUp(second, in: chain, now: point.now)
+            else {
                 continue
             }
             // Nothing is known of the time after a chain that another has replaced.
             guard position == 0 || !moment.isAfterEnd else { continue }
-            let limit = ownRevision(of: chain, on: candidates[0].name.timeline)
+            let limit = ownRevision(of: chain, on: timeline)
             guard moment.lookup.revisions.upperBound < limit ?? .max else { continue }
             let revision = try point.revision(from: moment.lookup, in: store.location)
             var target = ArchiveTarget(chain: chain, revision: revision, second: second)
@@ -146,10 +141,14 @@ extension ArchiveCatalog {
     }
 
     /// Looks a time up in one chain, whose labels the jumps of later chains put in doubt too.
-    package func lookUp(_ second: Int64, in chain: ArchiveChain) throws(OfflineError)
+    ///
+    /// - Parameter now: the reader's clock, which is a witness too.
+    package func lookUp(_ second: Int64, in chain: ArchiveChain, now: Int64? = nil)
+        throws(OfflineError)
         -> ArchiveChain.Moment?
     {
-        var jumps = chain.clockJumps
+        var jumps = chain.clockJumps.including(
+            ClockJump(label: chain.end?.second ?? 0, aheadOf: now))
         for later in chains + baseless where later.name != chain.name && !chain.supersedes(later) {
             jumps += later.clockJumps.filter { !jumps.contains($0) }
         }
@@ -164,7 +163,7 @@ extension ArchiveCatalog {
         let own = ownChains(of: timeline)
         return own.first?.bases[0].since ?? 0 > second
             && own.dropFirst().contains {
-                $0.bases[0].since <= second && second <= $0.end?.second ?? 0
+                $0.bases[0].since <= second && (second <= $0.end?.second ?? 0 || isDiscarded($0))
             }
     }
 
@@ -176,7 +175,7 @@ extension ArchiveCatalog {
     {
         guard let end = chain.end else { return }
         let remedy =
-            "To use the older state, pass --timeline=\(chain.name.timeline.idText) --to=\(end.revision)"
+            "To use the archive's last state, pass --timeline=\(chain.name.timeline.idText) --to=\(end.revision)"
         for other in baseless where !chain.supersedes(other) {
             guard let later = other.end else { continue }
             let isOwn = other.name.timeline == chain.name.timeline
@@ -191,9 +190,12 @@ extension ArchiveCatalog {
         guard let backup = scheduledBackup(newerThan: chain, isAnyTimeline: isAnyTimeline) else {
             return
         }
+        let advice =
+            backup.timeline == chain.name.timeline
+            ? "restore that file" : "it is of a restore of this cluster, or of another cluster"
         throw .refused(
             "the archive ends at revision \(end.revision), but the scheduled backup \(backup.path) is newer, with "
-                + "revision \(backup.revision): restore that file. \(remedy)")
+                + "revision \(backup.revision): \(advice). \(remedy)")
     }
 
     /// The newest scheduled backup that has changes after a chain's end, which no other chain has either.
@@ -201,13 +203,49 @@ extension ArchiveCatalog {
         -> ScheduledBackup?
     {
         scheduled.last { backup in
-            let isArchived = chains.contains {
-                $0.name.timeline == backup.timeline ?? chain.name.timeline
-                    && $0.end?.revision ?? 0 >= backup.revision
+            let isArchived = chains.contains { other in
+                // After a rollback, a number is only an earlier chain's if the backup is earlier too.
+                other.name.timeline == backup.timeline ?? chain.name.timeline
+                    && other.end?.revision ?? 0 >= backup.revision
+                    && (other.name.timeline != chain.name.timeline || !chain.supersedes(other)
+                        || backup.second <= chain.name.created)
             }
-            return !isArchived
-                && (backup.timeline == chain.name.timeline
-                    || isAnyTimeline && backup.second > chain.latestSecond)
+            guard !isArchived, backup.timeline != chain.name.timeline else { return !isArchived }
+            // A cluster that made backups while this one still ran is not its successor.
+            let first = scheduled.first { $0.timeline == backup.timeline } ?? backup
+            return isAnyTimeline && first.second > chain.latestSecond
+        }
+    }
+
+    /// Says if a state is not part of the newest history, or if that history has replaced later revisions.
+    private func warnings(of target: ArchiveTarget, in lineage: [Candidate]) -> [String] {
+        let (timeline, revision) = (lineage[0].chain.name.timeline, target.revision)
+        guard
+            lineage.contains(where: {
+                $0.chain.name == target.chain.name && revision <= $0.revisionMax
+            })
+        else {
+            return [
+                "revision \(revision) is of timeline \(target.chain.name.timeline.idText), and not in the newest"
+            ]
+        }
+        return ownChains(of: target.chain.name.timeline).compactMap { chain in
+            guard isDiscarded(chain), ownRevision(of: chain, on: timeline) == nil,
+                let end = chain.end
+            else {
+                return nil
+            }
+            let ending =
+                "ended at \(CivilTime.text(chain.latestSecond)), when an older copy of the data took over"
+            if chain.name == target.chain.name {
+                return
+                    "revision \(revision) comes from a history that \(ending). The cluster may have used the number "
+                    + "again"
+            }
+            guard target.chain.supersedes(chain), revision <= end.revision else { return nil }
+            return
+                "another history reaches revision \(end.revision), and \(ending). If that copy was started by "
+                + "mistake, use --timeline=\(chain.name.text)"
         }
     }
 
@@ -228,8 +266,9 @@ extension ArchiveCatalog {
         let backups = scheduled.last.map {
             "\n  scheduled backups up to revision \($0.revision): \($0.path)"
         }
+        let advice = timelines.count > 1 ? " in this history; --timeline chooses another" : ""
         return .refused(
-            "\(store.location) does not have \(point). It has:\(windows(of: chains))\(backups ?? "")"
+            "\(store.location) does not have \(point)\(advice). It has:\(windows(of: chains))\(backups ?? "")"
         )
     }
 

@@ -66,20 +66,15 @@ extension ArchiveCatalog {
         guard let newest = heads.first else {
             throw .refused("\(store.location) has no complete base")
         }
-        let unrelated = timelines.filter { !isRelated($0, newest) }
-        let isRestored = parent(of: newest).map { timelines.contains($0.id) } ?? false
-        let isConcurrent = heads.contains { $0 != newest }
-        guard isConcurrent || !unrelated.isEmpty && !isRestored else { return newest }
+        guard heads.contains(where: { $0 != newest }) || !chains.strangers(to: newest).isEmpty
+        else { return newest }
+        let areRelated = timelines.allSatisfy { isRelated($0, newest) }
         let kind =
-            unrelated.isEmpty
-            ? "timelines that were written at the same time" : "unrelated timelines"
-        let remedy =
-            isConcurrent
-            ? "\"martlet backup now\" on the right cluster makes it the newest again"
-            : "moving the chains of the wrong one away ends the doubt"
+            areRelated ? "timelines that were written at the same time" : "unrelated timelines"
         throw .refused(
             "\(store.location) has \(kind) (\(timelines.map(\.idText).joined(separator: ", "))): choose one with "
-                + "--timeline. \"martlet backup list\" describes them, and \(remedy)")
+                + "--timeline. \"martlet backup list\" describes them, and \"martlet backup now\" on the right cluster "
+                + "makes its timeline the default")
     }
 
     /// The chains of one timeline, newest first.

@@ -53,6 +53,10 @@ package final class DirectoryArchive: ArchiveStore {
         }
     }
 
+    package func contains(_ name: String, in folder: String) throws(ArchiveError) -> Bool {
+        try onDisk { () throws(DiskError) in try disk.exists(location + folder + name) }
+    }
+
     package func createFolder(_ path: String) throws(ArchiveError) {
         let root = String(location.dropLast())
         try onDisk { () throws(DiskError) in

@@ -15,6 +15,8 @@ package struct HistoryPoint: Equatable, Sendable {
 
     package let kind: Kind
     private let text: String
+    /// The clock of this machine when a time was read.
+    private(set) var now: Int64?
 
     package static let forms =
         "a revision, or a time such as 14:03, \"10m ago\" or 2026-01-02T14:03:00Z"
@@ -48,7 +50,7 @@ package struct HistoryPoint: Equatable, Sendable {
                 "--\(flag): \(CivilTime.text(second)) is in the future; it is \(CivilTime.text(now)) now"
             )
         }
-        kind = .time(second)
+        (kind, self.now) = (.time(second), now)
     }
 
     /// The seconds of "10m ago", "1h30m", "2d" or "10 minutes ago".
@@ -82,7 +84,8 @@ package struct HistoryPoint: Equatable, Sendable {
         if let labeled = lookup.labeled {
             throw .refused(
                 "a clock of \(source) has jumped or is wrong, so \"\(text)\" may stand for any revision from "
-                    + "\(max(1, earliest)) to \(latest): name one instead. By the recorded times it is \(labeled); "
+                    + "\(max(1, earliest)) to \(latest): name one instead. The last revision with an earlier time is "
+                    + "\(labeled); "
                     + "\"martlet history\" shows the changes around it")
         }
         guard earliest > 0 else {

@@ -90,13 +90,13 @@ package final class PastDatabase {
 
     /// The revision of a point; nil stands for the newest.
     package func revision(at point: HistoryPoint?) throws(OfflineError) -> Int64 {
-        guard let point else { return revision }
+        guard let point, !point.isNow else { return revision }
         let found: Int64
         switch point.kind {
         case .revision(let number): found = number
         case .time(let second):
             let lookup = try reading(name) { () throws(StorageError) in
-                try RevisionTimes(connection: reader.connection).lookUp(second)
+                try RevisionTimes(connection: reader.connection).lookUp(second, now: point.now)
             }
             guard lookup != TimeLookup(revisions: 0...revision) || revision == 1 else {
                 throw .refused(
@@ -104,7 +104,7 @@ package final class PastDatabase {
                 )
             }
             found = try point.revision(from: lookup, in: name)
-            guard found < revision || point.isNow else {
+            guard found < revision else {
                 throw .refused(
                     "\(name) has no change as late as \(CivilTime.text(second)), and the cluster may have made others "
                         + "before then. For the state of the file, name revision \(revision)")

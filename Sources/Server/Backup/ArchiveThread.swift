@@ -12,8 +12,7 @@ internal import Synchronization
 
 /// Runs an `Archiver` until stopped; nothing else ever waits for it, except the stop, and that only briefly.
 final class ArchiveThread: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `archiver`, `reader`, `record` and `nextRegistration` to the
-    // thread.
+    // @unchecked Sendable: `thread` belongs to the owner; `archiver`, `reader` and the other variables to the thread.
     /// Nil without the backup flags: the member then only reports whether another one writes the archive.
     private let archiver: Archiver?
     private let pollMilliseconds: UInt64
@@ -21,6 +20,8 @@ final class ArchiveThread: @unchecked Sendable {
     /// The cluster's record, and the hash of the database in which it was read.
     private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
     private var nextRegistration = Tick(milliseconds: 0)
+    private var clockWatch = ClockWatch()
+    private let member: UInt64
     private let inbox: ReplicaInbox
     private let clocks: PeerClocks
     private let location: String
@@ -48,7 +49,7 @@ final class ArchiveThread: @unchecked Sendable {
     ) throws(NodeError) {
         let (backup, abandoning) = (configuration.backup, StopSignal())
         (self.inbox, self.clocks, self.metrics, self.logger) = (inbox, clocks, metrics, logger)
-        (self.isOwnTurn, self.abandoning) = (isOwnTurn, abandoning)
+        (self.member, self.isOwnTurn, self.abandoning) = (member, isOwnTurn, abandoning)
         reader = LoopStore(pages: store.pages) { _ in }
         let bytesMax = max(Self.heldBytesMin, Int(clamping: configuration.logRetentionBytes))
         hold = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) }) }
@@ -117,6 +118,7 @@ final class ArchiveThread: @unchecked Sendable {
     private func watch() {
         var hasWarned = false
         repeat {
+            watchClock()
             let record = readRecord()
             noteIdle(isExpected: !record.place.isEmpty)
             let isMissed = !record.place.isEmpty && isOwnTurn()
@@ -137,6 +139,7 @@ final class ArchiveThread: @unchecked Sendable {
         var idlePolls = 0
         while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
             pause = pollMilliseconds
+            watchClock()
             guard isOwnTurn() else {
                 // What it has buffered is committed, and its successor may be stopped next.
                 if hadTurn { _ = step(archiver, isLast: true, failures: &failures) }
@@ -161,7 +164,12 @@ final class ArchiveThread: @unchecked Sendable {
         // Its turn may have begun since the last poll.
         if !hadTurn, isOwnTurn() { _ = step(archiver, isLast: false, failures: &failures) }
         while !abandoning.wasGiven, step(archiver, isLast: true, failures: &failures) == true {}
-        guard failures == 0, !abandoning.wasGiven else { return }
+        guard !abandoning.wasGiven else { return }
+        guard failures == 0 else {
+            return logger.error(
+                "stopping with changes that the archive lacks", metadata: ["archive": "\(location)"]
+            )
+        }
         do throws(ArchiveError) {
             try archiver.confirmEnd(at: moment)
         } catch {
@@ -201,6 +209,26 @@ final class ArchiveThread: @unchecked Sendable {
         nextRegistration = MonotonicClock.now.advanced(
             milliseconds: ArchiveMonitor.reportMilliseconds)
         guard let body = archiver.registration(replacing: readRecord()) else { return }
+        submit(body)
+    }
+
+    /// A leader judges its clock with each batch, so an idle one needs a request for that.
+    private func watchClock() {
+        guard inbox.status.leader == member, inbox.status.incarnation != 0 else { return }
+        let isDue = clockWatch.isCheckDue(clocks.read(), term: inbox.status.term) { [reader] in
+            do throws(StorageError) {
+                return try reader.read { (keys, _) throws(StorageError) in
+                    try RevisionTimes(connection: keys.connection).span(atOrBefore: .max)?.second
+                        ?? 0
+                }
+            } catch {
+                return 0
+            }
+        }
+        if isDue { submit(ArchiveRequest(.checkClock)) }
+    }
+
+    private func submit(_ body: ArchiveRequest) {
         var request = [
             ReplicaRequest(origin: .nobody, body: .archive(body), byteCount: body.encoded().count)
         ]

@@ -30,8 +30,8 @@ struct BackupCommands {
         ) { (command) throws(OfflineError) in try command.verify() },
     ]
 
-    /// How long the archive is given to reach a scheduled backup that has just been made.
-    private static let catchUpSeconds = 15
+    /// How long the archive is given beyond its objective to reach a scheduled backup.
+    private static let graceSeconds: Int64 = 5
 
     private let catalog: ArchiveCatalog
     private let output: OutputFormat
@@ -222,11 +222,20 @@ struct BackupCommands {
     /// A running cluster's scheduled backup can be ahead of its archive for as long as the objective allows.
     private func newestOnceCaughtUp() throws(OfflineError) -> Result<ArchiveTarget, OfflineError> {
         var catalog = catalog
-        for _ in 0..<Self.catchUpSeconds {
-            guard case .failure = newest(in: catalog), let chain = catalog.chains.first,
-                let backup = catalog.scheduledBackup(newerThan: chain, isAnyTimeline: false),
-                abs(WallClock.secondsSince1970 - backup.second) <= Self.catchUpSeconds
-            else { break }
+        while case .failure = newest(in: catalog), let chain = catalog.chains.first,
+            let base = chain.bases.last,
+            let backup = catalog.scheduledBackup(newerThan: chain, isAnyTimeline: false)
+        {
+            let manifest = try readingArchive { [catalog] () throws(ArchiveError) in
+                try chain.intactManifest(of: base, in: catalog.store)
+            }
+            // Older releases do not record it.
+            let rpo =
+                manifest.flatMap {
+                    $0.rpoMilliseconds == 0 ? nil : Int64($0.rpoMilliseconds / 1000)
+                } ?? 10
+            let age = WallClock.secondsSince1970 - backup.second
+            guard (-Self.graceSeconds...rpo + Self.graceSeconds).contains(age) else { break }
             sleep(1)
             catalog = try catalog.refreshed()
             _ = try catalog.timeline(named: named.text)

@@ -42,6 +42,9 @@ struct ClusterArchiveCommands {
 
     private static let pollMicroseconds: UInt32 = 500_000
 
+    /// How long an attempt may go on after `--wait`.
+    private static let attemptMilliseconds: UInt64 = 10_000
+
     private let flags: CommandFlags
     private let client: ClusterClient
     private let output: OutputFormat
@@ -218,6 +221,18 @@ struct ClusterArchiveCommands {
     private func waiting<Result>(_ attempt: () throws(OfflineError) -> Result) throws(OfflineError)
         -> Result
     {
+        // One attempt can wait much longer for a bucket or a disk that does not respond.
+        let (ended, wait) = (StopSignal(), flags.text("wait"))
+        let limit = (deadline.milliseconds + Self.attemptMilliseconds) * 1_000_000
+        let watchdog = SystemThread {
+            guard ended.pause(until: limit) else { return }
+            Console.warn("martlet: after \(wait): the archive or the cluster does not respond")
+            _exit(1)
+        }
+        defer {
+            ended.give()
+            watchdog.join()
+        }
         var pause = Self.pollMicroseconds / 4
         while true {
             do throws(OfflineError) {

@@ -156,8 +156,10 @@ final class HistorySession {
         }
         let (catalog, timeline) = try archive(of: live, reaching: exact)
         // After a rollback, the cluster's times no longer tell what it had in the discarded period.
+        let namesChain = flags.text("timeline").contains("-")
         let own = live.flatMap {
-            timeline == $0.timeline && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
+            timeline == $0.timeline && !namesChain
+                && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
         }
         try refuseAfterJump(point, own)
         let target = try catalog.resolve(
@@ -178,7 +180,7 @@ final class HistorySession {
         Console.warn(
             "martlet: the cluster's clock is \(Units.duration(seconds: Double(abs(skew)))) "
                 + "\(skew > 0 ? "ahead of" : "behind") this machine's")
-        if live.labeled == 0 { live.labeled = live.latest }
+        if live.labeled == 0 { live.labeled = max(1, live.earliest) }
         (live.earliest, live.latest) = (
             min(live.earliest, shifted.earliest), max(live.latest, shifted.latest)
         )
@@ -217,7 +219,7 @@ final class HistorySession {
         guard live.archive.isEmpty else { return nil }
         throw .refused(
             "the history is compacted up to revision \(live.compacted), so it does not have \(name). Name a backup or "
-                + "an archive with --\(sourceFlag); only the role root is told where the cluster's own archive is"
+                + "an archive with --\(sourceFlag): the cluster has no archive, or does not tell users without the role root"
         )
     }
 

@@ -19,9 +19,8 @@ final class HistoryService {
     var handlers: [Method: MethodHandler] {
         [
             .changes: MethodHandler(changes),
-            // Only a member's own archiver may register a chain.
             .archive: MethodHandler(by: desk) { (request: ArchiveRequest) in
-                .archive(ArchiveRequest(request.action == .register ? .read : request.action))
+                .archive(ArchiveRequest(request.action.isInternal ? .read : request.action))
             },
         ]
     }

@@ -21,6 +21,12 @@ package struct ClockJump: Equatable, Sendable {
         (self.revision, self.from, self.to, self.isRetracted) = (revision, from, to, isRetracted)
     }
 
+    /// The jump that a recorded time in a reader's future shows; nil if it is not in the future.
+    package init?(label: Int64, aheadOf now: Int64?) {
+        guard let now, label > now + ClockReading.toleranceMilliseconds / 1000 else { return nil }
+        self.init(revision: 0, from: label, to: now)
+    }
+
     var distance: Int64 { abs(to - from) }
 
     /// Whether the labels around a time may be off by the distance.
@@ -38,6 +44,9 @@ package struct ClockJump: Equatable, Sendable {
 }
 
 extension [ClockJump] {
+    /// These, and one more if there is one.
+    package func including(_ jump: ClockJump?) -> [ClockJump] { self + [jump].compactMap { $0 } }
+
     /// The labels that the clocks may have shown at a true time.
     package func labels(at second: Int64) -> ClosedRange<Int64> {
         #if SIMULATION

@@ -27,6 +27,11 @@ package struct ClockReading: Equatable, Sendable {
 
     package var second: Int64 { wall / 1000 }
 
+    /// Whether a recorded time is in this clock's future.
+    fileprivate func isBehind(_ label: Int64) -> Bool {
+        label > second + Self.toleranceMilliseconds / 1000
+    }
+
     fileprivate var offset: Int64 { wall - monotonic }
 
     fileprivate func agrees(withOffset other: Int64) -> Bool {
@@ -49,14 +54,19 @@ package struct RevisionClock {
     /// How long a clock has to be steady after a jump before it is used again.
     static let probationMilliseconds: Int64 = 60_000
 
-    /// The wall clock less the monotonic clock when this process last recorded a time; nil if it has not.
+    /// The wall clock less the monotonic clock, as it was last trusted.
     private var offset: Int64?
-    /// The clock since its last jump, while that is on probation.
-    private var suspect: (offset: Int64, since: Int64, jump: ClockJump)?
+    /// Whether that clock has labeled a revision, which a jump away from it then puts in doubt.
+    private var hasLabeled = false
+    /// The clock since its last jump, while that is on probation; `jump` is nil if no label is in doubt.
+    private var suspect: (offset: Int64, since: Int64, jump: ClockJump?)?
     /// Whether recorded times are ahead of a clock that has passed its probation, so that they have to be removed.
-    private(set) var overridesLaterTimes = false
+    private var overridesLaterTimes = false
 
-    package init() {}
+    /// - Parameter start: the clocks at the start of the process.
+    package init(start: ClockReading? = nil) {
+        offset = start.flatMap { Self.plausibleSeconds.contains($0.second) ? $0.offset : nil }
+    }
 
     /// The time by the clock as it was last trusted, in seconds since 1970.
     package func estimate(_ reading: ClockReading) -> Int64 {
@@ -66,11 +76,12 @@ package struct RevisionClock {
     /// Judges a reading.
     ///
     /// - Parameters:
-    ///   - revision: the first one that is to be labeled.
+    ///   - revision: the first one that is to be labeled, or the next.
     ///   - newest: the latest recorded time, which another process may have recorded.
-    package mutating func judge(_ reading: ClockReading, revision: Int64 = 0, newest: Int64? = nil)
-        -> Verdict
-    {
+    ///   - labels: whether the time of the verdict is recorded.
+    package mutating func judge(
+        _ reading: ClockReading, revision: Int64 = 0, newest: Int64? = nil, labels: Bool = false
+    ) -> Verdict {
         #if SIMULATION
             if ArchiveBug.clockTrusted.isPlanted { return Verdict(second: reading.second) }
         #endif
@@ -78,42 +89,67 @@ package struct RevisionClock {
         guard reading.peerLead == 0 else { return outvoted(reading, revision: revision) }
         var verdict = Verdict()
         if newest ?? 0 <= reading.second { overridesLaterTimes = false }
-        if var jump = suspect?.jump, suspect.map({ reading.agrees(withOffset: $0.offset) }) == false
-        {
-            suspect = nil
-            jump.isRetracted = expectation(contradicting: reading, newest: newest) == nil
-            verdict.jumps.append(jump)
+        let found = contradiction(of: reading, newest: newest).map {
+            ClockJump(revision: revision, from: $0, to: reading.second)
         }
-        if suspect == nil, let expected = expectation(contradicting: reading, newest: newest) {
-            let jump = ClockJump(revision: revision, from: expected, to: reading.second)
-            (suspect, overridesLaterTimes) = ((reading.offset, reading.monotonic, jump), false)
+        if let moved = suspect, !reading.agrees(withOffset: moved.offset) {
+            suspect = nil
+            if var jump = moved.jump {
+                jump.isRetracted = found == nil
+                verdict.jumps.append(jump)
+                // The process started with a clock that the records contradicted, and this one agrees with them.
+                if jump.isRetracted { offset = reading.offset }
+            }
+        }
+        if suspect == nil, found != nil || offset.map(reading.agrees) == false {
+            (suspect, overridesLaterTimes) = ((reading.offset, reading.monotonic, found), false)
         }
         if let (_, since, jump) = suspect {
             // With each batch, because an earlier one may not have been committed.
-            verdict.jumps.append(jump)
+            if let jump = jump ?? found {
+                verdict.jumps.append(jump)
+                suspect?.jump = jump
+            }
             guard reading.monotonic - since >= Self.probationMilliseconds else { return verdict }
-            (suspect, offset, overridesLaterTimes) = (nil, reading.offset, true)
+            (suspect, offset, hasLabeled, overridesLaterTimes) = (nil, reading.offset, false, true)
         }
-        guard newest ?? 0 <= reading.second || overridesLaterTimes else { return verdict }
         offset = offset ?? reading.offset
+        guard newest ?? 0 <= reading.second || overridesLaterTimes else { return verdict }
+        hasLabeled = hasLabeled || labels
         verdict.second = reading.second
         return verdict
     }
 
-    /// What a witness expects the clock to show; nil if all agree with it.
-    private func expectation(contradicting reading: ClockReading, newest: Int64?) -> Int64? {
-        if let offset, !reading.agrees(withOffset: offset) { return estimate(reading) }
-        guard let newest, !overridesLaterTimes,
-            newest > reading.second + ClockReading.toleranceMilliseconds / 1000
-        else { return nil }
+    /// What the clock that has labeled revisions would show, or has shown; nil if the reading agrees with it.
+    private func contradiction(of reading: ClockReading, newest: Int64?) -> Int64? {
+        if hasLabeled, offset.map(reading.agrees) == false { return estimate(reading) }
+        guard let newest, !overridesLaterTimes, reading.isBehind(newest) else { return nil }
         return newest
     }
 
     /// The majority has other clocks, which puts in doubt whatever this one has labeled.
     private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Verdict {
-        guard let offset, reading.agrees(withOffset: offset) else { return Verdict() }
-        self.offset = nil
+        guard offset.map(reading.agrees) == true else { return Verdict() }
+        defer { (offset, hasLabeled) = (nil, false) }
+        guard hasLabeled else { return Verdict() }
         let majority = max(0, (reading.wall + reading.peerLead) / 1000)
         return Verdict(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)])
+    }
+}
+
+/// Tells a leader when its clock has to be judged although nobody writes.
+package struct ClockWatch {
+    private var last: (reading: ClockReading, term: UInt64)?
+
+    package init() {}
+
+    /// Whether the clock has jumped since the last call, or a new term finds it behind the recorded times.
+    package mutating func isCheckDue(_ reading: ClockReading, term: UInt64, newest: () -> Int64)
+        -> Bool
+    {
+        defer { last = (reading, term) }
+        guard let last, last.term == term else { return reading.isBehind(newest()) }
+        return !reading.agrees(withOffset: last.reading.offset)
+            || reading.peerLead != 0 && last.reading.peerLead == 0
     }
 }

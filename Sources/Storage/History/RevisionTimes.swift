@@ -19,7 +19,7 @@ package struct TimeSpan: Equatable, Sendable {
 package struct TimeLookup: Equatable, Sendable {
     /// A single one if it is known; 0 stands for a time before the first record.
     package var revisions: ClosedRange<Int64>
-    /// If a jump of the clock has made it uncertain: the latest revision that the labels alone allow.
+    /// If a jump of the clock has made it uncertain: the last revision with an earlier label.
     package var labeled: Int64?
 
     package init(revisions: ClosedRange<Int64>, labeled: Int64? = nil) {
@@ -83,13 +83,18 @@ package struct RevisionTimes {
     }
 
     /// Finds the revision at the start of a second.
-    package func lookUp(_ second: Int64) throws(StorageError) -> TimeLookup {
-        let (labels, labeled) = (try jumps().labels(at: second), try revisions(atLabel: second))
+    ///
+    /// - Parameter now: the reader's clock, which is a witness too.
+    package func lookUp(_ second: Int64, now: Int64? = nil) throws(StorageError) -> TimeLookup {
+        let ahead = ClockJump(label: try span(atOrBefore: .max)?.second ?? 0, aheadOf: now)
+        let (labels, labeled) = (
+            try jumps().including(ahead).labels(at: second), try revisions(atLabel: second)
+        )
         guard labels.lowerBound < labels.upperBound else { return TimeLookup(revisions: labeled) }
         let earliest = try revisions(atLabel: labels.lowerBound).lowerBound
         let widened = earliest...max(earliest, try revisions(atLabel: labels.upperBound).upperBound)
         return TimeLookup(
-            revisions: widened, labeled: widened == labeled ? nil : labeled.upperBound)
+            revisions: widened, labeled: widened == labeled ? nil : max(1, labeled.lowerBound))
     }
 
     /// From the last revision with an earlier label to the one before the first with this or a later label.
@@ -148,12 +153,24 @@ package final class RevisionTimeWriter {
         try record(revision...revision, reading, by: &clock, compacted: 0)
     }
 
+    /// Records what the clock shows of earlier times, in a batch without revisions.
+    package func check(
+        _ reading: ClockReading, by clock: inout RevisionClock, before revision: Int64
+    )
+        throws(StorageError)
+    {
+        for jump in clock.judge(reading, revision: revision, newest: newest?.second).jumps {
+            try jumps.set(jump)
+        }
+    }
+
     /// Records the time of a batch's revisions, unless the clock is in doubt; recorded times never decrease.
     package func record(
         _ revisions: ClosedRange<Int64>, _ reading: ClockReading, by clock: inout RevisionClock,
         compacted: Int64
     ) throws(StorageError) {
-        let verdict = clock.judge(reading, revision: revisions.lowerBound, newest: newest?.second)
+        let verdict = clock.judge(
+            reading, revision: revisions.lowerBound, newest: newest?.second, labels: true)
         for jump in verdict.jumps { try jumps.set(jump) }
         guard let second = verdict.second else { return }
         if newest?.second ?? second > second {

@@ -37,6 +37,7 @@ final class ModelCluster {
         let archiver: Archiver?
         var monitor: ArchiveMonitor
         var hadTurn = false
+        var clockWatch = ClockWatch()
     }
 
     /// One state of the cluster, which its only key identifies.
@@ -162,6 +163,13 @@ final class ModelCluster {
 
     /// One poll of each member's archive thread, and the reports between the members.
     func poll() throws {
+        let newest = try world[leader].read { (reader, _) throws(StorageError) in
+            try RevisionTimes(connection: reader.connection).span(atOrBefore: .max)?.second ?? 0
+        }
+        let (reading, term) = (clocks.read(leader), world[leader].status.term)
+        if processes[leader].clockWatch.isCheckDue(reading, term: term, newest: { newest }) {
+            _ = world.ask(leader, .archive(ArchiveRequest(.checkClock)))
+        }
         for member in processes.indices {
             let record = try world[member].read { (reader, _) throws(StorageError) in
                 try ArchiveRecord(storedOn: reader.connection)

@@ -1,7 +1,7 @@
 // OperatorModel.swift: random sequences of what operators and their machines do to a cluster with an archive.
 // Belongs here: the actions. Never here: what has to hold after each (OperatorModel+Oracle.swift).
 // A wrong clock that nothing ever contradicts cannot be noticed, so on a single node each fault of the clock ends
-// within its action, and a write follows it.
+// within its action.
 
 import Raft
 import Storage
@@ -158,7 +158,6 @@ final class OperatorModel {
             }
             return try write()
         }
-        try write()
         production.clocks.errors[0] = wrongSeconds()
         try write()
         if below(2) == 0 {
@@ -166,7 +165,7 @@ final class OperatorModel {
             try write()
         }
         production.clocks.errors[0] = 0
-        try write()
+        try below(2) == 0 ? write() : pass(seconds: 5)
     }
 
     private func restartWithWrongClock(_ member: Int) throws {
@@ -178,7 +177,7 @@ final class OperatorModel {
         for error in [wrongSeconds(), 0] {
             production.clocks.errors[member] = error
             try restart(member, hasFlags: production.processes[member].archiver != nil)
-            try write()
+            try error != 0 || below(2) == 0 ? write() : pass(seconds: 5)
         }
     }
 
