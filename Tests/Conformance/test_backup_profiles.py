@@ -152,6 +152,7 @@ USED = {
     "credentials before process": (f"[default]\n{PROCESS}", f"[default]\n{key('file')}", {}, "file"),
     "process before config": (f"[default]\n{key('config')}{PROCESS}", "", {}, "process"),
     "continued line": ("[default]\ncredential_process = cat\n  $home/process\n", "", {}, "process"),
+    "continued argument": ("[default]\ncredential_process = env\n  role=backup cat $home/process\n", "", {}, "process"),
     "web identity before key": ("", f"[default]\n{key('file')}", WEB_VARIABLES, "token+pod"),
     "role before web identity": (f"[default]\n{ROLE}a\nsource_profile = base\n", BASE, WEB_VARIABLES, "base+a"),
     "role chain": (f"[default]\n{ROLE}b\nsource_profile = a\n[profile a]\n{ROLE}a\nsource_profile = base\n", BASE, {},
@@ -254,6 +255,12 @@ def test_variables_that_override_a_named_profile_cause_a_warning(machine):
     assert "AWS_WEB_IDENTITY_TOKEN_FILE takes precedence" in machine.list()
 
 
+@pytest.mark.parametrize("variable", ["AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"])
+def test_a_named_file_that_is_missing_causes_a_warning(machine, variable):
+    machine.set(**{variable: "$home/unmounted"})
+    assert f"{variable} is ignored: {machine.home}/unmounted does not exist" in machine.list()
+
+
 def test_a_session_token_stays_with_the_key_of_its_file(machine):
     machine.write(config=f"[default]\n{key('old')}aws_session_token = old\n", credentials=f"[default]\n{key('key')}")
     machine.list()
@@ -297,6 +304,16 @@ def test_a_rotated_key_is_used_and_no_other_change_is(machine):
         machine.write(credentials=f"[default]\n{key('third')}region = eu-west-1\n")
         wait_until(lambda: client.put(b"/a") and "needs a restart" in server.log(), "the reason")
         assert "third" not in map(signer, list(bucket.headers)) and SECRET not in server.log()
+
+
+def test_the_key_of_the_config_file_is_no_substitute_for_that_of_the_credentials_file(machine):
+    machine.write(config=f"[default]\n{key('other')}", credentials=f"[default]\n{key('key')}")
+    with Server(FLAGS) as server, Client(server.endpoint) as client:
+        wait_until(lambda: "archived a base" in server.log(), "the first base")
+        machine.write(credentials="")
+        for _ in range(2):
+            wait_for_signer(machine.bucket, client, "key")
+        assert set(map(signer, list(machine.bucket.headers))) == {"key"}
 
 
 def test_a_revoked_role_key_is_replaced_with_the_rotated_source_key(machine):

@@ -29,17 +29,19 @@ struct AWSFile {
         for (number, raw) in zip(1..., lines) {
             let line = Self.trimmed(raw.drop { $0 == "\u{feff}" })
             guard let first = line.first, first != "#", first != ";" else { continue }
-            if first == "[" {
+            let indent = raw.prefix(while: \.isWhitespace).count
+            let parent = last.flatMap { indent > $0.indent ? $0.name : nil }
+            let parentValue = parent.flatMap { sections[current].settings[$0] } ?? ""
+            // The arguments of a command can look like a setting or a header.
+            let isArgument = parent == "credential_process" && !parentValue.isEmpty
+            if first == "[", !isArgument {
                 let header = Self.words(of: line.dropFirst().prefix { $0 != "]" })
                 current = sections.firstIndex { $0.header == header } ?? sections.count
                 if current == sections.count { sections.append(Section(header: header)) }
                 last = nil
                 continue
             }
-            let indent = raw.prefix(while: \.isWhitespace).count
-            let parent = last.flatMap { indent > $0.indent ? $0.name : nil }
-            let parentValue = parent.flatMap { sections[current].settings[$0] } ?? ""
-            if let parent, !parentValue.isEmpty, !Self.startsWithName(line) {
+            if let parent, !parentValue.isEmpty, isArgument || !Self.startsWithName(line) {
                 sections[current].settings[parent] = "\(parentValue) \(line)"
             } else if current == 0 || Self.setting(line) == nil {
                 sections[current].invalidLine = sections[current].invalidLine ?? number

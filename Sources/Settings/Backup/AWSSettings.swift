@@ -132,6 +132,8 @@ struct AWSSettings {
             if access(path, F_OK) == 0 {
                 warnings.append("\(path) is ignored: this user may not read it")
             }
+        } else if given != nil, access(path, F_OK) != 0 {
+            warnings.append("\(variableName) is ignored: \(path) does not exist")
         }
         return AWSFile(path: path, text: "")
     }

@@ -13,6 +13,8 @@ package struct AccessKey: Equatable, Sendable {
     package let sessionToken: String
     /// Seconds since 1970; nil if it does not expire, or that is not known.
     package var expiry: Int64?
+    /// The profile and file that hold it; empty for any other key.
+    var origin = ""
 
     package init(id: String, secret: String, sessionToken: String) {
         (self.id, self.secret, self.sessionToken) = (id, secret, sessionToken)
@@ -49,10 +51,10 @@ package indirect enum CredentialSource: Equatable, Sendable {
         }
     }
 
-    /// Whether two sources differ at most in the key that the shared files hold.
+    /// Whether two sources differ at most in the key that one profile of one file holds.
     func isSameExceptForKey(as other: CredentialSource) -> Bool {
         switch (self, other) {
-        case (.profileKey, .profileKey): true
+        case (.profileKey(let key), .profileKey(let otherKey)): key.origin == otherKey.origin
         case (.role(let role, let signer), .role(let otherRole, let otherSigner)):
             role == otherRole && signer.isSameExceptForKey(as: otherSigner)
         default: self == other
@@ -145,17 +147,19 @@ struct CredentialChain {
             return .webIdentity(role, tokenFile: file)
         }
         try refuseInteractive(["sso_account_id", "sso_role_name"], in: profile)
-        if let key = try key(in: profile.credentials, of: profile) { return key }
+        if let key = try key(in: profile.credentials, file: "credentials", of: profile) {
+            return key
+        }
         try refuseInteractive(["login_session"], in: profile)
         if let command = profile["credential_process"] { return .process(command: command) }
-        return try key(in: profile.config, of: profile)
+        return try key(in: profile.config, file: "config", of: profile)
     }
 
     /// The key in one file's section.
     ///
     /// A session token in the other file belongs to another key.
     private func key(
-        in section: [String: String], of profile: AWSProfile
+        in section: [String: String], file: String, of profile: AWSProfile
     ) throws(ConfigurationError) -> CredentialSource? {
         guard let id = section["aws_access_key_id"] else { return nil }
         let secret = section["aws_secret_access_key"] ?? profile["aws_secret_access_key"] ?? ""
@@ -163,7 +167,9 @@ struct CredentialChain {
             throw profile.refusal("aws_access_key_id and aws_secret_access_key both need a value")
         }
         let token = section["aws_session_token"] ?? section["aws_security_token"] ?? ""
-        return .profileKey(AccessKey(id: id, secret: secret, sessionToken: token))
+        var key = AccessKey(id: id, secret: secret, sessionToken: token)
+        key.origin = "\(file) \(profile.name)"
+        return .profileKey(key)
     }
 
     private func refuseInteractive(

@@ -27,7 +27,9 @@ import Testing
             "/h/.aws/credentials": "[b]\naws_access_key_id=id\n  aws_secret_access_key = s=\n",
         ]
         let access = try BucketAccess(["HOME": "/h", "AWS_PROFILE": "b"]) { files[$0] }
-        #expect(access.source == .profileKey(AccessKey(id: "id", secret: "s=", sessionToken: "")))
+        var key = AccessKey(id: "id", secret: "s=", sessionToken: "")
+        key.origin = "credentials b"
+        #expect(access.source == .profileKey(key))
         #expect(access.region == "eu-west-1")
     }
 
