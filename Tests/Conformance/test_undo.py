@@ -91,6 +91,7 @@ def test_a_deletion_is_found_undone_and_redone(tmp_path):
         assert "Plan: 11 to recreate, 1 to revert, 1 to delete." in undone
         assert contents(client) == ORIGINAL | {b"/apq": b"outside"}
         assert "Written: 11 recreated, 1 reverted, 1 deleted." in undone
+        assert undone.endswith("\nPut 12 keys back.\n")
         martlet(*printed(undone, "To undo this undo"), "--yes")
         assert contents(client) == damaged
         martlet(*printed(history.stderr, "back"), "--yes")
@@ -220,6 +221,56 @@ def test_an_undo_is_reversed_after_a_compaction():
         assert contents(client) == ORIGINAL | later
         martlet(*reverse, "--yes", "--force")
         assert contents(client) == damaged | {b"/app/unrelated": b"x"}
+
+
+def test_a_reversal_leaves_the_keys_that_other_clients_wrote():
+    with serving() as (server, client):
+        before = fill(client)
+        wipe(client)
+        client.put(b"/app/job", b"pending")
+        process = asking(server.endpoint, "/app/", f"--to={before}")
+        theirs = {b"/app/01": b"v1", b"/app/02": b"somebody's"}
+        fill(client, theirs)
+        client.delete(b"/app/job")
+        said = process.communicate("yes\n")[0]
+        assert "Written: 10 recreated, 0 reverted, 0 deleted." in said
+        martlet(*printed(said, "To undo this undo"), "--yes", "--force")
+        assert contents(client) == theirs
+
+
+def test_an_undo_that_sent_nothing_has_nothing_to_reverse_and_resumes_with_its_protected_keys():
+    with serving() as (server, client):
+        before = fill(client)
+        wipe(client)
+        client.put(b"/app/held", b"x", lease=client.grant(600).ID)
+        process = asking(server.endpoint, "/app/", f"--to={before}")
+        server.stop()
+        plan = printed(process.communicate("yes\n")[0], "continue with")[2]
+        server.start()
+        client.wait_ready().put(b"/app/01", b"v1")
+        assert "Nothing to write" in run(server, "undo", "--reverse", plan, "--yes").stdout
+        resumed = run(server, "undo", "--resume", plan, "--format=json", status=1)
+        assert [(item["key"], item["reason"]) for item in json.loads(resumed.stdout)["left_alone"]] == [
+            ("/app/held", "lease")]
+        assert "keep      /app/held" in resumed.stderr and "the command that made this plan" in resumed.stderr
+
+
+@pytest.mark.cluster
+def test_a_killed_undo_is_reversed_with_its_batch_in_doubt(shim):
+    with Cluster(1, shim=shim) as cluster:
+        client = cluster.client(cluster.members[cluster.leader()])
+        before = fill(client, {b"/app/%04d" % number: b"v" for number in range(3000)})
+        wipe(client)
+        cluster.members[0].slow_disk(100)
+        process = asking(cluster.endpoints, "/app/", f"--to={before}")
+        print("yes", file=process.stdin, flush=True)
+        wait_until(lambda: client.get(b"/app/0600"), "the second batch")
+        process.kill()
+        reverse = printed(process.communicate()[0], "To undo this undo")
+        assert not client.get(b"/app/2999")
+        client.put(b"/app/2999", b"v")
+        martlet(*reverse, "--yes")
+        assert contents(client) == {b"/app/2999": b"v"}
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs a mount namespace")

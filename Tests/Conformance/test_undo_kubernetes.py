@@ -232,7 +232,8 @@ def test_a_redeployed_namespace_keeps_its_volume(control):
                               status=1).stdout)
     assert {(item["object"]["kind"], item["reason"]) for item in done["left_alone"]
             if item["object"]["kind"] != "Event"} == {
-        ("Namespace", "finalizers"), ("PersistentVolumeClaim", "finalizers"), ("StatefulSet", "owner")}
+        ("Namespace", "finalizers"), ("PersistentVolumeClaim", "finalizers"), ("StatefulSet", "owner"),
+        ("Pod", "dependent"), ("ControllerRevision", "dependent")}
     start_controllers(control, "restarted")
     # More than one of the volume controller's resync periods.
     time.sleep(20)

@@ -13,8 +13,8 @@ from contextlib import closing
 import pytest
 
 from archives import contents
-from migration import serving
-from test_undo import asking, fill, private_plans, run, wipe  # noqa: F401
+from migration import martlet, serving
+from test_undo import asking, fill, printed, private_plans, run, wipe  # noqa: F401
 
 pytestmark = pytest.mark.martlet
 
@@ -47,6 +47,10 @@ def volume(claim):
     return builtin("PersistentVolume", "v", "kubernetes.io/pv-protection", spec=field(4, field(4, claim)))
 
 
+def reclaimed(policy):
+    return builtin("PersistentVolume", "r", spec=field(5, policy))
+
+
 # The value then, the value now, and why the key is left alone.
 CASES = {
     "replaced": (builtin("Claim", "old", "f"), builtin("Claim", "new", "f"), "finalizers"),
@@ -67,7 +71,24 @@ CASES = {
     "a-grandparent": (builtin("Set", "set1"), builtin("Set", "set2"), "owner"),
     "b-parent": (None, builtin("Pod", "pod", owner="set2"), "owner"),
     "c-dependent": (None, builtin("Claim", "d", "f", owner="pod"), "finalizers"),
-    "d-sibling": (None, builtin("Pod", "sibling", owner="set2"), None),
+    "d-sibling": (None, builtin("Pod", "sibling", owner="set2"), "dependent"),
+    "e-predecessor": (builtin("Secret", "s1", owner="set1"), builtin("Secret", "s2"), "dependent"),
+    "0-its-dependent": (builtin("Map", "t1", owner="s1"), builtin("Map", "t1"), "dependent"),
+    "f-recreated": (builtin("Set", "between", owner="set1"), None, None),
+    "g-its-dependent": (builtin("Pod", "p1", owner="between"), builtin("Pod", "p2"), "dependent"),
+    "h-same-owner": (builtin("Map", "h", owner="set2"), builtin("Map", "h", owner="set2", spec=b"2"), None),
+    "i-owner-returns": (builtin("Pod", "i1", owner="m1"), builtin("Pod", "i2", owner="m2"), None),
+    "retained": (reclaimed("Delete"), reclaimed("Retain"), "reclaim-policy"),
+    "retained-json": (custom("j", kind="PersistentVolume", spec={"persistentVolumeReclaimPolicy": "Recycle"}),
+                      custom("j", kind="PersistentVolume", spec={"persistentVolumeReclaimPolicy": "Retain"}),
+                      "reclaim-policy"),
+    "retained-again": (reclaimed("Retain"), reclaimed("Delete"), None),
+    "definition": (None, custom("d1", kind="CustomResourceDefinition"), "definition"),
+    "definition-replaced": (custom("d2", kind="CustomResourceDefinition"),
+                            custom("d3", kind="CustomResourceDefinition"), "definition"),
+    "definition-changed": (custom("d4", kind="CustomResourceDefinition"),
+                           custom("d4", kind="CustomResourceDefinition", spec={}), None),
+    "terminating-finalizer": (builtin("Service", "k"), builtin("Service", "k", "f", terminating=True), "finalizers"),
     "missing": (builtin("Claim", "m", "f"), None, None),
     "missing-encrypted": (ENCRYPTED + b"1", None, None),
     "same-uid": (builtin("Claim", "u", "f", spec=b"1"), builtin("Claim", "u", "f", spec=b"2"), None),
@@ -114,6 +135,34 @@ def test_keys_with_a_live_lease_are_left_alone_and_only_events_do_not_fail():
         assert contents(client) == held
         run(server, "undo", "/", f"--to={before}", "--yes", "--force")
         assert contents(client) == {b"/app/leader": b"old"}
+
+
+def test_a_released_lock_stays_free():
+    with serving() as (server, client):
+        lease = client.grant(600).ID
+        client.put(b"/app/registration", b"x", lease=lease)
+        before = client.put(b"/app/lock/%x" % lease, b"", lease=lease).header.revision
+        wipe(client)
+        undo = ("undo", "/app/", f"--to={before}", "--yes")
+        assert f"keep      /app/lock/{lease:x}: it is named after" in run(server, *undo, status=1).stdout
+        assert contents(client) == {b"/app/registration": b"x"}
+        run(server, *undo, "--force")
+        assert len(contents(client)) == 2
+
+
+def test_an_existing_key_whose_earlier_lease_has_ended_is_named():
+    with serving() as (server, client):
+        lease = client.grant(600).ID
+        before = client.put(b"/app/leader", b"good", lease=lease).header.revision
+        client.put(b"/app/leader", b"bad")
+        client.revoke(lease)
+        undo = ("undo", "/app/", f"--to={before}", "--yes")
+        done = run(server, *undo, status=1)
+        assert "keep      /app/leader: its lease has ended" in done.stdout
+        assert "with --expired-leases=detach" in done.stderr
+        run(server, *undo, "--force", status=1)
+        run(server, *undo, "--expired-leases=detach")
+        assert contents(client) == {b"/app/leader": b"good"}
 
 
 def test_a_finalizer_or_lease_that_is_added_after_the_plan_protects_too():
@@ -170,8 +219,12 @@ def test_the_plan_of_an_earlier_release_is_resumed_with_protection(tmp_path):
             (b"/app/claim", builtin("Claim", "old"), now), (b"/app/lock", None, header.revision),
             (b"/app/new", None, now)])
         assert "earlier release" in run(server, "undo", "--reverse", tmp_path / "plan", status=1).stderr
-        assert "left 2 keys alone" in run(server, "undo", "--resume", tmp_path / "plan", status=1).stderr
+        resumed = run(server, "undo", "--resume", tmp_path / "plan", status=1)
+        assert "left 2 keys alone" in resumed.stderr
+        assert printed(resumed.stdout, "which an earlier release began") == ["undo", "/app/", "--to", "9"]
         assert contents(client) == kept | {b"/app/a": b"1", b"/app/b": b"1", b"/app/lock": b"held"}
         assert client.revision() == now + 3
         run(server, "undo", "--resume", tmp_path / "plan", "--force")
         assert client.get(b"/app/claim").value == builtin("Claim", "old") and not (tmp_path / "plan").exists()
+        partial = martlet(*printed(resumed.stdout, "only the resumed part"), "--yes", status=1).stderr
+        assert "the reversal is partial" in partial and "martlet undo /app/ --to 9" in partial

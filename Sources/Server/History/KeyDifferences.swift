@@ -25,9 +25,12 @@ struct KeyDifference {
 
     /// Calls `body` for each difference.
     ///
-    /// - Parameter namespace: limits them to a Kubernetes namespace; empty for all.
+    /// - Parameters:
+    ///   - namespace: limits them to a Kubernetes namespace; empty for all.
+    ///   - planner: receives the value of each key that does not differ, in any namespace.
     static func forEach(
         from earlier: KeyStream, to later: KeyStream, namespace: String,
+        planner: UndoPlanner? = nil,
         _ body: (KeyDifference) throws(OfflineError) -> Void
     ) throws(OfflineError) {
         var (left, right) = (try earlier(), try later())
@@ -35,7 +38,11 @@ struct KeyDifference {
             let (old, new) = (left?.key == key ? left : nil, right?.key == key ? right : nil)
             if old != nil { left = try earlier() }
             if new != nil { right = try later() }
-            guard let difference = KeyDifference(key: key, earlier: old, later: new),
+            guard let difference = KeyDifference(key: key, earlier: old, later: new) else {
+                if let new { try planner?.addUnchanged(new.value) }
+                continue
+            }
+            guard
                 namespace.isEmpty
                     || KubernetesObject.key(key, holding: difference.object, isIn: namespace)
             else { continue }

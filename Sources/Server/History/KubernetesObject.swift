@@ -20,6 +20,8 @@ struct KubernetesObject: Equatable {
     var finalizers: [String] = []
     /// The UID of the claim to which a PersistentVolume is bound.
     var claim = ""
+    /// What becomes of a PersistentVolume's data once its claim is gone.
+    var reclaimPolicy = ""
 
     private enum Encoding {
         case protobuf, json
@@ -92,7 +94,10 @@ struct KubernetesObject: Equatable {
         if kind == "Namespace" {
             finalizers += spec?["finalizers"]?.elements.compactMap(\.text) ?? []
         }
-        if kind == "PersistentVolume" { claim = spec?["claimRef"]?["uid"]?.text ?? "" }
+        if kind == "PersistentVolume" {
+            claim = spec?["claimRef"]?["uid"]?.text ?? ""
+            reclaimPolicy = spec?["persistentVolumeReclaimPolicy"]?.text ?? ""
+        }
     }
 
     private mutating func read(envelope: [UInt8]) throws(WireError) {
@@ -106,7 +111,8 @@ struct KubernetesObject: Equatable {
         finalizers = metadata.texts(14)
         if kind == "Namespace" { finalizers += try Fields(object.all(2).last).texts(1) }
         if kind == "PersistentVolume" {
-            claim = try Fields(try Fields(object.all(2).last).all(4).last).text(4)
+            let spec = try Fields(object.all(2).last)
+            (claim, reclaimPolicy) = (try Fields(spec.all(4).last).text(4), spec.text(5))
         }
     }
 

@@ -1,17 +1,42 @@
-// OwnerProtection.swift: keeps the owners of the objects that an undo leaves alone.
+// OwnerProtection.swift: keeps the owners and dependents of the objects that an undo leaves alone.
 // Belongs here: following owner references. Never here: the rules for one key (UndoProtection.swift).
-// Without this, Kubernetes' garbage collector would delete a protected claim once its StatefulSet has another UID.
+// Without this, Kubernetes' garbage collector would delete a protected claim once its StatefulSet has another UID,
+// and the predecessor of a Secret whose earlier owner does not return.
 
 internal import Etcd
 internal import Offline
 internal import Storage
 
-/// Holds back the steps that remove an object until all protected objects are known; confined to its thread.
+/// Holds back steps until all protected objects are known; confined to its thread.
+///
+/// It stores implications between facts. A step is left out if that follows from the keys that are left alone.
 final class OwnerProtection {
+    private enum Fact {
+        case given
+        /// The step with this number is left out.
+        case omitted(Int64)
+        /// The object with this UID is left alone.
+        case kept(String)
+        /// It owns an object that is left alone.
+        case needed(String)
+        /// It does not return, or would be garbage collected.
+        case lost(String)
+
+        var text: String {
+            switch self {
+            case .given: "given"
+            case .omitted(let number): "omitted \(number)"
+            case .kept(let uid): "kept \(uid)"
+            case .needed(let uid): "needed \(uid)"
+            case .lost(let uid): "lost \(uid)"
+            }
+        }
+    }
+
     private let connection: Connection
-    private let insertKept: Statement
-    private let insertOwner: Statement
-    private let insertRemoval: Statement
+    private let insertRule: Statement
+    private let insertHeld: Statement
+    private var heldCount: Int64 = 0
 
     init() throws(OfflineError) {
         let connection = try ScratchTables(for: "the plan", beside: ScratchFile.systemPlace)
@@ -19,55 +44,81 @@ final class OwnerProtection {
         try Self.storing { () throws(StorageError) in
             try connection.execute(
                 """
-                BEGIN; CREATE TABLE kept(uid TEXT); CREATE TABLE removal(uid TEXT, step BLOB);
-                CREATE TABLE owner(dependent TEXT, uid TEXT); CREATE INDEX owner_dependent ON owner(dependent)
+                BEGIN; CREATE TABLE held(omitted TEXT, needed TEXT, step BLOB);
+                CREATE TABLE rule(cause TEXT, effect TEXT); CREATE INDEX rule_cause ON rule(cause)
                 """)
         }
         self.connection = connection
-        insertKept = connection.statement("INSERT INTO kept VALUES(?)")
-        insertOwner = connection.statement("INSERT INTO owner VALUES(?, ?)")
-        insertRemoval = connection.statement("INSERT INTO removal VALUES(?, ?)")
+        insertRule = connection.statement("INSERT INTO rule VALUES(?, ?)")
+        insertHeld = connection.statement("INSERT INTO held VALUES(?, ?, ?)")
     }
 
-    /// Notes an object that is left alone.
-    func keepOwners(of object: KubernetesObject) throws(OfflineError) {
+    /// Notes a key that is left alone.
+    func keep(past: KubernetesObject?, present: KubernetesObject?) throws(OfflineError) {
+        try add([.given], imply: Self.effectsOfKeeping(past: past, present: present))
+    }
+
+    /// Notes an object that will be as it was, whatever is left alone.
+    func restore(_ past: KubernetesObject) throws(OfflineError) {
+        try add(past.owners.map(Fact.lost), imply: [.lost(past.uid)])
+    }
+
+    /// Holds back a step that overwrites or deletes an object.
+    func postpone(_ step: UndoStep, past: KubernetesObject?, present: KubernetesObject)
+        throws(OfflineError)
+    {
+        heldCount += 1
+        let (omitted, needed) = (Fact.omitted(heldCount), Fact.needed(present.uid))
+        let isRemoval = present.uid != past?.uid
+        try add((past?.owners ?? []).map(Fact.lost), imply: [omitted])
+        if isRemoval { try add([needed] + present.owners.map(Fact.kept), imply: [omitted]) }
+        try add([omitted], imply: Self.effectsOfKeeping(past: past, present: present))
         try Self.storing { () throws(StorageError) in
-            for owner in object.owners {
-                insertKept.bind(1, owner)
-                try insertKept.run()
-            }
+            insertHeld.bind(1, omitted.text)
+            insertHeld.bind(2, isRemoval ? needed.text : "")
+            step.encoded().withUnsafeBytes { insertHeld.bind(3, copying: $0) }
+            try insertHeld.run()
         }
     }
 
-    /// Holds back a step that deletes an object, or replaces it by one with another UID.
-    func postpone(_ step: UndoStep, removing object: KubernetesObject) throws(OfflineError) {
-        try Self.storing { () throws(StorageError) in
-            insertRemoval.bind(1, object.uid)
-            step.encoded().withUnsafeBytes { insertRemoval.bind(2, copying: $0) }
-            try insertRemoval.run()
-            for owner in object.owners {
-                insertOwner.bind(1, object.uid)
-                insertOwner.bind(2, owner)
-                try insertOwner.run()
-            }
-        }
-    }
-
-    /// Calls `body` for each step that was held back.
-    func forEach(_ body: (UndoStep, _ isProtected: Bool) throws(OfflineError) -> Void)
+    /// Calls `body` for each step that was held back, with the reason if it is left out.
+    func forEach(_ body: (UndoStep, UndoProtection?) throws(OfflineError) -> Void)
         throws(OfflineError)
     {
         let rows = connection.statement(
             """
-            WITH RECURSIVE needed(uid) AS \
-            (SELECT uid FROM kept UNION SELECT owner.uid FROM needed JOIN owner ON dependent = needed.uid) \
-            SELECT step, uid IN needed FROM removal ORDER BY rowid
+            WITH RECURSIVE known(fact) AS \
+            (SELECT '\(Fact.given.text)' UNION SELECT effect FROM known JOIN rule ON cause = fact) \
+            SELECT step, omitted IN known, needed IN known FROM held ORDER BY rowid
             """)
         while try Self.storing({ () throws(StorageError) in try rows.step() }) {
             guard let step = UndoStep(valid: Array(rows.bytes(0))) else {
                 throw .refused("the temporary file of the plan is corrupt")
             }
-            try body(step, rows.integer(1) != 0)
+            let reason: UndoProtection = rows.integer(2) != 0 ? .owner : .dependent
+            try body(step, rows.integer(1) != 0 ? reason : nil)
+        }
+    }
+
+    private static func effectsOfKeeping(past: KubernetesObject?, present: KubernetesObject?)
+        -> [Fact]
+    {
+        var facts: [Fact] = []
+        if let present { facts = [.kept(present.uid)] + present.owners.map(Fact.needed) }
+        if let past, past.uid != present?.uid { facts.append(.lost(past.uid)) }
+        return facts
+    }
+
+    /// Records that each cause implies all effects.
+    private func add(_ causes: [Fact], imply effects: [Fact]) throws(OfflineError) {
+        try Self.storing { () throws(StorageError) in
+            for cause in causes {
+                for effect in effects {
+                    insertRule.bind(1, cause.text)
+                    insertRule.bind(2, effect.text)
+                    try insertRule.run()
+                }
+            }
         }
     }
 

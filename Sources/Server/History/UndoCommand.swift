@@ -89,7 +89,8 @@ struct UndoCommand {
                 + "to \(past.description)."
         )
         try KeyDifference.forEach(
-            from: past.keys, to: session.liveKeys(at: now.revision), namespace: namespace
+            from: past.keys, to: session.liveKeys(at: now.revision), namespace: namespace,
+            planner: planner
         ) {
             (difference) throws(OfflineError) in try planner.add(difference)
         }
@@ -107,10 +108,11 @@ struct UndoCommand {
                 "--reverse takes its keys from the plan file: give it no prefix, point or source")
         }
         let (source, client) = try openPlan(flags.text("reverse"))
+        let earlier = RowText.line(source.header.earlierReversal)
         guard source.header.isChecked else {
             throw .refused(
                 "\(source.path) is from an earlier release, and lacks the previous values: use the command that "
-                    + "its undo printed")
+                    + "its undo printed: \(earlier)")
         }
         report.say("Reversing the undo of \(RowText.line(source.header.label)).")
         let planner = try UndoPlanner(options, leases: LeaseCheck(client), report: report)
@@ -119,9 +121,15 @@ struct UndoCommand {
         plan.header.clusterID = source.header.clusterID
         plan.header.label = "\(source.header.label), reversed"
         try conclude(plan) { () throws(OfflineError) in
-            guard try confirmAndSave(plan) else { return }
-            try source.markClosed()
-            try execute(plan, client)
+            if try confirmAndSave(plan) {
+                try source.markClosed()
+                try execute(plan, client)
+            }
+            guard earlier.isEmpty || report.isDryRun else {
+                throw .refused(
+                    "the reversal is partial: it lacks the keys that an earlier release wrote. To reverse those "
+                        + "too: \(earlier)")
+            }
         }
     }
 
@@ -139,6 +147,7 @@ struct UndoCommand {
         guard !options.isForced || !plan.header.isChecked else { throw misuse }
         report.say("Resuming the undo of \(RowText.line(plan.header.label)).")
         guard plan.header.isChecked else { return try resumeUnchecked(plan, client) }
+        try plan.forEachLeftAlone { report.addProtected($0, $0.object, $1, isEvent: false) }
         try conclude(plan) { () throws(OfflineError) in try execute(plan, client) }
     }
 
@@ -151,8 +160,13 @@ struct UndoCommand {
         let plan = try planner.finish()
         (plan.header.clusterID, plan.header.label) = (source.header.clusterID, source.header.label)
         plan.header.skippedCount = source.header.skippedCount
+        plan.header.earlierReversal = source.header.earlierReversal
         try conclude(plan) { () throws(OfflineError) in
-            if try confirmAndSave(plan) { try execute(plan, client) }
+            if try confirmAndSave(plan) {
+                try execute(plan, client)
+            } else {
+                offerEarlierReversal(of: plan)
+            }
             // Otherwise it is still needed for --force.
             if plan.header.protectedCount == 0 { source.remove() }
         }
@@ -189,7 +203,9 @@ struct UndoCommand {
         )
         report.file = (plan.path, resumption, reversal)
         report.say("If this is interrupted, continue with: \(resumption)")
-        report.say("To undo this undo: \(reversal)")
+        let isPartial = !plan.header.earlierReversal.isEmpty
+        report.say("To undo \(isPartial ? "only the resumed part" : "this undo"): \(reversal)")
+        if isPartial { offerEarlierReversal(of: plan) }
         do throws(OfflineError) {
             try UndoExecution(plan, client: client, report: report).run()
             try plan.markClosed()
@@ -207,6 +223,23 @@ struct UndoCommand {
         report.say(
             "\(plan.path) holds the old and new values. Remove it when you no longer need to reverse this undo."
         )
+        // Scripts read this last line.
+        report.say("Put \(Units.count(Int(written.recreated + written.reverted), "key")) back.")
+    }
+
+    private func offerEarlierReversal(of plan: UndoPlan) {
+        let command = RowText.line(plan.header.earlierReversal)
+        report.say("To undo all of this undo, which an earlier release began: \(command)")
+    }
+
+    /// What to do about the keys that were left alone.
+    private func advice(for header: UndoHeader) -> String {
+        let command = flags.isGiven("resume") ? "the command that made this plan" : "the command"
+        guard header.protectedCount > 0 else { return "run \(command) again to see a new plan" }
+        let remedies = report.remedies(isForced: options.isForced).joined(separator: " ")
+        let reasons = "the lines with \"keep\" give the reasons"
+        return remedies.isEmpty
+            ? reasons : "\(reasons). To write them anyway, repeat \(command) with \(remedies)"
     }
 
     /// Runs the part that writes, and reports whether every key is as it was asked for.
@@ -217,11 +250,8 @@ struct UndoCommand {
             try write()
             let count = Int(plan.header.skippedCount + plan.header.protectedCount)
             guard count == 0 || report.isDryRun else {
-                let advice =
-                    plan.header.protectedCount > 0
-                    ? "the plan gives the reasons. To write them anyway, repeat the undo with --force"
-                    : "run the command again to see a new plan"
-                throw OfflineError.refused("left \(Units.count(count, "key")) alone: \(advice)")
+                throw OfflineError.refused(
+                    "left \(Units.count(count, "key")) alone: \(advice(for: plan.header))")
             }
         } catch {
             try report.finish(plan.header, error: error)

@@ -20,6 +20,8 @@ final class UndoExecution {
     private let client: ClusterClient
     private let report: UndoReport
     private let label: [UInt8]
+    /// The steps of the present batch that were not applied.
+    private var unwritten: [(step: UndoStep, reason: UndoProtection?)] = []
 
     init(_ plan: UndoPlan, client: ClusterClient, report: UndoReport) {
         (self.plan, self.client, self.report) = (plan, client, report)
@@ -30,14 +32,47 @@ final class UndoExecution {
     func run() throws(OfflineError) {
         let progress = Progress("writing", total: UInt64(clamping: plan.header.stepCount))
         // The steps that are sent together have one rank, so their order does not matter.
-        while case let steps = try plan.take(countMax: Self.countMax, bytesMax: Self.bytesMax),
+        while case let before = plan.header,
+            case let steps = try plan.take(countMax: Self.countMax, bytesMax: Self.bytesMax),
             !steps.isEmpty
         {
-            try apply(steps)
-            try plan.saveProgress()
+            try send(steps, after: before)
             progress.update(UInt64(clamping: plan.header.doneCount))
         }
         progress.finish()
+    }
+
+    /// Records that a batch is in doubt, applies it, and records its outcomes, which `--reverse` relies on.
+    private func send(_ steps: [UndoStep], after header: UndoHeader) throws(OfflineError) {
+        var pending = header
+        let isRepeated = header.sentCount > header.doneCount
+        if !isRepeated {
+            // If the cluster cannot be reached, this fails before anything is in doubt.
+            let probe = RangeRequest.with { ($0.key, $0.countOnly) = (steps[0].key, true) }
+            pending.sentRevision = (try client.call(.range, probe) as HeaderAnswer).header.revision
+            pending.sentCount = plan.header.doneCount
+        }
+        (plan.header.sentCount, plan.header.sentRevision) = (
+            pending.sentCount, pending.sentRevision
+        )
+        try plan.commit(pending) { () throws(OfflineError) in
+            for step in steps where isRepeated { try plan.removeUnwritten(step) }
+        }
+        unwritten = []
+        do throws(OfflineError) {
+            try apply(steps)
+        } catch {
+            // A refusal says nothing about an earlier attempt.
+            try plan.commit(pending) { () throws(OfflineError) in
+                for (step, _) in unwritten where !isRepeated {
+                    try plan.addUnwritten(step, because: nil)
+                }
+            }
+            throw error
+        }
+        try plan.commit(plan.header) { () throws(OfflineError) in
+            for (step, reason) in unwritten { try plan.addUnwritten(step, because: reason) }
+        }
     }
 
     private func apply(_ steps: [UndoStep]) throws(OfflineError) {
@@ -47,31 +82,57 @@ final class UndoExecution {
             try client.attemptTogether(.txn, requests)
         }
         var detached: [UndoStep] = []
+        var matching: [UndoStep] = []
         var failure: (error: ClientError, key: Bytes)?
         for (var step, result) in zip(steps, results) {
             switch result {
-            case .success(let answer) where answer.succeeded || isDone(step, answer):
-                plan.header.written.add(step.action)
-            case .success:
-                skip(
-                    step, reason: UndoProtection.changed.rawValue,
-                    UndoProtection.changed.explanation)
+            case .success(let answer) where answer.succeeded: plan.header.written.add(step.action)
+            case .success(let answer) where hasResult(step, answer): matching.append(step)
+            case .success: skip(step, because: .changed)
             case .failure(.refused(EtcdError.leaseNotFound.status)) where step.lease != 0:
                 step.lease = 0
                 if plan.header.detachesLeases {
                     detached.append(step)
                 } else {
-                    skip(step, reason: "lease-ended", "its lease has ended since the plan was made")
+                    skip(step, because: .leaseEnded)
                 }
             case .failure(.refused(let status))
             where status == EtcdError.requestTooLarge.status
                 || status.message.contains("larger than max"):
-                skip(step, reason: "too-large", "it is larger than --max-request-bytes allows")
-            case .failure(let error): failure = failure ?? (error, step.key)
+                skip(step, because: .tooLarge)
+            case .failure(let error):
+                if error == .refused(EtcdError.permissionDenied.status) {
+                    unwritten.append((step, nil))
+                }
+                failure = failure ?? (error, step.key)
             }
         }
+        if !matching.isEmpty { try attribute(matching) }
         if let failure { try fail(with: failure.error, on: failure.key) }
         if !detached.isEmpty { try apply(detached) }
+    }
+
+    /// Tells the steps that an earlier attempt applied from those whose result another client had written before.
+    private func attribute(_ steps: [UndoStep]) throws(OfflineError) {
+        let revision = plan.header.sentRevision
+        let requests = steps.map { step in
+            RangeRequest.with { ($0.key, $0.revision, $0.keysOnly) = (step.key, revision, true) }
+                .encoded()
+        }
+        let results = try EndpointFlags.asking {
+            () throws(ClientError) -> [Result<RangeAnswer, ClientError>] in
+            try client.attemptTogether(.range, requests)
+        }
+        for (step, result) in zip(steps, results) {
+            // After a compaction this cannot be told, and the step counts as applied.
+            if case .success(let answer) = result,
+                answer.kvs.first?.modRevision ?? 0 != step.expected
+            {
+                unwritten.append((step, nil))
+            } else {
+                plan.header.written.add(step.action)
+            }
+        }
     }
 
     private func request(for step: UndoStep) -> [UInt8] {
@@ -92,8 +153,8 @@ final class UndoExecution {
         return txn.encoded() + label
     }
 
-    /// Whether a transaction failed only because an earlier attempt had succeeded.
-    private func isDone(_ step: UndoStep, _ answer: TxnAnswer) -> Bool {
+    /// Whether the key of a failed transaction is already as the step would leave it.
+    private func hasResult(_ step: UndoStep, _ answer: TxnAnswer) -> Bool {
         guard let operation = answer.operations.first else { return false }
         guard let found = operation.kvs.first else { return step.isDeletion }
         return !step.isDeletion && found.value == step.value
@@ -109,8 +170,9 @@ final class UndoExecution {
         try EndpointFlags.asking { () throws(ClientError) in throw error }
     }
 
-    private func skip(_ step: UndoStep, reason: String, _ explanation: String) {
+    private func skip(_ step: UndoStep, because reason: UndoProtection) {
         plan.header.skippedCount += 1
-        report.addSkipped(step, reason: reason, explanation)
+        unwritten.append((step, reason))
+        report.addSkipped(step, because: reason)
     }
 }

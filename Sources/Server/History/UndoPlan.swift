@@ -34,6 +34,7 @@ final class UndoPlan {
                 CREATE TABLE header(checksum INT, message BLOB);
                 CREATE TABLE step(number INTEGER PRIMARY KEY, rank INT, uid TEXT, checksum INT, message BLOB);
                 CREATE INDEX step_uid ON step(uid) WHERE uid IS NOT NULL;
+                CREATE TABLE unwritten(key BLOB PRIMARY KEY, checksum INT, message BLOB);
                 CREATE TABLE owner(step INT, uid TEXT)
                 """)
         }
@@ -62,7 +63,7 @@ final class UndoPlan {
         try storing { () throws(StorageError) in
             try connection.execute(
                 """
-                PRAGMA trusted_schema = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
+                PRAGMA trusted_schema = OFF; PRAGMA synchronous = NORMAL; PRAGMA locking_mode = EXCLUSIVE;
                 PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE; COMMIT
                 """)
         }
@@ -136,12 +137,63 @@ final class UndoPlan {
         path = name
     }
 
-    func saveProgress() throws(OfflineError) {
+    private func saveProgress() throws(OfflineError) {
+        try commit(header) { () throws(OfflineError) in }
+    }
+
+    /// Persists a header and other changes in one transaction.
+    func commit(_ header: UndoHeader, with changes: () throws(OfflineError) -> Void)
+        throws(OfflineError)
+    {
+        try storing { () throws(StorageError) in try connection.execute("BEGIN") }
+        try changes()
         try storing { () throws(StorageError) in
             let update = connection.statement("UPDATE header SET checksum = ?, message = ?")
             bind(header, to: update)
             try update.run()
+            try connection.execute("COMMIT")
         }
+    }
+
+    /// Records a key that this undo has not written.
+    func addUnwritten(_ step: UndoStep, because reason: UndoProtection?) throws(OfflineError) {
+        var step = step
+        step.reason = reason?.rawValue ?? ""
+        try storing { () throws(StorageError) in
+            let insert = statement("INSERT OR REPLACE INTO unwritten VALUES(?3, ?1, ?2)", for: step)
+            bind(step, to: insert)
+            try insert.run()
+        }
+    }
+
+    func removeUnwritten(_ step: UndoStep) throws(OfflineError) {
+        try storing { () throws(StorageError) in
+            try statement("DELETE FROM unwritten WHERE key = ?3", for: step).run()
+        }
+    }
+
+    func isUnwritten(_ step: UndoStep) throws(OfflineError) -> Bool {
+        try storing { () throws(StorageError) in
+            try statement("SELECT 1 FROM unwritten WHERE key = ?3", for: step).step()
+        }
+    }
+
+    /// Calls `body` for each key that has been left alone so far.
+    func forEachLeftAlone(_ body: (UndoStep, UndoProtection) -> Void) throws(OfflineError) {
+        try storing { () throws(StorageError) in
+            let rows = connection.statement("SELECT checksum, message FROM unwritten ORDER BY key")
+            while try rows.step() {
+                let step: UndoStep = try decode(rows)
+                if let reason = UndoProtection(rawValue: step.reason) { body(step, reason) }
+            }
+        }
+    }
+
+    /// A statement whose third parameter is the step's key.
+    private func statement(_ text: String, for step: UndoStep) -> Statement {
+        let statement = connection.statement(text)
+        step.key.withUnsafeBytes { statement.bind(3, copying: $0) }
+        return statement
     }
 
     /// Moves `header` past the next steps, all of one rank, and returns them; none at the end.

@@ -10,15 +10,24 @@ extension UndoPlanner {
     /// Keys that are read together; their values can be large.
     private static let readCountMax = 64
 
-    /// Plans the return of the keys of an undo to what they held before it.
+    /// Plans the return of the keys that an undo wrote to what they held before it.
     func addReversal(of source: UndoPlan, client: ClusterClient) throws(OfflineError) {
         let header = source.header
         defer { source.header = header }
         (source.header.rank, source.header.number, source.header.doneCount) = (0, 0, 0)
+        source.header.stepCount = header.sentCount
+        var position: Int64 = 0
         try Self.forEachRemainingStep(of: source, client) { (step, now) throws(OfflineError) in
-            guard let difference = KeyDifference(key: step.key, earlier: step.previous, later: now)
+            position += 1
+            guard position <= header.sentCount, try !source.isUnwritten(step),
+                let difference = KeyDifference(key: step.key, earlier: step.previous, later: now)
             else { return }
-            try add(difference, hasChanged: !options.isForced && now?.value != step.result?.value)
+            guard now?.value != step.result?.value else { return try add(difference) }
+            // Of the last batch of an interrupted undo, only the result shows that a step was applied.
+            guard position <= header.doneCount else {
+                return try add(difference, obstacle: .uncertain)
+            }
+            try add(difference, obstacle: options.isForced ? nil : .changed)
         }
     }
 
@@ -27,7 +36,8 @@ extension UndoPlanner {
         try Self.forEachRemainingStep(of: source, client) { (step, now) throws(OfflineError) in
             guard let difference = KeyDifference(key: step.key, earlier: step.result, later: now)
             else { return }
-            try add(difference, hasChanged: now?.modRevision ?? 0 != step.expected)
+            let hasChanged = now?.modRevision ?? 0 != step.expected
+            try add(difference, obstacle: hasChanged ? .changed : nil)
         }
     }
 

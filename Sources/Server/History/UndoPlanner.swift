@@ -40,8 +40,8 @@ final class UndoPlanner {
 
     /// Plans the return of one key to its earlier state.
     ///
-    /// - Parameter hasChanged: whether the key has to be left alone, because another client has written it.
-    func add(_ difference: KeyDifference, hasChanged: Bool = false) throws(OfflineError) {
+    /// - Parameter obstacle: why the key has to be left alone, if the caller knows of a reason.
+    func add(_ difference: KeyDifference, obstacle: UndoProtection? = nil) throws(OfflineError) {
         let (past, now) = (difference.earlier, difference.later)
         guard now == nil || !options.isDeletedOnly else { return }
         var step = UndoStep(
@@ -56,30 +56,46 @@ final class UndoPlanner {
         }
         let earlier = past == nil ? nil : difference.object
         let present = past == nil ? difference.object : now.flatMap { KubernetesObject($0.value) }
-        let protection =
-            options.isForced ? nil : UndoProtection(step, past: earlier, present: present)
-        if let protection = hasChanged ? .changed : protection {
-            if let present { try owners.keepOwners(of: present) }
-            return leaveAlone(step, difference.object, because: protection)
+        var protection = obstacle
+        if protection == nil, !options.isForced {
+            protection = UndoProtection(step, past: earlier, present: present)
+        }
+        // A missing key would have expired anyway, but an existing one keeps a value that was not asked for.
+        if protection == nil, hasLostLease, now != nil, !options.detachesLeases {
+            protection = .leaseEnded
+        }
+        if let protection {
+            try owners.keep(past: earlier, present: present)
+            return try leaveAlone(step, difference.object, because: protection)
         }
         if hasLostLease {
             report.addLostLease(step, difference.object, isSkipped: !options.detachesLeases)
             guard options.detachesLeases else { return }
         }
-        if let present, present.uid != earlier?.uid {
-            return try owners.postpone(step, removing: present)
-        }
+        if let present { return try owners.postpone(step, past: earlier, present: present) }
+        if let earlier { try owners.restore(earlier) }
         try accept(step, difference.object)
+    }
+
+    /// Notes a key that needs no step, because an earlier run may have recreated an object without its owner.
+    func addUnchanged(_ value: Bytes) throws(OfflineError) {
+        guard !options.isForced, !options.isDeletedOnly, let object = KubernetesObject(value) else {
+            return
+        }
+        try owners.restore(object)
     }
 
     /// Completes the plan, and prints its summary.
     func finish() throws(OfflineError) -> UndoPlan {
-        try owners.forEach { (step, isProtected) throws(OfflineError) in
-            guard !isProtected else { return leaveAlone(step, step.object, because: .owner) }
-            report.removedObjectCount += 1
-            try accept(step, step.object)
+        try owners.forEach { (step, protection) throws(OfflineError) in
+            let object = step.object
+            if let protection { return try leaveAlone(step, object, because: protection) }
+            if step.isDeletion || object?.uid != KubernetesObject(step.previousValue)?.uid {
+                report.removedObjectCount += 1
+            }
+            try accept(step, object)
         }
-        report.summarize(detachesLeases: options.detachesLeases)
+        report.summarize(detachesLeases: options.detachesLeases, isForced: options.isForced)
         return plan
     }
 
@@ -90,11 +106,14 @@ final class UndoPlanner {
 
     private func leaveAlone(
         _ step: UndoStep, _ object: KubernetesObject?, because protection: UndoProtection
-    ) {
+    ) throws(OfflineError) {
         let isEvent =
             step.previousLease != 0
             && KubernetesObject.isEvent(key: step.key, value: step.previousValue)
-        if !isEvent { plan.header.protectedCount += 1 }
+        if !isEvent {
+            plan.header.protectedCount += 1
+            try plan.addUnwritten(step, because: protection)
+        }
         report.addProtected(step, object, protection, isEvent: isEvent)
     }
 }

@@ -14,6 +14,8 @@ final class UndoReport {
     var scope: (prefix: String, from: Int64, to: Int64)?
     /// Set when the plan file exists.
     var file: (path: String, resume: String, reverse: String)?
+    /// Why keys other than events were left alone.
+    private(set) var reasons: Set<UndoProtection> = []
 
     private let output: OutputFormat
     let isDryRun: Bool
@@ -43,7 +45,7 @@ final class UndoReport {
         counts.withLostLease += 1
         guard isSkipped else { return }
         if isDryRun { list(KeyOutput.line("skip", step.key, object)) }
-        record(step, object, reason: "lease-ended")
+        record(step, object, reason: UndoProtection.leaseEnded.rawValue)
     }
 
     func addProtected(
@@ -55,16 +57,23 @@ final class UndoReport {
             list(line)
         } else {
             counts.protected += 1
+            reasons.insert(protection)
             say("  \(line)")
         }
         record(step, object, reason: isEvent ? "event" : protection.rawValue)
     }
 
     /// Names a planned key that could not be written.
-    func addSkipped(_ step: UndoStep, reason: String, _ explanation: String) {
-        Console.warn(
-            "martlet: left \(RowText.readable(step.key, keepsLines: false)) alone: \(explanation)")
-        record(step, step.object, reason: reason)
+    func addSkipped(_ step: UndoStep, because reason: UndoProtection) {
+        let key = RowText.readable(step.key, keepsLines: false)
+        Console.warn("martlet: left \(key) alone: \(reason.explanation)")
+        record(step, step.object, reason: reason.rawValue)
+    }
+
+    /// The flags with which a new plan would write keys that this one leaves alone.
+    func remedies(isForced: Bool) -> [String] {
+        (!isForced && reasons.contains(where: \.yieldsToForce) ? ["--force"] : [])
+            + (reasons.contains(.leaseEnded) ? ["--expired-leases=detach"] : [])
     }
 
     private func record(_ step: UndoStep, _ object: KubernetesObject?, reason: String) {
@@ -83,7 +92,7 @@ final class UndoReport {
         if listsAll || lineCount <= Self.listedMax { say("  \(line())") }
     }
 
-    func summarize(detachesLeases: Bool) {
+    func summarize(detachesLeases: Bool, isForced: Bool) {
         if !listsAll, lineCount > Self.listedMax {
             let place = output.isJSON ? "the JSON document" : "--dry-run"
             say("  and \(lineCount - Self.listedMax) more, which \(place) lists")
@@ -98,10 +107,9 @@ final class UndoReport {
             detachesLeases
                 ? "they return without a lease, and never expire"
                 : "they are skipped. --expired-leases=detach restores them without a lease")
-        note(
-            "Keys that are left alone", counts.protected,
-            "the undo will be incomplete. --force writes them too, and --deleted-only only recreates missing keys"
-        )
+        let flags = remedies(isForced: isForced).joined(separator: " ")
+        let remedy = flags.isEmpty ? "" : ". With \(flags) they are written too"
+        note("Keys that are left alone", counts.protected, "the undo will be incomplete\(remedy)")
         note(
             "Kubernetes events that are left alone", counts.events, "they expire with their leases")
         note(
@@ -125,6 +133,7 @@ final class UndoReport {
     /// - Parameter error: why the exit status is not 0.
     func finish(_ header: UndoHeader, error: OfflineError?) throws(OfflineError) {
         let (written, reason) = (header.written, error?.description)
+        let earlier = header.earlierReversal.isEmpty ? nil : header.earlierReversal
         try output.finish([
             ("prefix", JSON(scope?.prefix)), ("from_revision", JSON(scope?.from)),
             ("to_revision", JSON(scope?.to)), ("dry_run", JSON(isDryRun)),
@@ -133,7 +142,7 @@ final class UndoReport {
             ("deleted", JSON(written.deleted)), ("plan_file", JSON(file?.path)),
             ("resume_command", JSON(header.isClosed ? nil : file?.resume)),
             ("reverse_command", JSON(file?.reverse)), ("keys", JSON(keys)),
-            ("left_alone", JSON(leftAlone)),
+            ("left_alone", JSON(leftAlone)), ("earlier_reverse_command", JSON(earlier)),
         ])
     }
 }

@@ -18,6 +18,8 @@ struct UndoStep: FieldMessage {
     /// What the key held at that mod revision.
     var previousValue = Bytes()
     var previousLease: Int64 = 0
+    /// The `UndoProtection` of a step that was not written; empty if there is nothing to report.
+    var reason = ""
 
     static var empty: Self { Self() }
 
@@ -48,6 +50,7 @@ struct UndoStep: FieldMessage {
         try fields.field(5, &isDeletion)
         try fields.field(6, &previousValue)
         try fields.field(7, &previousLease)
+        try fields.field(8, &reason)
     }
 }
 
@@ -71,6 +74,8 @@ struct UndoHeader: FieldMessage {
     var clusterID: UInt64 = 0
     /// For the audit log.
     var label = ""
+    /// The command that reverses all of an undo which an earlier release began; otherwise empty.
+    var earlierReversal = ""
     /// Whether keys whose lease is gone return without one.
     var detachesLeases = false
     var stepCount: Int64 = 0
@@ -78,10 +83,14 @@ struct UndoHeader: FieldMessage {
     var rank: Int64 = 0
     var number: Int64 = 0
     var doneCount: Int64 = 0
-    /// Steps among those that were not applied.
+    /// The steps that are done, and the batch whose outcome is not known yet.
+    var sentCount: Int64 = 0
+    /// The cluster's revision before that batch was first sent.
+    var sentRevision: Int64 = 0
+    /// Steps among those that are done that were not applied.
     var skippedCount: Int64 = 0
-    /// False in the plans of earlier releases, whose steps lack the previous values and were not checked against
-    /// `UndoProtection`.
+    /// False in the plans of earlier releases, whose steps lack the previous values and outcomes, and were not
+    /// checked against `UndoProtection`.
     var isChecked = false
     /// Keys that have no step because they are protected, without Kubernetes' events.
     var protectedCount: Int64 = 0
@@ -91,21 +100,24 @@ struct UndoHeader: FieldMessage {
 
     static var empty: Self { Self() }
 
-    // Earlier releases have a command line in field 3.
+    // Field 10 is reserved.
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, &clusterID)
         try fields.field(2, &label)
+        try fields.field(3, &earlierReversal)
         try fields.field(4, &detachesLeases)
         try fields.field(5, &stepCount)
         try fields.field(6, &rank)
         try fields.field(7, &number)
         try fields.field(8, &doneCount)
         try fields.field(9, &skippedCount)
-        try fields.field(10, &isChecked)
         try fields.field(11, &protectedCount)
         try fields.field(12, &written.recreated)
         try fields.field(13, &written.reverted)
         try fields.field(14, &written.deleted)
         try fields.field(15, &isClosed)
+        try fields.field(16, &sentCount)
+        try fields.field(17, &sentRevision)
+        try fields.field(18, &isChecked)
     }
 }
