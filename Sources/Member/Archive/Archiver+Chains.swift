@@ -204,8 +204,8 @@ extension Archiver {
         return others.compactMap { other in
             var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
             guard !chain.followsRollback else {
-                // A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else that
-                // came after that chain, or after the start, is not this cluster's.
+                // A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else
+                // that came after that chain, or after the start, is not this cluster's.
                 if let position = ownEnd?.position, other.name == former?.name {
                     (end.isForeign, end.ownRevision) = (
                         other.end?.hash != position.hash, position.revision

@@ -46,7 +46,9 @@ package enum CivilTime {
     }
 
     /// As `read`; nil also for an ambiguous time.
-    package static func parse(_ text: String, now: Int64) -> Int64? { try? read(text, now: now) }
+    package static func parse(_ text: String, now: Int64) -> Int64? {
+        do throws(Ambiguity) { return try read(text, now: now) } catch { return nil }
+    }
 
     /// Reads [DATE] [HH:MM[:SS[.fraction]]] [ZONE]; a time without a date is its latest occurrence up to `now`.
     ///

@@ -219,7 +219,7 @@ final class HistorySession {
         guard live.archive.isEmpty else { return nil }
         throw .refused(
             "the history is compacted up to revision \(live.compacted), so it does not have \(name). Name a backup or "
-                + "an archive with --\(sourceFlag): the cluster has no archive, or does not tell users without the role root"
+                + "an archive with --\(sourceFlag): the cluster has no archive, or tells only the role root of it"
         )
     }
 

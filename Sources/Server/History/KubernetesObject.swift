@@ -52,10 +52,12 @@ struct KubernetesObject: Equatable {
     /// Whether a value looks like an object whose metadata cannot be read.
     static func isUnreadable(_ value: Bytes) -> Bool {
         switch encoding(of: value) {
-        case .opaque: true
-        case .protobuf: KubernetesObject(value) == nil
-        case .json: (try? JSONValue(value.array)) == nil
-        case nil: false
+        case .opaque: return true
+        case .protobuf: return KubernetesObject(value) == nil
+        case .json:
+            do throws(JSONError) { _ = try JSONValue(value.array) } catch { return true }
+            return false
+        case nil: return false
         }
     }
 

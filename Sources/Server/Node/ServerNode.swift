@@ -102,8 +102,7 @@ final class ServerNode {
         hasCompany = stored.initialMembers.count + stored.peers.count > 1
         metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
-        var settings = ServerNode.settings(configuration, stored, group)
-        settings.readClocks = { [clocks] in clocks.read() }
+        let settings = ServerNode.settings(configuration, stored, group, clocks)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         (pages, log) = (opened.pages, opened.log)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
@@ -116,14 +115,13 @@ final class ServerNode {
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
-        observer = MemberObserver(
-            configuration, identity, status, metrics, activity, sink, memory, clocks: clocks)
+        observer = MemberObserver(configuration, identity, status, metrics, activity, sink, memory)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
             metrics: metrics.peers, budget: memory.budget, callers: configuration.callersOfMembers,
             evidence: PeerEvidence(directory, opening, logger, ended), observer: observer,
-            logger: logger, removed: ServerNode.removalHandler(membership, ended))
+            clocks: clocks, logger: logger, removed: ServerNode.removalHandler(membership, ended))
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
             logger: logger)
@@ -378,7 +376,7 @@ final class ServerNode {
 
     private static func settings(
         _ configuration: Configuration, _ stored: StoredIdentity,
-        _ group: MultiThreadedEventLoopGroup
+        _ group: MultiThreadedEventLoopGroup, _ clocks: PeerClocks
     ) -> ReplicaSettings {
         var settings = ReplicaSettings(
             identity: stored.identity,
@@ -406,6 +404,7 @@ final class ServerNode {
         settings.compactionSleepMilliseconds = UInt64(
             max(1, configuration.compactionSleepInterval.milliseconds))
         settings.loopCount = Array(group.makeIterator()).count
+        settings.readClocks = { clocks.read() }
         (settings.seed, settings.incarnation) = (randomNumber(), randomNumber())
         return settings
     }

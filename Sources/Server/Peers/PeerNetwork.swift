@@ -49,6 +49,7 @@ final class PeerNetwork: @unchecked Sendable {
     let evidence: PeerEvidence?
     let metrics: PeerMetrics
     var reports: ReportExchange
+    private let clocks: PeerClocks
     private var timers: [RepeatedTask] = []
     private let removed: @Sendable () -> Void
 
@@ -63,6 +64,7 @@ final class PeerNetwork: @unchecked Sendable {
         metrics: PeerMetrics, budget: MemoryBudget = MemoryBudget(),
         limits: PeerLimits = PeerLimits(),
         callers: PeerCallers? = nil, evidence: PeerEvidence? = nil, observer: MemberObserver? = nil,
+        clocks: PeerClocks = PeerClocks(),
         logger: Logger,
         removed: @escaping @Sendable () -> Void
     ) {
@@ -80,6 +82,7 @@ final class PeerNetwork: @unchecked Sendable {
         strangers = RateLimitedWarning(logger)
         olderReleases = RateLimitedWarning(logger)
         self.metrics = metrics
+        self.clocks = clocks
         reports = ReportExchange(of: identity.memberID, observer: observer)
         var limits = limits
         // One frame always fits into an empty queue.
@@ -306,6 +309,7 @@ final class PeerNetwork: @unchecked Sendable {
         ) { [weak self] _ in
             self?.publishView()
             self?.examineAgain()
+            self?.clocks.keep(only: self?.links.filter(\.log.isConnected).map(\.member) ?? [])
             for link in self?.links ?? [] {
                 link.counts.isActive.set(link.log.isConnected ? 1 : 0)
                 _ = link.log.send([(PeerFrame.echo.rawValue, PeerProbe.question())])
@@ -408,7 +412,7 @@ extension PeerNetwork: PeerHandler {
                 break
             }
             guard let lead = links[place].probe.take(bytes) else { break }
-            reports.observer?.clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.member)
+            clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.member)
         case (.log, .reportRequest): try takeReport(.reportRequest, bytes, connection)
         case (.log, .report): try takeReport(.report, bytes, connection)
         case (.log, .raft), (.forward, .raft):

@@ -1,7 +1,7 @@
 // AWSEndpoint.swift: the servers for S3 and STS, and how a bucket is addressed.
 // Belongs here: configured endpoints, regions, partitions and their variants. Never here: reading settings
 // (AWSSettings.swift), requests (Server/Backup/S3).
-// Source: botocore's configprovider.py, args.py, partitions.json, and its endpoint rules for S3 and STS.
+// Source: botocore's modules configprovider and args, its table of partitions, and its endpoint rules for S3 and STS.
 
 internal import Etcd
 

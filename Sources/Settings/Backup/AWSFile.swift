@@ -1,6 +1,6 @@
 // AWSFile.swift: the syntax of the shared AWS config and credentials files.
 // Belongs here: sections, settings and nested blocks. Never here: what a setting means (AWSSettings.swift).
-// Source: botocore's configloader.py. Unlike botocore, this accepts a byte order mark, repeated names and uneven
+// Source: botocore's configloader. Unlike botocore, this accepts a byte order mark, repeated names and uneven
 // indentation, and an invalid line counts only in a section that is used.
 
 /// A parsed config or credentials file.

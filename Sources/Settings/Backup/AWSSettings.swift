@@ -1,7 +1,7 @@
 // AWSSettings.swift: the AWS_* variables and the selected profile of the shared files.
 // Belongs here: finding the files and profiles, and the precedence of a variable over a profile. Never here: file
 // syntax (AWSFile.swift), endpoints (AWSEndpoint.swift), the credential chain (CredentialSource.swift).
-// Source: botocore's session.py and configprovider.py.
+// Source: botocore's modules session and configprovider.
 
 internal import Etcd
 internal import Glibc

@@ -1,7 +1,7 @@
 // CredentialSource.swift: chooses where the access key comes from, in the order of the AWS tools.
 // Belongs here: the credential chain, and refusing what it cannot do. Never here: fetching a key
 // (Server/Backup/S3), reading settings (AWSSettings.swift).
-// Source: botocore's credentials.py.
+// Source: botocore's module credentials.
 
 internal import Etcd
 

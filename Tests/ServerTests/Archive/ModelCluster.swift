@@ -123,8 +123,12 @@ final class ModelCluster {
     /// Stops a member, as SIGTERM does or as SIGKILL does.
     func stop(_ member: Int, isGraceful: Bool) {
         guard isGraceful, let archiver = processes[member].archiver else { return }
-        if run(archiver, of: member, isLast: true) {
-            try? archiver.confirmEnd(at: moment(of: member))
+        guard run(archiver, of: member, isLast: true) else { return }
+        do throws(ArchiveError) {
+            try archiver.confirmEnd(at: moment(of: member))
+        } catch {
+            // The place is full, or unmounted.
+            return
         }
     }
 

@@ -3,6 +3,7 @@
 // MARTLET_SEEDS=FIRST..LAST runs other seeds, as `make archive-model` does.
 
 import Glibc
+import Offline
 import Storage
 import Testing
 
@@ -36,12 +37,22 @@ import Testing
                 Issue.record("\(error)")
             }
         }
-        print("archive model: the newest state, a revision and a time were restored \(total) times")
+        Console.warn(
+            "archive model: the newest state, a revision and a time were restored \(total) times")
         // Refusing everything would satisfy the oracle.
         #expect(total.allSatisfy { $0 >= 4 * Self.seeds.count })
     }
 
     #if SIMULATION
+        private static func fails(seed: UInt64) -> Bool {
+            do {
+                try run(seed: seed)
+                return false
+            } catch {
+                return true
+            }
+        }
+
         @Test(
             "archive: the model finds each planted bug",
             .enabled(if: getenv("MARTLET_PLANT") != nil, "a planted bug affects the whole process"))
@@ -50,10 +61,10 @@ import Testing
             for bug in ArchiveBug.allCases {
                 ArchiveBug.planted = bug
                 let seed = try #require(
-                    (1...200).first { (try? Self.run(seed: $0)) == nil }, "\(bug) is not found")
+                    (1...200).first(where: Self.fails), "\(bug) is not found")
                 ArchiveBug.planted = nil
                 try Self.run(seed: seed)
-                print("archive model: \(bug) is found with seed \(seed)")
+                Console.warn("archive model: \(bug) is found with seed \(seed)")
             }
         }
     #endif

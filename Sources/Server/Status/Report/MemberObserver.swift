@@ -50,7 +50,6 @@ final class MemberObserver: Sendable {
     /// How far the archive may lag behind its objective, as during a leader change, before that is a finding.
     private static let archiveGraceSeconds: Int64 = 10
 
-    let clocks: PeerClocks
     private let configuration: Configuration
     private let identity: Identity
     private let status: SharedStatus
@@ -63,10 +62,9 @@ final class MemberObserver: Sendable {
 
     init(
         _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus,
-        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil,
-        clocks: PeerClocks = PeerClocks()
+        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
     ) {
-        (self.memory, self.clocks) = (memory, clocks)
+        self.memory = memory
         (self.configuration, self.identity, self.status) = (configuration, identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
         var first = State(

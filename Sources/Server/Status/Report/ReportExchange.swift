@@ -95,7 +95,6 @@ extension PeerNetwork {
             return (report, history?.address ?? listed ?? "")
         }
         reports.observer?.note(view)
-        reports.observer?.clocks.keep(only: links.filter(\.log.isConnected).map(\.member))
     }
 
     /// Fulfills a promise with this member's report, and those of the peers that respond in time; from any thread.
