@@ -122,7 +122,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: another cluster or a copy has written to the archive, so a restore refuses"
-          advice: Stop the other writer, and run "martlet backup now". See Backup.md, "Timelines and copies".
+          advice: Run "martlet status". See Backup.md, "Timelines and copies".
       - alert: MartletArchiveGap
         expr: increase(martlet_archive_gaps_total[1h]) > 0
         labels: {severity: warning}

@@ -53,7 +53,8 @@ package enum RestoreCommand {
     private static func restore(
         _ flags: CommandFlags, from open: () throws(OfflineError) -> ArchiveCatalog
     ) throws(OfflineError) {
-        let (plan, point) = (try plan(flags), try HistoryPoint("to", of: flags))
+        var plan = try plan(flags)
+        let point = try HistoryPoint("to", of: flags)
         var catalog = try open()
         let named = try catalog.timeline(named: flags.text("timeline"))
         let target = try catalog.resolve(point, on: named)
@@ -61,6 +62,17 @@ package enum RestoreCommand {
             point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
         plan.output.say("restoring \(understood) of timeline \(target.chain.name.timeline.idText)")
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
+        // An earlier attempt has raised the revision by as much, and its clients have seen those numbers.
+        let distance = catalog.highestRevision(around: target.chain.name.timeline) - target.revision
+        if plan.bump.amount > 0, distance > plan.bump.amount / 2 {
+            if flags.isGiven("bump-revision") {
+                Console.warn(
+                    "martlet: clients may have seen revisions up to \(target.revision + distance) and beyond: "
+                        + "--bump-revision=\(plan.bump.amount) may use numbers again")
+            } else {
+                plan.bump.amount += distance
+            }
+        }
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: plan.directory)
         _ = try rebuild.run(to: target)
         let builder = try plan.adopt(try rebuild.image())

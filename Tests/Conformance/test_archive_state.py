@@ -157,18 +157,27 @@ def test_a_copy_that_wrote_into_the_chain_is_noticed_with_the_next_change(tmp_pa
         martlet("backup", "now", at)
         martlet("backup", "check", at)
         assert metric(server, "conflict") == 0
-    with restored(tmp_path) as client:
-        assert contents(client) == {b"/a": b"original"}
+        listing = martlet("history", "/", f"--source={tmp_path}")
+        assert "a copy of the cluster made them" in listing.stdout + listing.stderr
+    for point, expected in [((), {b"/a": b"original"}), (("--to=1",), {})]:
+        with restored(tmp_path, *point) as client:
+            assert contents(client) == expected
 
 
 def test_a_second_restore_attempt_needs_no_timeline_and_blocks_nothing(tmp_path):
     with archiving(tmp_path) as server, Client(server.endpoint) as client:
         early, late, _ = (client.put(b"/a", value).header.revision for value in (b"1", b"2", b"3"))
+    seen, timelines = 0, []
     for point, value in [(early, b"1"), (late, b"2")]:
         with restored(tmp_path, f"--to={point}", serving=flags(tmp_path)) as client:
             assert contents(client) == {b"/a": value}
-            client.put(b"/attempt", value)
-            martlet("backup", "check", f"--endpoints={client.endpoint}")
+            assert client.revision() > seen + 1_000_000, "clients of the earlier attempt would miss changes"
+            earlier, seen = seen, client.put(b"/attempt", value).header.revision
+            at = f"--endpoints={client.endpoint}"
+            timelines.append(document("backup", "check", at)["timeline"])
+            if earlier:
+                assert "/attempt" in martlet("diff", "/", f"--from={earlier}", f"--timeline={timelines[0]}", at).stdout
+                refused("undo", "/", f"--to={seen}", f"--timeline={timelines[0]}", at, saying="does not have revision")
     martlet("backup", "verify", tmp_path)
     with restored(tmp_path) as client:
         assert contents(client) == {b"/a": b"2", b"/attempt": b"2"}
@@ -212,7 +221,7 @@ def test_files_that_vanish_beneath_the_writer_are_a_gap_that_heals(tmp_path, los
         assert set(contents(client)) == {b"/a", b"/b", b"/c"}
 
 
-def test_a_stale_copy_is_not_taken_for_the_original_after_its_restart(tmp_path):
+def test_a_restart_of_the_original_or_of_its_stale_copy_is_a_conflict(tmp_path):
     with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
         revision, _ = (put_archived(client, tmp_path, b"/a", value) for value in (b"original", b"later"))
         with Client(copy.start().endpoint) as other:
@@ -220,8 +229,15 @@ def test_a_stale_copy_is_not_taken_for_the_original_after_its_restart(tmp_path):
             martlet("backup", "check", f"--endpoints={copy.endpoint}")
         copy.stop()
         assert "another history reaches" in martlet("backup", "verify", tmp_path).stderr
-        server.restart()
-        martlet("backup", "check", f"--endpoints={server.endpoint}")
+        server.stop()
+        for each in (server, copy):
+            each.start()
+            wait_until(lambda each=each: metric(each, "conflict") == 1, "the alert")
+            refused("backup", "verify", tmp_path, saying="at the same time")
+            if each is copy:
+                copy.stop()
+            martlet("backup", "now", f"--endpoints={server.endpoint}")
+            martlet("backup", "check", f"--endpoints={server.endpoint}")
     with restored(tmp_path, f"--to={revision}") as client:
         assert contents(client) == {b"/a": b"original"}
 

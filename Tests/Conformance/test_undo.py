@@ -238,6 +238,16 @@ def test_a_reversal_leaves_the_keys_that_other_clients_wrote():
         assert contents(client) == theirs
 
 
+def test_a_reversal_leaves_a_key_that_was_written_again_with_the_same_value():
+    with serving() as (server, client):
+        before = fill(client)
+        wipe(client)
+        said = run(server, "undo", "/app/", f"--to={before}", "--yes").stdout
+        client.put(b"/app/01", ORIGINAL[b"/app/01"])
+        martlet(*printed(said, "To undo this undo"), "--yes", status=1)
+        assert contents(client) == {b"/app/01": ORIGINAL[b"/app/01"]}
+
+
 def test_an_undo_that_sent_nothing_has_nothing_to_reverse_and_resumes_with_its_protected_keys():
     with serving() as (server, client):
         before = fill(client)

@@ -15,6 +15,8 @@ package struct ArchiveChain {
     var jumps: [ClockJump] = []
     /// The manifest of its oldest base that can be read.
     package var origin: BaseManifest?
+    /// Without one: the member that has begun the chain as its own; 0 for the leaders.
+    var claimant: UInt64 = 0
 
     /// Revisions of which each can be restored, if the files are intact.
     package struct Window: Equatable {
@@ -138,6 +140,7 @@ extension ArchiveChain {
         // After the log, because a jump is written before the times that it concerns.
         jumps = try list(ClockJump.folder).compactMap(ClockJump.init(name:))
         for base in bases where origin == nil { origin = try intactManifest(of: base, in: store) }
+        if origin == nil { claimant = try WriterMark.read(of: name, in: store)?.writer ?? 0 }
     }
 }
 

@@ -141,6 +141,8 @@ package struct BaseManifest: FieldMessage {
     var isClockInDoubt = false
     /// How many of the operators' requests for a base were made before it began.
     var baseRequests: UInt64 = 0
+    /// Whether an operator has settled a conflict in favor of its timeline.
+    var isConfirmed = false
     /// The recovery point objective of its writer.
     package var rpoMilliseconds: UInt64 = 0
 
@@ -160,6 +162,7 @@ package struct BaseManifest: FieldMessage {
         try fields.field(10, &isClockInDoubt)
         try fields.field(11, &baseRequests)
         try fields.field(12, &rpoMilliseconds)
+        try fields.field(13, &isConfirmed)
         // Whatever a file says must leave room for arithmetic.
         age &= 1 << 48 - 1
     }
@@ -192,6 +195,8 @@ struct WriterMark: FieldMessage {
     /// If the writer has stopped: the database still had this hash in this second.
     var hash: UInt64 = 0
     var completeSecond: Int64 = 0
+    /// As in a manifest, for a chain that has none yet.
+    var writer: UInt64 = 0
 
     static var empty: Self { Self() }
 
@@ -199,6 +204,7 @@ struct WriterMark: FieldMessage {
         try fields.field(1, &token)
         try fields.field(2, &hash)
         try fields.field(3, &completeSecond)
+        try fields.field(4, &writer)
     }
 
     /// Nil if the chain has none; a corrupt one names no process.

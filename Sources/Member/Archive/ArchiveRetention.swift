@@ -33,16 +33,19 @@ struct ArchiveRetention {
         var (paths, removed): ([String], [ChainName]) = ([], [])
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
-            // Checking a base can mean reading it.
-            guard chain.bases.count > 1 || chains.count > 1,
-                let kept = try newestExpiredBase(of: chain, end: end)
-            else { continue }
+            // Checking a base can mean reading it, so the first is checked only if something depends on it.
+            let isFirstNeeded = chains.contains {
+                Self.isReplaced($0, by: chain, from: chain.bases[0])
+            }
+            guard
+                let kept = try newestExpiredBase(
+                    of: chain, skipping: isFirstNeeded ? 0 : 1, end: end)
+            else {
+                continue
+            }
             paths += try files(of: chain.name, before: kept)
             for other in chains where other.name != current.name && !removed.contains(other.name) {
-                let isCovered =
-                    other.isSibling(of: chain) && !other.bases.isEmpty
-                    && other.end?.index ?? 0 < kept.start
-                guard chain.supersedes(other) || isCovered else { continue }
+                guard Self.isReplaced(other, by: chain, from: kept) else { continue }
                 removed.append(other.name)
                 paths += try files(of: other.name, before: nil)
                 paths += ([WriterMark.name] + ChainName.folders + [""]).map { other.name.path + $0 }
@@ -51,11 +54,20 @@ struct ArchiveRetention {
         return paths
     }
 
+    /// Whether a chain has nothing that is newer than a base of another.
+    private static func isReplaced(
+        _ other: ArchiveChain, by chain: ArchiveChain, from base: BaseName
+    ) -> Bool {
+        chain.supersedes(other)
+            || other.isSibling(of: chain) && !other.bases.isEmpty
+                && other.end?.index ?? 0 < base.start
+    }
+
     /// The newest whole base that is older than the period, and so the oldest one that is needed.
     private func newestExpiredBase(
-        of chain: ArchiveChain, end: (age: Int64?, second: Int64)
+        of chain: ArchiveChain, skipping count: Int, end: (age: Int64?, second: Int64)
     ) throws(ArchiveError) -> BaseName? {
-        for (position, base) in chain.bases.enumerated().reversed() {
+        for (position, base) in chain.bases.enumerated().dropFirst(count).reversed() {
             guard emergency != nil || base.since + keepingSeconds <= end.second,
                 let manifest = try chain.intactManifest(of: base, in: store)
             else { continue }

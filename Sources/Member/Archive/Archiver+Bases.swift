@@ -8,6 +8,7 @@ internal import Storage
 
 extension Archiver {
     private static let baseAgeSecondsMax: Int64 = 86_400
+    private static let baseRetryMilliseconds: UInt64 = 8000
     private static let removalsPerStep = 8
     /// Failed steps are seconds apart, and nothing else can be done until there is space.
     private static let removalsPerFailure = 1000
@@ -77,27 +78,49 @@ extension Archiver {
             else { return }
             // An operator has said which cluster the archive belongs to.
             if isRequested, try lookForRivals(now: moment.now), chain?.hasConflict == true {
-                return try startChain(at: moment, followsRollback: true)
+                try startChain(at: moment, followsRollback: true)
+                chain?.isConfirmed = true
+                return
             }
         }
         var manifest = BaseManifest(
             writer: settings.member, isOrdered: true, baseRequests: requests)
-        (manifest.predecessors, manifest.followsRollback) = (
-            try predecessors(), open.followsRollback
-        )
+        let chains = try ArchiveChain.list(in: store, isTailEnough: true)
+        manifest.predecessors = try predecessors(among: chains.filter { $0.name != open.name })
+        manifest.followsRollback = open.followsRollback
+        // Retention removes the base that first said so.
+        manifest.isConfirmed =
+            open.isConfirmed
+            || chains.contains {
+                $0.name.timeline == open.name.timeline && $0.origin?.isConfirmed == true
+            }
         chain?.upload = BaseUpload(
             in: open.name, at: open.tail.end, state: state, nonce: nonce(), manifest: manifest)
         chain?.logBytesSinceBase = 0
     }
 
     /// Writes the next file of a base; true if there is more to do at once.
-    func proceedWithBase(at moment: Moment) throws(ArchiveError) -> Bool {
+    ///
+    /// If the chain has a base already, a failure delays only the new one, and not the log.
+    func attemptBase(at moment: Moment) throws(ArchiveError) -> Bool {
+        guard moment.now >= nextPart else { return false }
+        do throws(ArchiveError) {
+            return try proceedWithBase(at: moment)
+        } catch {
+            guard chain?.base != nil, !error.isOfFile, error != .stopped else { throw error }
+            nextPart = moment.now.advanced(milliseconds: Self.baseRetryMilliseconds)
+            report(.baseFailed(error))
+            removeAfterFailure(error, at: moment)
+            return false
+        }
+    }
+
+    private func proceedWithBase(at moment: Moment) throws(ArchiveError) -> Bool {
         if chain?.base == nil || chain?.mayNeedBase == true { try startBaseIfDue(at: moment) }
         chain?.mayNeedBase = false
         guard var upload = chain?.upload else { return false }
         guard !upload.hasAllParts else { return try finish(upload, at: moment) }
         let now = moment.now
-        guard now >= nextPart else { return false }
         let byteCount = try upload.copyPart(of: pages, pagesMax: settings.partPages, to: store)
         chain?.upload = upload
         guard let rate = settings.bytesPerSecond else { return true }
@@ -133,6 +156,7 @@ extension Archiver {
         ownEnd = (tail.chain, tail.end)
         chain?.baseRequests = upload.manifest.baseRequests
         chain?.followsRollback = false
+        chain?.contested = []
         isRetentionDue = true
         report(.wroteBase(revision: name.end.revision, byteCount: upload.byteCount))
         chain?.mayNeedBase = try record().baseRequests > upload.manifest.baseRequests
@@ -171,6 +195,7 @@ extension Archiver {
             }
             for _ in 0..<count {
                 guard let path = obsolete.popLast() else { break }
+                chain?.tail.forget(removed: path)
                 try store.remove(path)
             }
         } catch {

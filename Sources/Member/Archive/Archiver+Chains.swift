@@ -48,6 +48,10 @@ extension Archiver {
                 try lookForRivals(now: moment.now)
                 return
             case .uncommitted: return
+            // Other members may have continued a chain that they share since an older release.
+            case .ahead
+            where !moment.isAlone && settings.member != 0 && candidate.origin?.isOrdered == false:
+                return
             case .ahead where !moment.isAlone:
                 let since = aheadSince ?? moment.now
                 aheadSince = since
@@ -57,15 +61,19 @@ extension Archiver {
             case .released: gap = gap ?? (end.revision, false)
             }
         }
-        // If the cluster's chain still leads to this state, then the chains that replaced it are those of a copy.
-        if let recorded = chains.first(where: { $0.name.text == record.chain }),
+        // If the recorded chain still leads to this state, then either this cluster or the writer that replaced that
+        // chain is a copy, and only an operator can tell which.
+        var contested: [ChainName] = []
+        if gap?.isRollback == true,
+            let recorded = chains.first(where: { $0.name.text == record.chain }),
             let end = recorded.end,
             case .continues = try ChainResumption(
                 recorded.name, endingAt: end, state: pages.committedState, log: log)
         {
-            ownEnd = (recorded.name, end)
+            contested = candidates.map(\.name)
         }
         try startChain(at: moment, followsRollback: gap?.isRollback ?? false)
+        chain?.contested = contested
         guard let gap else { return }
         report(
             .gap(
@@ -107,7 +115,7 @@ extension Archiver {
         let name = unstartedChain ?? ChainName(timeline: timeline, created: second, nonce: nonce())
         unstartedChain = name
         for folder in [""] + ChainName.folders { try store.createFolder(name.path + folder) }
-        try WriterMark(token: token).write(to: name, in: store)
+        try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
         let state = pages.committedState
         let end = ArchivePosition(
             index: state.index, hash: state.databaseHash, revision: state.header.revision,
@@ -147,7 +155,9 @@ extension Archiver {
         guard mark != nil || !isClaimed else { throw missing }
         chain?.isClaimed = false
         // First, so that whoever writes after the listing below finds this token.
-        if claiming { try WriterMark(token: token).write(to: name, in: store) }
+        if claiming {
+            try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
+        }
         let found = try ArchiveChain(name, in: store, isTailEnough: true)
         guard !hasBase || !found.bases.isEmpty else { throw missing }
         chain?.isClaimed = claiming
@@ -194,15 +204,15 @@ extension Archiver {
     }
 
     /// What a base that begins now records of the other chains.
-    func predecessors() throws(ArchiveError) -> [ChainEnd] {
+    func predecessors(among others: [ArchiveChain]) throws(ArchiveError) -> [ChainEnd] {
         guard let chain else { return [] }
-        let others = try ArchiveChain.list(in: store, isTailEnough: true).filter {
-            $0.name != chain.name
-        }
         let former = others.first { $0.name == ownEnd?.chain }
         let parent = try reading(StoreTimeline.init(storedOn:))?.parent
         return others.compactMap { other in
             var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
+            guard !chain.contested.contains(other.name) else {
+                return ChainEnd(chain: end.chain, index: 0)
+            }
             guard !chain.followsRollback else {
                 // A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else
                 // that came after that chain, or after the start, is not this cluster's.
@@ -216,6 +226,9 @@ extension Archiver {
                         && other.writer != settings.member
                     end.isForeign =
                         !isSibling && (former != nil || other.latestSecond > settings.startSecond)
+                    end.ownRevision =
+                        former?.origin?.predecessors.first { $0.chain == end.chain }?.ownRevision
+                        ?? 0
                 }
                 return end
             }

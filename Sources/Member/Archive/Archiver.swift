@@ -47,6 +47,8 @@ package enum ArchiveEvent: Equatable {
     case conflict([ChainName])
     case wroteSegment(revision: Int64, byteCount: Int)
     case wroteBase(revision: Int64, byteCount: Int)
+    /// A base that was due could not be written, while the chain has an older one.
+    case baseFailed(ArchiveError)
     case removalFailed(ArchiveError)
 }
 
@@ -117,6 +119,10 @@ package final class Archiver {
         var isClaimed = false
         /// Whether it replaces a chain with changes that this member does not have.
         var followsRollback = false
+        /// The chains that its first base must not supersede.
+        var contested: [ChainName] = []
+        /// Whether an operator's request has started it, to settle a conflict.
+        var isConfirmed = false
         /// The chains of the place at the last search for rivals; nil if the next upload has to search again.
         var neighbors: (names: [ChainName], seen: Tick)?
         var hasConflict = false
@@ -174,7 +180,7 @@ package final class Archiver {
             guard chain != nil else { return false }
             let hasMoreLog = try archiveLog(at: moment, isUrgent: isLast)
             guard !isLast, chain != nil else { return hasMoreLog }
-            return try proceedWithBase(at: moment) || removeSome() || hasMoreLog
+            return try attemptBase(at: moment) || removeSome() || hasMoreLog
         } catch .missing(let file) {
             if let chain {
                 report(.gap(after: chain.tail.end.revision, reason: "\(file) was removed"))

@@ -11,7 +11,7 @@ extension ArchiveChain {
     private static let overlapSecondsMin: Int64 = 2
 
     /// The member that writes it with `--martlet-backup-from=member`; 0 for the leaders.
-    package var writer: UInt64 { origin?.writer ?? 0 }
+    package var writer: UInt64 { origin?.writer ?? claimant }
 
     /// Whether this chain began after another had ended.
     package func supersedes(_ other: ArchiveChain) -> Bool {
@@ -93,17 +93,42 @@ extension [ArchiveChain] {
         return marks.filter { $0.chain == chain.name.path }.map(\.ownRevision).min()
     }
 
-    /// The chains of earlier clusters, if a timeline may have been bootstrapped empty by mistake in their stead.
-    ///
-    /// That is not so if it was restored from another, or if an operator has asked it for a base.
-    package func strangers(to timeline: UInt64) -> [ArchiveChain] {
-        let own = filter { $0.name.timeline == timeline }
-        guard own.compactMap(\.origin).allSatisfy({ $0.parent == 0 && $0.baseRequests == 0 }) else {
-            return []
+    /// The timeline from which another was restored, and at which revision; nil if none is known.
+    package func parent(of timeline: UInt64) -> (id: UInt64, revision: Int64)? {
+        lazy.filter { $0.name.timeline == timeline }.compactMap(\.origin).first.flatMap {
+            $0.parent == 0 ? nil : ($0.parent, $0.parentRevision)
         }
+    }
+
+    /// A timeline and its ancestors, each with its last revision that belongs to the first one's history.
+    package func lineage(of timeline: UInt64) -> [(id: UInt64, revision: Int64)] {
+        var lineage = [(id: timeline, revision: Int64.max)]
+        while let last = lineage.last, let parent = parent(of: last.id),
+            !lineage.contains(where: { $0.id == parent.id })
+        {
+            lineage.append((parent.id, Swift.min(parent.revision, last.revision)))
+        }
+        return lineage
+    }
+
+    /// Whether two timelines have a common ancestor.
+    package func areRelated(_ one: UInt64, _ other: UInt64) -> Bool {
+        lineage(of: one).last?.id == lineage(of: other).last?.id
+    }
+
+    /// The chains of unrelated clusters that were in the place before a timeline and its relatives.
+    ///
+    /// That timeline may have been bootstrapped empty by mistake, unless an operator has confirmed it since.
+    package func strangers(to timeline: UInt64) -> [ArchiveChain] {
+        let relatives = filter { areRelated($0.name.timeline, timeline) }
         return filter { other in
-            guard other.name.timeline != timeline, let origin = other.origin else { return false }
-            return origin.parent != timeline && !own.contains { other.hasSeenEnd(of: $0) != nil }
+            guard other.origin != nil, !areRelated(other.name.timeline, timeline) else {
+                return false
+            }
+            return !relatives.contains {
+                other.hasSeenEnd(of: $0) != nil
+                    || $0.origin?.isConfirmed == true && $0.supersedes(other)
+            }
         }
     }
 

@@ -33,6 +33,13 @@ struct LogTail {
         byteCount >= bytesMax || entries.count >= ArchiveSegment.entriesMax
     }
 
+    /// Notes that retention has removed a file, so that its absence is no gap.
+    mutating func forget(removed path: String) {
+        if lastSegment.map({ chain.path + SegmentName.folder + $0.text }) == path {
+            lastSegment = nil
+        }
+    }
+
     /// Buffers durable entries up to an index, or until the buffer is full; false if the log has lost the next one.
     mutating func collect(
         from log: LogStore, through last: UInt64, bytesMax: Int, clock: Int64

@@ -8,7 +8,7 @@ package import Storage
 package struct StoreTimeline: Equatable, Sendable {
     package let id: UInt64
     /// The timeline that this one was restored from; 0 for none.
-    let parent: UInt64
+    package let parent: UInt64
     /// The revision at which it left its parent.
     let parentRevision: Int64
 

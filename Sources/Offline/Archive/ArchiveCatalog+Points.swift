@@ -43,7 +43,9 @@ extension ArchiveCatalog {
             throw .refused(
                 "\(store.location) has nothing of this cluster's timeline, \(timeline.idText)")
         }
-        let branches = chains.filter { named == nil && isRelated($0.name.timeline, timeline) }
+        let branches = chains.filter {
+            named == nil && chains.areRelated($0.name.timeline, timeline)
+        }
         var target: ArchiveTarget
         switch point?.kind {
         case .revision(let revision): target = try find(revision, in: lineage, orElse: branches)
@@ -64,7 +66,7 @@ extension ArchiveCatalog {
         }
         target.warnings += warnings(of: target, in: lineage)
         if named == nil, target.chain.name.timeline == timeline {
-            target.warnings += omissions(of: timeline)
+            target.warnings += omissions(of: timeline) + unrelatedWarnings(for: target)
         }
         return target
     }
@@ -140,6 +142,15 @@ extension ArchiveCatalog {
         chains(of: timeline).map(\.chain).ownRevision(of: chain)
     }
 
+    /// The last revision of a chain that a timeline's present history may share; nil for all.
+    package func lastSharedRevision(of chain: ArchiveChain, on timeline: UInt64) -> Int64? {
+        if let own = ownRevision(of: chain, on: timeline) { return own }
+        let successors = ownChains(of: chain.name.timeline).filter {
+            $0.supersedes(chain) && ownRevision(of: $0, on: timeline) != 0
+        }
+        return successors.map { $0.bases[0].end.revision }.min()
+    }
+
     /// Looks a time up in one chain, whose labels the jumps of later chains put in doubt too.
     ///
     /// - Parameter now: the reader's clock, which is a witness too.
@@ -211,9 +222,11 @@ extension ArchiveCatalog {
                         || backup.second <= chain.name.created)
             }
             guard !isArchived, backup.timeline != chain.name.timeline else { return !isArchived }
-            // A cluster that made backups while this one still ran is not its successor.
+            guard isAnyTimeline, backup.second > chain.latestSecond else { return false }
+            // A cluster that made backups while this one ran, and was not restored from it, only shares the place.
             let first = scheduled.first { $0.timeline == backup.timeline } ?? backup
-            return isAnyTimeline && first.second > chain.latestSecond
+            return first.second > chain.latestSecond
+                || backup.parent().map(timelines.contains) ?? true
         }
     }
 
@@ -230,14 +243,13 @@ extension ArchiveCatalog {
             ]
         }
         return ownChains(of: target.chain.name.timeline).compactMap { chain in
-            guard isDiscarded(chain), ownRevision(of: chain, on: timeline) == nil,
-                let end = chain.end
-            else {
-                return nil
-            }
+            guard let end = chain.end else { return nil }
+            let own = ownRevision(of: chain, on: timeline)
+            guard own.map({ $0 < end.revision }) ?? isDiscarded(chain) else { return nil }
             let ending =
-                "ended at \(CivilTime.text(chain.latestSecond)), when an older copy of the data took over"
+                "ended at \(CivilTime.text(chain.latestSecond)), when another copy of the data took over"
             if chain.name == target.chain.name {
+                guard own == nil else { return nil }
                 return
                     "revision \(revision) comes from a history that \(ending). The cluster may have used the number "
                     + "again"
@@ -253,13 +265,34 @@ extension ArchiveCatalog {
     ///
     /// An idle cluster writes nothing, so the archive cannot tell a test restore beside it from its successor.
     private func omissions(of timeline: UInt64) -> [String] {
-        lineage(of: timeline).dropFirst().compactMap { id, revision in
+        chains.lineage(of: timeline).dropFirst().compactMap { id, revision in
             let last = ownChains(of: id).first?.end?.revision ?? 0
             guard last > revision else { return nil }
             return
                 "using timeline \(timeline.idText), which left timeline \(id.idText) at revision \(revision) and lacks "
                 + "its changes up to revision \(last). If that restore was only a test, use --timeline=\(id.idText)"
         }
+    }
+
+    /// Says if the place has an unrelated timeline with more revisions: the newest may have started empty by mistake.
+    private func unrelatedWarnings(for target: ArchiveTarget) -> [String] {
+        timelines.compactMap { other in
+            guard !chains.areRelated(other, target.chain.name.timeline),
+                let last = ownChains(of: other).first?.end,
+                last.revision > target.chain.end?.revision ?? 0
+            else { return nil }
+            return
+                "the unrelated timeline \(other.idText) reaches revision \(last.revision). If the newest one began "
+                + "after the loss of a disk, use --timeline=\(other.idText)"
+        }
+    }
+
+    /// The highest revision that clients of a timeline or of its relatives are known to have seen.
+    func highestRevision(around timeline: UInt64) -> Int64 {
+        let archived = (chains + baseless).filter {
+            $0.bases.isEmpty || chains.areRelated($0.name.timeline, timeline)
+        }
+        return archived.compactMap(\.end?.revision).max() ?? 0
     }
 
     private func outside(_ point: String, _ chains: [ArchiveChain]) -> OfflineError {

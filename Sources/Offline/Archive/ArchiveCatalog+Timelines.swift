@@ -35,29 +35,6 @@ extension ArchiveCatalog {
         )
     }
 
-    /// The timeline from which another was restored, and at which revision; nil if none is known.
-    package func parent(of timeline: UInt64) -> (id: UInt64, revision: Int64)? {
-        chains.lazy.filter { $0.name.timeline == timeline }.compactMap(\.origin).first.flatMap {
-            $0.parent == 0 ? nil : ($0.parent, $0.parentRevision)
-        }
-    }
-
-    /// A timeline and its ancestors, each with its last revision that belongs to the first one's history.
-    func lineage(of timeline: UInt64) -> [(id: UInt64, revision: Int64)] {
-        var lineage = [(id: timeline, revision: Int64.max)]
-        while let last = lineage.last, let parent = parent(of: last.id),
-            !lineage.contains(where: { $0.id == parent.id })
-        {
-            lineage.append((parent.id, min(parent.revision, last.revision)))
-        }
-        return lineage
-    }
-
-    /// Whether two timelines have a common ancestor.
-    func isRelated(_ one: UInt64, _ other: UInt64) -> Bool {
-        lineage(of: one).last?.id == lineage(of: other).last?.id
-    }
-
     /// The timeline that began after all others had ended.
     ///
     /// - Throws: if there is none, or if it may be a cluster that was bootstrapped empty by mistake.
@@ -68,7 +45,7 @@ extension ArchiveCatalog {
         }
         guard heads.contains(where: { $0 != newest }) || !chains.strangers(to: newest).isEmpty
         else { return newest }
-        let areRelated = timelines.allSatisfy { isRelated($0, newest) }
+        let areRelated = timelines.allSatisfy { chains.areRelated($0, newest) }
         let kind =
             areRelated ? "timelines that were written at the same time" : "unrelated timelines"
         throw .refused(
@@ -84,7 +61,9 @@ extension ArchiveCatalog {
 
     /// The chains of a timeline and of its ancestors, in the order in which they are searched.
     package func chains(of timeline: UInt64) -> [(chain: ArchiveChain, revisionMax: Int64)] {
-        lineage(of: timeline).flatMap { id, revision in ownChains(of: id).map { ($0, revision) } }
+        chains.lineage(of: timeline).flatMap { id, revision in
+            ownChains(of: id).map { ($0, revision) }
+        }
     }
 
     /// Refuses a chain if another of its timeline was written at the same time, and neither has been replaced.
@@ -100,7 +79,7 @@ extension ArchiveCatalog {
     }
 
     /// Whether a later chain starts before this one's end, which takes a rollback.
-    package func isDiscarded(_ chain: ArchiveChain) -> Bool {
+    func isDiscarded(_ chain: ArchiveChain) -> Bool {
         chains.contains {
             $0.name.timeline == chain.name.timeline && $0.supersedes(chain)
                 && $0.bases[0].end.revision < chain.end?.revision ?? 0

@@ -4,6 +4,7 @@
 
 internal import Etcd
 package import Member
+internal import Storage
 
 /// Runs a piece of the archive for a command.
 package func readingArchive<Result>(
@@ -22,6 +23,19 @@ package struct ScheduledBackup: Equatable {
 
     package init(path: String, timeline: UInt64?, revision: Int64, second: Int64) {
         (self.path, self.timeline, self.revision, self.second) = (path, timeline, revision, second)
+    }
+
+    /// The timeline that its cluster was restored from, or 0; nil if the file cannot be read here.
+    func parent() -> UInt64? {
+        guard InputFile.isFile(path) else { return nil }
+        do throws(OfflineError) {
+            let image = try MartletImage(try SnapshotFile(path: path).file)
+            return try reading(path) { () throws(StorageError) in
+                try StoreTimeline(storedOn: image.connection)?.parent
+            }
+        } catch {
+            return nil
+        }
     }
 }
 

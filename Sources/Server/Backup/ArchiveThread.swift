@@ -67,10 +67,11 @@ final class ArchiveThread: @unchecked Sendable {
         )
         settings.startSecond = WallClock.secondsSince1970
         (location, pollMilliseconds) = (archive.location, settings.pollMilliseconds)
+        let baseFailures = RateLimitedWarning(logger)
         archiver = Archiver(
             settings, store: archive, pages: store.pages, log: store.log,
             seed: .random(in: 0...UInt64.max)
-        ) { Self.report($0, in: archive.location, metrics, logger) }
+        ) { Self.report($0, in: archive.location, metrics, logger, baseFailures) }
         hold(0)
     }
 
@@ -277,7 +278,8 @@ final class ArchiveThread: @unchecked Sendable {
     }
 
     private static func report(
-        _ event: ArchiveEvent, in location: String, _ metrics: ArchiveMetrics, _ logger: Logger
+        _ event: ArchiveEvent, in location: String, _ metrics: ArchiveMetrics, _ logger: Logger,
+        _ baseFailures: RateLimitedWarning
     ) {
         switch event {
         case .resumed(let chain, let revision):
@@ -312,6 +314,11 @@ final class ArchiveThread: @unchecked Sendable {
                 metadata: [
                     "archive": "\(location)", "revision": "\(revision)", "bytes": "\(byteCount)",
                 ])
+        case .baseFailed(let error):
+            metrics.failures.increment()
+            baseFailures.log(
+                "failed to write a new base to the archive; will retry",
+                ["archive": "\(location)", "error": "\(error)"], at: MonotonicClock.now)
         case .removalFailed(let error):
             guard error != .stopped else { return }
             metrics.failures.increment()

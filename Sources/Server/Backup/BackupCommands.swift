@@ -74,7 +74,7 @@ struct BackupCommands {
 
     /// Prints the heading of a timeline, and returns its fields.
     private func announce(_ timeline: UInt64) -> [(String, JSON)] {
-        let parent = catalog.parent(of: timeline)
+        let parent = catalog.chains.parent(of: timeline)
         let origin = parent.map {
             ", restored from timeline \($0.id.idText) at revision \($0.revision)"
         }
@@ -94,7 +94,9 @@ struct BackupCommands {
             describe(chains)
             return JSON(fields + [("chains", JSON(chains.map(json)))])
         }
-        if let last = catalog.scheduled.last {
+        // Within a timeline, the revision tells more than a clock.
+        let latest = catalog.scheduled.filter { $0.timeline == catalog.scheduled.last?.timeline }
+        if let last = latest.max(by: { ($0.revision, $0.second) < ($1.revision, $1.second) }) {
             output.say(
                 "\(Units.count(catalog.scheduled.count, "scheduled backup")); the newest is \(last.path)"
             )

@@ -140,7 +140,13 @@ struct ClusterArchiveCommands {
     }
 
     private func takeBase() throws(OfflineError) {
-        try requireArchive(try reports())
+        let before = try reports()
+        try requireArchive(before)
+        if before.contains(where: { $0.archive?.hasConflict == true }) {
+            Console.warn(
+                "martlet: the archive also has another cluster's data. Restores will return this cluster's from now "
+                    + "on, and the other's only with --timeline")
+        }
         let record = try ask(.requestBase)
         let progress = try waiting { () throws(OfflineError) -> ArchiveProgress in
             let writers = try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)

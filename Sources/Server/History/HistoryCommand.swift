@@ -50,10 +50,11 @@ struct HistoryCommand {
     }
 
     private mutating func run(source: String, flags: CommandFlags) throws(OfflineError) {
-        if source.isEmpty {
+        if source.isEmpty, !session.namesTimeline {
             try listCluster()
-        } else if ArchiveCatalog.isArchive(source) {
-            let (catalog, named) = try session.archive(of: nil)
+        } else if source.isEmpty || ArchiveCatalog.isArchive(source) {
+            let (catalog, named) = try session.archive(
+                of: source.isEmpty ? try session.changes() : nil)
             let timeline = if let named { named } else { try catalog.newestTimeline() }
             try list(catalog, timeline, through: .max, announces: true)
         } else {
@@ -118,15 +119,15 @@ struct HistoryCommand {
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
         for (chain, revisionMax) in chains.reversed() {
             try catalog.checkRivals(of: chain)
-            if catalog.isDiscarded(chain), let last = chain.windows.last {
-                guard last.end.second >= second else { continue }
+            let shared = catalog.lastSharedRevision(of: chain, on: timeline) ?? .max
+            if let last = chain.end, last.revision > shared, last.second >= second {
                 listing.note(
-                    "not listed, because the data directory was then put back from a copy: \(last.text). diff and "
-                        + "undo can read that history if you name the archive and a time")
-                continue
+                    "revisions after \(shared) of chain \(chain.name.text) are not listed: a copy of the cluster made "
+                        + "them, or the data was then put back from a copy. --timeline=\(chain.name.text) reads them"
+                )
             }
             for window in chain.windows {
-                let last = min(end, revisionMax, window.end.revision)
+                let last = min(end, revisionMax, shared, window.end.revision)
                 skip(through: min(window.base.end.revision, last), "are not in the archive")
                 guard done < last else { continue }
                 try rebuild.visit(chain, after: done, through: last) {

@@ -53,6 +53,10 @@ final class HistorySession {
         guard !source.isEmpty || !flags.isGiven(sourceFlag) else {
             throw .usage("--\(sourceFlag) is empty")
         }
+        guard source.isEmpty || ArchiveCatalog.isArchive(source) || flags.text("timeline").isEmpty
+        else {
+            throw .usage("--timeline needs an archive, and \(source) is none")
+        }
         client = ClusterClient(try EndpointFlags(flags))
         // UTF-8 has no byte 0xff.
         let bytes = Array(prefix.utf8)
@@ -60,6 +64,8 @@ final class HistorySession {
     }
 
     var hasSource: Bool { !source.isEmpty }
+    /// Whether the archive is read even where the cluster's own history has a revision of that number.
+    var namesTimeline: Bool { !flags.text("timeline").isEmpty }
     var bounds: KeyBounds { KeyBounds(key: range.key, rangeEnd: range.end) }
 
     // MARK: the cluster
@@ -151,7 +157,9 @@ final class HistorySession {
             return try state(
                 of: file, at: try file.revision(at: isOwn ? exact ?? point : point), point, live)
         }
-        if !hasSource, let point, let state = try liveState(at: point, exact: exact, live) {
+        if !hasSource, !namesTimeline, let point,
+            let state = try liveState(at: point, exact: exact, live)
+        {
             return state
         }
         let (catalog, timeline) = try archive(of: live, reaching: exact)
@@ -229,6 +237,9 @@ final class HistorySession {
     func archive(
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil
     ) throws(OfflineError) -> (ArchiveCatalog, timeline: UInt64?) {
+        guard hasSource || live?.archive.isEmpty == false else {
+            throw .refused("the cluster names no archive: name one with --\(sourceFlag)")
+        }
         var catalog = try ArchiveLocation.open(hasSource ? source : live?.archive ?? "")
         if let named = try catalog.timeline(named: flags.text("timeline")) {
             return (catalog, named)
@@ -259,7 +270,7 @@ final class HistorySession {
             } else if try isOfOtherHistory(database, at: revision) {
                 let reason =
                     "was made at another time than in the cluster, whose data was once put back from a copy"
-                guard hasSource else {
+                guard hasSource || namesTimeline else {
                     throw .refused(
                         "\(description) \(reason). To use it all the same, name it with --\(sourceFlag)"
                     )

@@ -85,6 +85,9 @@ final class UndoExecution {
         var matching: [UndoStep] = []
         var failure: (error: ClientError, key: Bytes)?
         for (var step, result) in zip(steps, results) {
+            if case .success(let answer) = result {
+                plan.header.doneRevision = max(plan.header.doneRevision, answer.header.revision)
+            }
             switch result {
             case .success(let answer) where answer.succeeded: plan.header.written.add(step.action)
             case .success(let answer) where hasResult(step, answer): matching.append(step)

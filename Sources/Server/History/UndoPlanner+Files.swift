@@ -22,7 +22,11 @@ extension UndoPlanner {
             guard position <= header.sentCount, try !source.isUnwritten(step),
                 let difference = KeyDifference(key: step.key, earlier: step.previous, later: now)
             else { return }
-            guard now?.value != step.result?.value else { return try add(difference) }
+            let isRewritten =
+                position <= header.doneCount && now?.modRevision ?? 0 > header.doneRevision
+            guard now?.value != step.result?.value || isRewritten else {
+                return try add(difference)
+            }
             // Of the last batch of an interrupted undo, only the result shows that a step was applied.
             guard position <= header.doneCount else {
                 return try add(difference, obstacle: .uncertain)

@@ -87,6 +87,8 @@ struct UndoHeader: FieldMessage {
     var sentCount: Int64 = 0
     /// The cluster's revision before that batch was first sent.
     var sentRevision: Int64 = 0
+    /// No step that is done was written after this revision.
+    var doneRevision: Int64 = 0
     /// Steps among those that are done that were not applied.
     var skippedCount: Int64 = 0
     /// False in the plans of earlier releases, whose steps lack the previous values and outcomes, and were not
@@ -119,5 +121,6 @@ struct UndoHeader: FieldMessage {
         try fields.field(16, &sentCount)
         try fields.field(17, &sentRevision)
         try fields.field(18, &isChecked)
+        try fields.field(19, &doneRevision)
     }
 }

@@ -43,7 +43,8 @@ extension Survey {
                 "This cluster writes the chain \(progress.chain). A restore refuses without --timeline."
             ],
             fix:
-                "Stop the other writer or take its backup flags away, and then run \"martlet backup now\"."
+                "If this cluster has lost its data, restore it: \"martlet backup list\" shows the timelines. If it has "
+                + "the right data, stop any other writer, and run \"martlet backup now\"."
         )
     }
 
