@@ -202,43 +202,4 @@ extension Archiver {
         chain?.neighbors = isSettled ? (chains.map(\.name), now) : nil
         return !successors.contains { $0.name.timeline == own.name.timeline }
     }
-
-    /// What a base that begins now records of the other chains.
-    func predecessors(among others: [ArchiveChain]) throws(ArchiveError) -> [ChainEnd] {
-        guard let chain else { return [] }
-        let former = others.first { $0.name == ownEnd?.chain }
-        let parent = try reading(StoreTimeline.init(storedOn:))?.parent
-        return others.compactMap { other in
-            var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
-            guard !chain.contested.contains(other.name) else {
-                return ChainEnd(chain: end.chain, index: 0)
-            }
-            guard !chain.followsRollback else {
-                // A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else
-                // that came after that chain, or after the start, is not this cluster's.
-                if let position = ownEnd?.position, other.name == former?.name {
-                    (end.isForeign, end.ownRevision) = (
-                        other.end?.hash != position.hash, position.revision
-                    )
-                } else if other.name.timeline != parent, former?.supersedes(other) != true {
-                    let isSibling =
-                        other.name.timeline == chain.name.timeline
-                        && other.writer != settings.member
-                    end.isForeign =
-                        !isSibling && (former != nil || other.latestSecond > settings.startSecond)
-                    end.ownRevision =
-                        former?.origin?.predecessors.first { $0.chain == end.chain }?.ownRevision
-                        ?? 0
-                }
-                return end
-            }
-            guard other.name.timeline == chain.name.timeline else { return end }
-            guard other.writer == settings.member || other.origin?.isOrdered == false else {
-                return nil
-            }
-            // A deposed leader can finish an upload late, with entries that this chain's first base includes.
-            let late = chain.base == nil ? pages.committedState.index : 0
-            return ChainEnd(chain: end.chain, index: max(end.index, late))
-        }
-    }
 }

@@ -1,0 +1,64 @@
+// Archiver+Predecessors.swift: what a new base records of the other chains in the place.
+// Belongs here: which of them it follows, and which have another writer's changes. Never here: what readers make of
+// that (ChainOrder.swift).
+
+internal import Etcd
+internal import Storage
+
+extension Archiver {
+    /// The entries for a base that begins now.
+    func predecessors(among others: [ArchiveChain]) throws(ArchiveError) -> [ChainEnd] {
+        guard let chain else { return [] }
+        let former = others.first { $0.name == ownEnd?.chain }
+        var ends: [ChainEnd] = []
+        for other in others {
+            var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
+            if chain.contested.contains(other.name) {
+                end.index = 0
+            } else if chain.followsRollback {
+                let own = try ownRevision(of: other, former: former)
+                (end.isForeign, end.ownRevision) = (own != nil, own ?? 0)
+            } else if other.name.timeline == chain.name.timeline {
+                guard other.writer == settings.member || other.origin?.isOrdered == false else {
+                    continue
+                }
+                // A deposed leader can finish an upload late, with entries that this chain's first base includes.
+                if chain.base == nil { end.index = max(end.index, pages.committedState.index) }
+            }
+            ends.append(end)
+        }
+        return ends
+    }
+
+    /// The last revision of a chain that is known to be this cluster's; nil unless another writer has made some.
+    ///
+    /// A rollback takes a restart, and leaves no chain that ends in this member's history. Anything else that came
+    /// after that chain, or after the start, is not this cluster's.
+    ///
+    /// - Parameter former: the chain that this process has written before.
+    private func ownRevision(of other: ArchiveChain, former: ArchiveChain?) throws(ArchiveError)
+        -> Int64?
+    {
+        if let own = ownEnd?.position, other.name == former?.name {
+            return other.end?.hash == own.hash ? nil : own.revision
+        }
+        let timeline = try reading(StoreTimeline.init(storedOn:))
+        guard other.name.timeline != timeline?.parent, former?.supersedes(other) != true else {
+            return nil
+        }
+        let inherited = former?.origin?.predecessors.first {
+            $0.chain == other.name.path && $0.isForeign
+        }
+        guard other.name.timeline == timeline?.id, other.writer != settings.member else {
+            let isLater = former != nil || other.latestSecond > settings.startSecond
+            return isLater ? inherited?.ownRevision ?? 0 : nil
+        }
+        // Another member's chain, which that member's copy may have continued.
+        guard let own = ownEnd?.position, let end = other.end else { return nil }
+        switch try ChainResumption(other.name, endingAt: end, state: pages.committedState, log: log)
+        {
+        case .ahead, .diverged: return inherited?.ownRevision ?? own.revision
+        case .continues, .uncommitted, .released: return nil
+        }
+    }
+}
