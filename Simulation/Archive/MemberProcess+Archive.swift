@@ -30,7 +30,7 @@ extension MemberProcess {
             do throws(ArchiveError) {
                 hasMore = try archiver.step(
                     at: Archiver.Moment(
-                        now: tick, clocks: node.clocks(at: world.now), isAlone: status.readsLocally)
+                        now: tick, clocks: node.clocks(at: world.now), status: status)
                 )
             } catch {
                 if error.isOfFile {

@@ -254,6 +254,18 @@ def test_a_cluster_without_a_parent_raises_a_conflict_until_it_is_confirmed(tmp_
         assert metric(server, "conflict") == 0
 
 
+def test_a_chain_without_a_base_is_given_up_and_later_removed(tmp_path):
+    with archiving(tmp_path, "--martlet-backup-retention=1s") as server, Client(server.endpoint) as client:
+        put_archived(client, tmp_path, b"/a")
+        server.stop()
+        [interrupted] = (tmp_path / "archive").iterdir()
+        for manifest in interrupted.glob("base/*"):
+            manifest.unlink()
+        server.start()
+        wait_until(lambda: client.wait_ready().put(b"/b") and not interrupted.exists(), "its removal")
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+
+
 def test_restore_checks_its_target_before_it_replays(tmp_path):
     with archiving(tmp_path / "backups") as server:
         message = refused("snapshot", "restore", f"--from={tmp_path / 'backups'}", f"--data-dir={server.data_dir}",

@@ -143,6 +143,8 @@ package struct BaseManifest: FieldMessage {
     var baseRequests: UInt64 = 0
     /// Whether an operator has settled a conflict in favor of its timeline.
     var isConfirmed = false
+    /// The revision at which its copy began; 0 in those of b88ff637.
+    package var startRevision: Int64 = 0
     /// The recovery point objective of its writer.
     package var rpoMilliseconds: UInt64 = 0
 
@@ -163,6 +165,7 @@ package struct BaseManifest: FieldMessage {
         try fields.field(11, &baseRequests)
         try fields.field(12, &rpoMilliseconds)
         try fields.field(13, &isConfirmed)
+        try fields.field(14, &startRevision)
         // Whatever a file says must leave room for arithmetic.
         age &= 1 << 48 - 1
     }

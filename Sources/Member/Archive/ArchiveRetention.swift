@@ -33,9 +33,10 @@ struct ArchiveRetention {
         var (paths, removed): ([String], [ChainName]) = ([], [])
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
+            guard let first = chain.bases.first else { continue }
             // Checking a base can mean reading it, so the first is checked only if something depends on it.
             let isFirstNeeded = chains.contains {
-                Self.isReplaced($0, by: chain, from: chain.bases[0])
+                Self.isReplaced($0, by: chain, from: first)
             }
             guard
                 let kept = try newestExpiredBase(

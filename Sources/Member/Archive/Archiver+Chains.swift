@@ -29,14 +29,16 @@ extension Archiver {
                 + "check that the place is mounted, and the same for all members"
             report(.gap(after: nil, reason: reason))
         }
-        var own = chains.heads.filter { $0.writer == settings.member }
+        // A chain without a base is given up, and what made its writer start it is found again here.
+        let heads = chains.heads.filter { !$0.bases.isEmpty }
+        var own = heads.filter { $0.writer == settings.member }
         // Older releases did not record the writer, so of several such chains no member knows its own.
-        let unclaimed = chains.heads.filter { $0.origin?.isOrdered == false }
+        let unclaimed = heads.filter { $0.origin?.isOrdered == false }
         if own.isEmpty, unclaimed.count == 1 { own = unclaimed }
         let candidates =
             own.filter { $0.name.text == record.chain }
             + own.filter { $0.name.text != record.chain }
-        try continueAge(of: candidates.first { !$0.bases.isEmpty }, at: moment)
+        try continueAge(of: candidates.first, at: moment)
         var gap: (revision: Int64, isRollback: Bool)?
         for candidate in candidates {
             guard let end = candidate.end else { continue }
@@ -48,14 +50,14 @@ extension Archiver {
                 try lookForRivals(now: moment.now)
                 return
             case .uncommitted: return
-            // Other members may have continued a chain that they share since an older release.
-            case .ahead
-            where !moment.isAlone && settings.member != 0 && candidate.origin?.isOrdered == false:
-                return
             case .ahead where !moment.isAlone:
-                let since = aheadSince ?? moment.now
+                // Other members may have continued a chain that they share since an older release.
+                let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
+                let since = moment.hasLeader ? aheadSince ?? moment.now : moment.now
                 aheadSince = since
-                guard moment.now.since(since) >= Self.aheadMilliseconds else { return }
+                guard moment.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds else {
+                    return
+                }
                 gap = gap ?? (end.revision, true)
             case .ahead, .diverged: gap = gap ?? (end.revision, true)
             case .released: gap = gap ?? (end.revision, false)
@@ -100,7 +102,7 @@ extension Archiver {
         behindSince = next.isExact ? next.second : nil
         opened.mayNeedBase = try record().baseRequests > opened.baseRequests
         (chain, aheadSince, isRetentionDue, unstartedChain) = (opened, nil, true, nil)
-        if !found.bases.isEmpty { ownEnd = (found.name, tail.end) }
+        ownEnd = (found.name, tail.end)
         if missingChain == found.name.text { missingChain = nil }
         report(.resumed(found.name, revision: tail.end.revision))
         if let newest, opened.base == nil {

@@ -60,9 +60,12 @@ package final class Archiver {
         let clocks: ClockReading
         /// Whether this member is the only voter, so that it can neither lag nor be deposed.
         let isAlone: Bool
+        /// Without one, this member cannot know whether it lags.
+        let hasLeader: Bool
 
-        package init(now: Tick, clocks: ClockReading, isAlone: Bool) {
-            (self.now, self.clocks, self.isAlone) = (now, clocks, isAlone)
+        package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
+            (self.now, self.clocks) = (now, clocks)
+            (isAlone, hasLeader) = (status.readsLocally, status.leader != 0)
         }
     }
 
@@ -160,7 +163,7 @@ package final class Archiver {
 
     /// The request that brings the cluster's record up to date; nil if it is.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
-        guard settings.member == 0, let name = chain?.name.text,
+        guard settings.member == 0, chain?.base != nil, let name = chain?.name.text,
             (record.place, record.chain) != (settings.place, name)
         else { return nil }
         return ArchiveRequest(.register, place: settings.place, chain: name)

@@ -75,6 +75,7 @@ struct BaseUpload {
         #endif
         let name = BaseName(start: start.index, nonce: nonce, end: position, since: since)
         var manifest = manifest
+        manifest.startRevision = start.revision
         (manifest.pageCount, manifest.partCount) = (UInt64(pageCount), partCount)
         let path = chain.path + BaseName.folder + name.text
         try store.write(path, ArchiveFile.seal(manifest.encoded(), as: path))

@@ -148,7 +148,10 @@ extension ArchiveCatalog {
         let successors = ownChains(of: chain.name.timeline).filter {
             $0.supersedes(chain) && ownRevision(of: $0, on: timeline) != 0
         }
-        return successors.map { $0.bases[0].end.revision }.min()
+        return successors.map { successor in
+            let start = successor.origin?.startRevision ?? 0
+            return start > 0 ? start : successor.bases[0].end.revision
+        }.min()
     }
 
     /// Looks a time up in one chain, whose labels the jumps of later chains put in doubt too.

@@ -183,7 +183,7 @@ final class ArchiveThread: @unchecked Sendable {
 
     private var moment: Archiver.Moment {
         Archiver.Moment(
-            now: MonotonicClock.now, clocks: clocks.read(), isAlone: inbox.status.readsLocally)
+            now: MonotonicClock.now, clocks: clocks.read(), status: inbox.status)
     }
 
     /// The last one that could be read: corruption is for the replica to report.
@@ -204,7 +204,7 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// Has the cluster record this member's place and chain, until it has.
     private func register(_ archiver: Archiver) {
-        guard MonotonicClock.now >= nextRegistration, !archiver.progress.chain.isEmpty else {
+        guard MonotonicClock.now >= nextRegistration, archiver.progress.hash != 0 else {
             return
         }
         nextRegistration = MonotonicClock.now.advanced(

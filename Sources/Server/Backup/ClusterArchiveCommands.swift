@@ -159,6 +159,11 @@ struct ClusterArchiveCommands {
             }
             return first
         }
+        guard !progress.hasConflict else {
+            throw .refused(
+                "the base is complete, but another cluster still writes to the archive: stop it first"
+            )
+        }
         output.say(
             "the chain \(progress.chain) has a new base, and ends at revision \(progress.revision)")
         try output.finish([("chain", JSON(progress.chain)), ("revision", JSON(progress.revision))])

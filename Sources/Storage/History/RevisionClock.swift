@@ -11,6 +11,8 @@ package struct ClockReading: Equatable, Sendable {
     package let monotonic: Int64
     /// How far the clocks of the majority are ahead; 0 unless they outvote this member.
     let peerLead: Int64
+    /// Whether no majority of the known clocks agrees with this one.
+    let isDisputed: Bool
 
     /// Clocks that differ by no more than this agree.
     package static let toleranceMilliseconds: Int64 = 2000
@@ -21,6 +23,7 @@ package struct ClockReading: Equatable, Sendable {
         let leads = peerOffsets.map { $0 - (wall - monotonic) }.filter {
             abs($0) > Self.toleranceMilliseconds
         }
+        isDisputed = 2 * leads.count >= peerOffsets.count + 1
         let isOutvoted = 2 * leads.count > peerOffsets.count + 1
         peerLead = isOutvoted ? leads.min { (abs($0), $0) < (abs($1), $1) } ?? 0 : 0
     }
@@ -114,7 +117,9 @@ package struct RevisionClock {
             (suspect, offset, hasLabeled, overridesLaterTimes) = (nil, reading.offset, false, true)
         }
         offset = offset ?? reading.offset
-        guard newest ?? 0 <= reading.second || overridesLaterTimes else { return verdict }
+        guard !reading.isDisputed, newest ?? 0 <= reading.second || overridesLaterTimes else {
+            return verdict
+        }
         hasLabeled = hasLabeled || labels
         verdict.second = reading.second
         return verdict

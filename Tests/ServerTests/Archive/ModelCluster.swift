@@ -106,7 +106,7 @@ final class ModelCluster {
     }
 
     private func moment(of member: Int) -> Archiver.Moment {
-        Archiver.Moment(now: now, clocks: clocks.read(member), isAlone: processes.count == 1)
+        Archiver.Moment(now: now, clocks: clocks.read(member), status: world[member].status)
     }
 
     private func awaitLeader() throws {

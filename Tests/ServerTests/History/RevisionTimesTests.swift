@@ -108,14 +108,14 @@ import Testing
     }
 
     @Test(
-        "times: a member that the others outvote labels nothing, and one wrong peer changes nothing"
+        "times: a member labels nothing unless a majority of the known clocks agrees with its own"
     )
     func witnesses() throws {
         let rig = try Rig()
         try rig.put(at: 0, error: 3000, peerErrors: [0, 0])
         try rig.put(at: 10, peerErrors: [0, 3000])
         try rig.put(at: 20, peerErrors: [3000])
-        #expect(try rig.seconds() == [nil, 10, 20])
+        #expect(try rig.seconds() == [nil, 10, nil])
         #expect(try RevisionTimes(connection: rig.connection).jumps().isEmpty)
     }
 
