@@ -560,7 +560,7 @@ def test_a_damaged_log_is_refused(tmp_path: Path) -> None:
             seen += 1
             assert re.search(r"corrupt at offset \d+|is missing", done.stderr), done.stderr
             assert not (tmp_path / "d").exists()
-        assert seen > 50
+        assert seen >= 50  # two records have up to 7 bytes of padding each
         # A record that a power loss cut off is no damage: it was never acknowledged.
         torn = bytearray(good)
         cut = (used - 2000) // 512 * 512
