@@ -89,12 +89,12 @@ def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path
         start(cluster, [flags(tmp_path), flags(tmp_path), []])
         writer, other, bare = cluster.members
         cluster.hand_over(writer)
+        wait_until(lambda: "archive" in findings(cluster.endpoints), "the finding")
         done = martlet("backup", "check", f"--endpoints={other.endpoint}")
         assert f"{bare.name} lacks --martlet-backup-continuous" in done.stderr
         revision = put_archived(cluster.client(writer), tmp_path, b"/a")
         wait_until(lambda: all(metric(member, "revision") == revision and metric(member, "lag_seconds") < 1
                                for member in cluster.members), "all members know the archive's revision")
-        assert "archive" in findings(cluster.endpoints)
         cluster.hand_over(bare)
         wait_until(lambda: metric(writer, "lag_seconds") < 1 and "archives nothing" in bare.log(), "the new turn")
         wait_until(lambda: cluster.client(bare).put(b"/b")
@@ -106,7 +106,7 @@ def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path
         cluster.wait_agreed(cluster.members)
         martlet("backup", "off", f"--endpoints={cluster.endpoints}")
         wait_until(lambda: all(metric(member, "lag_seconds") == 0 for member in cluster.members), "no lag")
-        assert "archive" not in findings(cluster.endpoints)
+        wait_until(lambda: "archive" not in findings(cluster.endpoints), "no finding")
 
 
 @pytest.mark.cluster
@@ -256,14 +256,42 @@ def test_a_cluster_without_a_parent_raises_a_conflict_until_it_is_confirmed(tmp_
 
 def test_a_chain_without_a_base_is_given_up_and_later_removed(tmp_path):
     with archiving(tmp_path, "--martlet-backup-retention=1s") as server, Client(server.endpoint) as client:
-        put_archived(client, tmp_path, b"/a")
+        wait_until(lambda: list(tmp_path.glob("archive/*/log/*")), "the cluster's record of its chain")
         server.stop()
         [interrupted] = (tmp_path / "archive").iterdir()
         for manifest in interrupted.glob("base/*"):
             manifest.unlink()
         server.start()
         wait_until(lambda: client.wait_ready().put(b"/b") and not interrupted.exists(), "its removal")
+        assert metric(server, "gaps_total") == 1
         martlet("backup", "check", f"--endpoints={server.endpoint}")
+
+
+def test_check_and_now_do_not_wait_for_a_long_objective(tmp_path):
+    with archiving(tmp_path, "--martlet-backup-rpo=1h") as server:
+        for command in ("check", "now"):
+            martlet("backup", command, "--wait=30s", f"--endpoints={server.endpoint}")
+
+
+def test_a_time_before_a_rollback_gives_a_warning(tmp_path):
+    with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
+        put_archived(client, tmp_path, b"/discarded")
+        point = next_second()
+        server.stop()
+        at = f"--endpoints={copy.start().endpoint}"
+        wait_until(lambda: "put back from a copy" in martlet("diff", "/", f"--from={point}", at).stderr, "the warning")
+
+
+@pytest.mark.cluster
+def test_status_reports_followers_whose_leader_has_never_archived(tmp_path):
+    with Cluster(3, start=False) as cluster:
+        cluster.members[0].start(wait=False)
+        cluster.members[1].start(wait=False)
+        cluster.wait_agreed(cluster.members[:2])
+        cluster.members[2].flags += flags(tmp_path)
+        cluster.members[2].start()
+        wait_until(lambda: "No member writes it" in martlet("status", f"--endpoints={cluster.endpoints}",
+                                                            status=None).stdout, "the finding")
 
 
 def test_restore_checks_its_target_before_it_replays(tmp_path):

@@ -28,6 +28,8 @@ package struct ArchiveRequest: FieldMessage, Hashable {
     package var action = Action.read
     package var place = ""
     package var chain = ""
+    /// As in the record; 0 leaves that as it is.
+    package var rollbackSecond: Int64 = 0
 
     package init(_ action: Action, place: String = "", chain: String = "") {
         (self.action, self.place, self.chain) = (action, place, chain)
@@ -40,6 +42,7 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         try fields.field(2, &action)
         try fields.field(3, &place)
         try fields.field(4, &chain)
+        try fields.field(5, &rollbackSecond)
     }
 }
 
@@ -55,6 +58,8 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     package var baseRequests: UInt64 = 0
     /// The log entry of the last change to this record.
     package var index: UInt64 = 0
+    /// When the archive was last found to have changes that the cluster lacks; 0 for never.
+    package var rollbackSecond: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -66,6 +71,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
         try fields.field(4, &checks)
         try fields.field(5, &baseRequests)
         try fields.field(6, &index)
+        try fields.field(7, &rollbackSecond)
     }
 }
 

@@ -47,6 +47,8 @@ package struct ChangesResponse: FieldMessage, Hashable {
     package var labeled: Int64 = 0
     /// The responding member's wall clock, in seconds since 1970.
     package var clock: Int64 = 0
+    /// As in `ArchiveRecord`.
+    package var rollbackSecond: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -63,6 +65,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
         try fields.field(9, &second)
         try fields.field(10, &labeled)
         try fields.field(11, &clock)
+        try fields.field(12, &rollbackSecond)
     }
 }
 

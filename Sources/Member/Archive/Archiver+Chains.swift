@@ -21,11 +21,11 @@ extension Archiver {
         guard record.timeline != 0 else { return }
         let chains = try ArchiveChain.list(in: store, timeline: record.timeline, isTailEnough: true)
         if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
-            !chains.contains(where: { $0.name.text == record.chain && $0.end != nil })
+            !chains.contains(where: { $0.name.text == record.chain && !$0.bases.isEmpty })
         {
             missingChain = record.chain
             let reason =
-                "the cluster wrote the chain \(record.chain) to \(record.place), and this member does not find it: "
+                "the cluster wrote the chain \(record.chain) to \(record.place), and this member finds no base of it: "
                 + "check that the place is mounted, and the same for all members"
             report(.gap(after: nil, reason: reason))
         }
@@ -76,6 +76,7 @@ extension Archiver {
         }
         try startChain(at: moment, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
+        if gap?.isRollback == true, contested.isEmpty { chain?.rollbackSecond = second }
         guard let gap else { return }
         report(
             .gap(

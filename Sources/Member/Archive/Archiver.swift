@@ -122,6 +122,8 @@ package final class Archiver {
         var isClaimed = false
         /// Whether it replaces a chain with changes that this member does not have.
         var followsRollback = false
+        /// When it replaced a chain with changes that this member never had; 0 if it did not.
+        var rollbackSecond: Int64 = 0
         /// The chains that its first base must not supersede.
         var contested: [ChainName] = []
         /// Whether an operator's request has started it, to settle a conflict.
@@ -166,7 +168,9 @@ package final class Archiver {
         guard settings.member == 0, chain?.base != nil, let name = chain?.name.text,
             (record.place, record.chain) != (settings.place, name)
         else { return nil }
-        return ArchiveRequest(.register, place: settings.place, chain: name)
+        var request = ArchiveRequest(.register, place: settings.place, chain: name)
+        request.rollbackSecond = chain?.rollbackSecond ?? 0
+        return request
     }
 
     /// Forgets the chain, because another member writes it now.
@@ -225,7 +229,10 @@ package final class Archiver {
         if !isEmpty {
             let since = chain?.bufferedSince ?? moment.now
             chain?.bufferedSince = since
-            let isAwaited = isUrgent || isUnbroken == false || chain?.upload?.hasAllParts == true
+            // An operator waits for a check or a base.
+            let isRequested = try record().index > chain?.tail.end.index ?? .max
+            let isAwaited =
+                isUrgent || isRequested || isUnbroken == false || chain?.upload?.hasAllParts == true
             guard isFull || isAwaited || moment.now.since(since) >= settings.bufferMilliseconds
             else {
                 return false

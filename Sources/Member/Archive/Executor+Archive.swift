@@ -27,7 +27,9 @@ extension Executor {
         }
         var record = stored
         switch request.action {
-        case .register: (record.place, record.chain) = (request.place, request.chain)
+        case .register:
+            (record.place, record.chain) = (request.place, request.chain)
+            if request.rollbackSecond > 0 { record.rollbackSecond = request.rollbackSecond }
         case .check: record.checks += 1
         case .requestBase: record.baseRequests += 1
         case .disable: (record.place, record.chain) = ("", "")

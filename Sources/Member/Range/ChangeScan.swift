@@ -18,7 +18,8 @@ extension ChangesResponse {
         revision = try reader.currentRevision()
         compacted = try MetaTable(connection: reader.connection).value(.compacted) ?? 0
         timeline = try StoreTimeline(storedOn: reader.connection)?.id ?? 0
-        archive = try ArchiveRecord(storedOn: reader.connection).place
+        let record = try ArchiveRecord(storedOn: reader.connection)
+        (archive, rollbackSecond) = (record.place, record.rollbackSecond)
         if request.second != 0 {
             let found = try times.lookUp(min(max(request.second, 0), 1 << 48))
             (earliest, latest) = (found.revisions.lowerBound, found.revisions.upperBound)

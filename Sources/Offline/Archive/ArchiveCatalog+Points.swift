@@ -206,7 +206,8 @@ extension ArchiveCatalog {
         }
         let advice =
             backup.timeline == chain.name.timeline
-            ? "restore that file" : "it is of a restore of this cluster, or of another cluster"
+            ? "restore that file"
+            : "restore it if it is of this cluster's successor, and otherwise move it away"
         throw .refused(
             "the archive ends at revision \(end.revision), but the scheduled backup \(backup.path) is newer, with "
                 + "revision \(backup.revision): \(advice). \(remedy)")
@@ -225,7 +226,11 @@ extension ArchiveCatalog {
                         || backup.second <= chain.name.created)
             }
             guard !isArchived, backup.timeline != chain.name.timeline else { return !isArchived }
-            guard isAnyTimeline, backup.second > chain.latestSecond else { return false }
+            guard isAnyTimeline,
+                backup.second > max(chain.latestSecond, (chain.bases.last?.since ?? 0) - 1)
+            else {
+                return false
+            }
             // A cluster that made backups while this one ran, and was not restored from it, only shares the place.
             let first = scheduled.first { $0.timeline == backup.timeline } ?? backup
             return first.second > chain.latestSecond

@@ -177,6 +177,12 @@ struct ClusterArchiveCommands {
                 "restart \(configured.joined(separator: ", ")) without --martlet-backup-continuous first: a leader "
                     + "with that flag turns the archive on again")
         }
+        for member in reports.first?.members ?? []
+        where !reports.contains(where: { $0.id == member.id }) {
+            Console.warn(
+                "martlet: \(name(of: member.id, in: reports)) does not respond. If it has --martlet-backup-continuous, "
+                    + "it reports a lag, and turns the archive on again when it leads")
+        }
         _ = try ask(.disable)
         output.say("the cluster no longer expects an archive")
         try output.finish([("enabled", JSON(false))])
@@ -237,7 +243,9 @@ struct ClusterArchiveCommands {
         let limit = (deadline.milliseconds + Self.attemptMilliseconds) * 1_000_000
         let watchdog = SystemThread {
             guard ended.pause(until: limit) else { return }
-            Console.warn("martlet: after \(wait): the archive or the cluster does not respond")
+            Console.warn(
+                "martlet: \(wait) and a grace period have passed: the archive or the cluster does not respond"
+            )
             _exit(1)
         }
         defer {

@@ -88,6 +88,7 @@ struct HistoryCommand {
                 "this server is etcd, or Martlet 0.9.0 or earlier: name a backup with --source")
         }
         announce(live.earliest)
+        session.warnOfRollback(live, after: second)
         if done < live.compacted, !live.archive.isEmpty {
             do throws(OfflineError) {
                 let (catalog, timeline) = try session.archive(

@@ -144,6 +144,7 @@ final class HistorySession {
         if case .time(let second) = point?.kind, var found = live {
             try allowForSkew(of: &found, at: second)
             live = found
+            warnOfRollback(found, after: second)
         }
         // The cluster's own times know of changes that a backup of it may lack.
         var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
@@ -175,6 +176,17 @@ final class HistorySession {
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
         return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+    }
+
+    /// Says if the cluster's own history may not be the one that it had at a time.
+    func warnOfRollback(_ live: ChangesResponse, after second: Int64) {
+        guard !hasSource, !namesTimeline, (1...max(1, live.rollbackSecond)).contains(second) else {
+            return
+        }
+        Console.warn(
+            "martlet: at \(CivilTime.text(live.rollbackSecond)) the archive had changes that the cluster lacks, as "
+                + "after its data was put back from a copy. To include them, name the archive with --\(sourceFlag)"
+        )
     }
 
     /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.

@@ -13,7 +13,9 @@ extension Survey {
         // Members that cannot reach the writer do not know what it has archived.
         guard
             let report =
-                (lagging.first { $0.report.id == leader?.row.id || $0.report.archive?.writer != 0 })?
+                (lagging.first {
+                    $0.report.leader == leader?.row.id || $0.report.archive?.writer != 0
+                })?
                 .report,
             let progress = report.archive
         else { return nil }
@@ -22,7 +24,8 @@ extension Survey {
         return Finding(
             .noBackups, .risk, "The archive lacks the changes of the last \(lag).",
             evidence: [
-                writer.map { "\($0) is its writer." } ?? "No member writes it.",
+                writer.map { "\($0) is its writer." }
+                    ?? "No member writes it, and \(leader?.name ?? "no member") leads.",
                 progress.revision > 0
                     ? "It is known to have revision \(progress.revision)."
                     : "No revision is known.",
