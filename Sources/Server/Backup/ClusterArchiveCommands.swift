@@ -83,7 +83,7 @@ struct ClusterArchiveCommands {
         guard flags.operands.count <= 1 else {
             throw .usage("expected at most one place; see --help")
         }
-        try requireArchive(try reports())
+        try requireArchive(try authorizedReports())
         let place = if let named = flags.operands.first { named } else { try ownPlace() }
         let (record, began) = (try ask(.check), MonotonicClock.now)
         let (catalog, target) = try waiting {
@@ -101,7 +101,7 @@ struct ClusterArchiveCommands {
                 )
             }
             // A copy of the cluster has the same timeline, and may have a longer log.
-            let writers = try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
+            let writers = try writers()
             guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
                 throw .refused(
                     "a restore from \(place) would return the chain \(target.chain.name.text), which this cluster does "
@@ -140,7 +140,7 @@ struct ClusterArchiveCommands {
     }
 
     private func takeBase() throws(OfflineError) {
-        let before = try reports()
+        let before = try authorizedReports()
         try requireArchive(before)
         if before.contains(where: { $0.archive?.hasConflict == true }) {
             Console.warn(
@@ -149,7 +149,7 @@ struct ClusterArchiveCommands {
         }
         let record = try ask(.requestBase)
         let progress = try waiting { () throws(OfflineError) -> ArchiveProgress in
-            let writers = try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
+            let writers = try writers()
             guard let first = writers.first else {
                 throw .refused("no member writes the archive: \"martlet status\" says why")
             }
@@ -170,7 +170,7 @@ struct ClusterArchiveCommands {
     }
 
     private func disable() throws(OfflineError) {
-        let reports = try reports()
+        let reports = try authorizedReports()
         let configured = reports.filter { $0.has(.archives) }.map { name(of: $0.id, in: reports) }
         guard configured.isEmpty else {
             throw .refused(
@@ -207,10 +207,20 @@ struct ClusterArchiveCommands {
     private static let tooOld =
         "the leader or this endpoint runs an older release, or is not Martlet"
 
-    /// Those of the members that respond; also checks that the caller may use these commands.
+    /// Those of the members that respond.
     private func reports() throws(OfflineError) -> [MemberReport] {
+        (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
+    }
+
+    /// The same, after a request through the log has shown that the cluster lets the caller use these commands.
+    private func authorizedReports() throws(OfflineError) -> [MemberReport] {
         _ = try ask(.read)
-        return (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
+        return try reports()
+    }
+
+    /// What the members that write the archive say of it.
+    private func writers() throws(OfflineError) -> [ArchiveProgress] {
+        try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
     }
 
     private func requireArchive(_ reports: [MemberReport]) throws(OfflineError) {
