@@ -17,9 +17,8 @@ extension ChangesResponse {
         let times = try RevisionTimes(connection: reader.connection)
         revision = try reader.currentRevision()
         compacted = try MetaTable(connection: reader.connection).value(.compacted) ?? 0
-        timeline = try StoreTimeline(storedOn: reader.connection)?.id ?? 0
         let record = try ArchiveRecord(storedOn: reader.connection)
-        (archive, rollbackSecond) = (record.place, record.rollbackSecond)
+        (timeline, archive, rollbackSecond) = (record.timeline, record.place, record.rollbackSecond)
         if request.second != 0 {
             let found = try times.lookUp(min(max(request.second, 0), 1 << 48))
             (earliest, latest) = (found.revisions.lowerBound, found.revisions.upperBound)

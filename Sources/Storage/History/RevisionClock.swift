@@ -32,7 +32,7 @@ package struct ClockReading: Equatable, Sendable {
 
     /// Whether a recorded time is in this clock's future.
     fileprivate func isBehind(_ label: Int64) -> Bool {
-        label > second + Self.toleranceMilliseconds / 1000
+        ClockJump(label: label, aheadOf: second) != nil
     }
 
     fileprivate var offset: Int64 { wall - monotonic }
