@@ -49,6 +49,8 @@ package struct ChangesResponse: FieldMessage, Hashable {
     package var clock: Int64 = 0
     /// As in `ArchiveRecord`.
     package var rollbackSecond: Int64 = 0
+    /// The revision from which the cluster was restored or recovered; 0 if it never was.
+    package var restoredRevision: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -66,6 +68,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
         try fields.field(10, &labeled)
         try fields.field(11, &clock)
         try fields.field(12, &rollbackSecond)
+        try fields.field(13, &restoredRevision)
     }
 }
 

@@ -17,6 +17,7 @@ extension ChangesResponse {
         let times = try RevisionTimes(connection: reader.connection)
         revision = try reader.currentRevision()
         compacted = try MetaTable(connection: reader.connection).value(.compacted) ?? 0
+        restoredRevision = try MetaTable(connection: reader.connection).value(.parentRevision) ?? 0
         let record = try ArchiveRecord(storedOn: reader.connection)
         (timeline, archive, rollbackSecond) = (record.timeline, record.place, record.rollbackSecond)
         if request.second != 0 {

@@ -88,7 +88,9 @@ struct HistoryCommand {
                 "this server is etcd, or Martlet 0.9.0 or earlier: name a backup with --source")
         }
         announce(live.earliest)
-        session.warnOfRollback(live, after: second)
+        if second > 0, !session.namesTimeline, let reason = live.discardedPeriod(at: second) {
+            Console.warn("martlet: \(reason). To list those, name the archive with --source")
+        }
         if done < live.compacted, !live.archive.isEmpty {
             do throws(OfflineError) {
                 let (catalog, timeline) = try session.archive(

@@ -141,15 +141,16 @@ final class HistorySession {
         var live =
             isOffline
             ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
+        // The cluster's own times know of changes that a backup of it may lack.
+        var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
         if case .time(let second) = point?.kind, var found = live {
             try allowForSkew(of: &found, at: second)
             live = found
-            warnOfRollback(found, after: second)
-        }
-        // The cluster's own times know of changes that a backup of it may lack.
-        var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
-        if let live, live.latest > 0, live.earliest == live.latest {
-            exact = HistoryPoint(revision: live.latest)
+            if let reason = found.discardedPeriod(at: second) {
+                try refuseOwnHistory(found, because: reason)
+            } else if found.latest > 0, found.earliest == found.latest {
+                exact = HistoryPoint(revision: found.latest)
+            }
         }
         if hasSource, !ArchiveCatalog.isArchive(source) {
             let file = try PastDatabase.open(source, for: bounds)
@@ -167,7 +168,7 @@ final class HistorySession {
         // After a rollback, the cluster's times no longer tell what it had in the discarded period.
         let namesChain = flags.text("timeline").contains("-")
         let own = live.flatMap {
-            timeline == $0.timeline && !namesChain
+            timeline == $0.timeline && !namesChain && !$0.isAtRestoredRevision
                 && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
         }
         try refuseAfterJump(point, own)
@@ -178,15 +179,19 @@ final class HistorySession {
         return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
     }
 
-    /// Says if the cluster's own history may not be the one that it had at a time.
-    func warnOfRollback(_ live: ChangesResponse, after second: Int64) {
-        guard !hasSource, !namesTimeline, (1...max(1, live.rollbackSecond)).contains(second) else {
-            return
-        }
-        Console.warn(
-            "martlet: at \(CivilTime.text(live.rollbackSecond)) the archive had changes that the cluster lacks, as "
-                + "after its data was put back from a copy. To include them, name the archive with --\(sourceFlag)"
-        )
+    /// Refuses a time that the cluster's history would decide, although that history may have been another one then.
+    private func refuseOwnHistory(_ live: ChangesResponse, because reason: String)
+        throws(OfflineError)
+    {
+        guard !hasSource, !namesTimeline else { return }
+        // The archive is read for a compacted time, and it has the discarded changes.
+        guard live.archive.isEmpty || live.latest >= max(1, live.compacted) else { return }
+        let revision =
+            live.earliest == live.latest && live.latest > 0
+            ? "revision \(live.latest)" : "a revision"
+        throw .refused(
+            "\(reason). To get the state that it had then, name a backup or an archive with --\(sourceFlag). To use "
+                + "its present history, name \(revision)")
     }
 
     /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.
@@ -307,6 +312,21 @@ final class HistorySession {
 }
 
 extension ChangesResponse {
+    /// Whether no change since the cluster's restore precedes the asked time, which may thus precede the restore.
+    fileprivate var isAtRestoredRevision: Bool { latest > 0 && latest == restoredRevision }
+
+    /// Why the cluster may have discarded changes that it had at the asked time; nil if nothing suggests so.
+    func discardedPeriod(at second: Int64) -> String? {
+        if second <= rollbackSecond {
+            return
+                "at \(CivilTime.text(rollbackSecond)) the archive had changes that the cluster lacks, as after its "
+                + "data was put back from a copy"
+        }
+        guard isAtRestoredRevision else { return nil }
+        return
+            "the cluster was restored or recovered from revision \(latest), and may have had later changes at that time"
+    }
+
     /// What it says of the asked time.
     fileprivate var lookup: TimeLookup {
         TimeLookup(
