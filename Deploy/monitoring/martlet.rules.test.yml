@@ -51,11 +51,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="MartletBackupTooOld", job="old"}', value: 1}
           - {labels: '{alertname="MartletBackupNotCopied", job="old"}', value: 1}
-  - name: one archive lags, one had a gap, one has a second writer, and one is complete
+  - name: two archives lag, one had a gap, one has a second writer, and two meet their objectives
     interval: 1m
     input_series:
       - {series: 'martlet_archive_lag_seconds{job="late", instance="n1"}', values: 0+60x10}
       - {series: 'martlet_archive_lag_seconds{job="etcd", instance="n1"}', values: 7x10}
+      - {series: 'martlet_archive_lag_seconds{job="strict", instance="n1"}', values: 15x10}
+      - {series: 'martlet_archive_rpo_seconds{job="strict", instance="n1"}', values: 1x10}
+      - {series: 'martlet_archive_lag_seconds{job="hourly", instance="n1"}', values: 2000x10}
+      - {series: 'martlet_archive_rpo_seconds{job="hourly", instance="n1"}', values: 3600x10}
       - {series: 'martlet_archive_gaps_total{job="gap", instance="n1"}', values: 0x4 1x6}
       - {series: 'martlet_archive_gaps_total{job="etcd", instance="n1"}', values: 0x10}
       - {series: 'martlet_archive_conflict{job="copied", instance="n1"}', values: 0x4 1x6}
@@ -65,6 +69,7 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="MartletArchiveLagging", job="late"}', value: 1}
+          - {labels: '{alertname="MartletArchiveLagging", job="strict"}', value: 1}
           - {labels: '{alertname="MartletArchiveGap", job="gap"}', value: 1}
           - {labels: '{alertname="MartletArchiveConflict", job="copied"}', value: 1}
   - name: one certificate expires in ten days, another in twenty

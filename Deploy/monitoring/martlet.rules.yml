@@ -110,9 +110,11 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: backups are not being uploaded to the bucket"
           advice: The log has the reason.
-      # 120 leaves room for a leader change with the default --martlet-backup-rpo.
+      # 10 s leave time for a leader change. Releases up to b88ff637 do not export their objective.
       - alert: MartletArchiveLagging
-        expr: martlet_archive_lag_seconds > 120
+        expr: >-
+          martlet_archive_lag_seconds > martlet_archive_rpo_seconds + 10
+          or (martlet_archive_lag_seconds > 120 unless martlet_archive_rpo_seconds)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: the archive lacks the changes of the last {{ $value | humanizeDuration }}"

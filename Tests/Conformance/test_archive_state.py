@@ -273,13 +273,45 @@ def test_check_and_now_do_not_wait_for_a_long_objective(tmp_path):
             martlet("backup", command, "--wait=30s", f"--endpoints={server.endpoint}")
 
 
-def test_a_time_before_a_rollback_gives_a_warning(tmp_path):
+def test_a_time_before_a_rollback_needs_a_source(tmp_path):
     with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
         put_archived(client, tmp_path, b"/discarded")
         point = next_second()
+        put_archived(client, tmp_path, b"/later")
         server.stop()
         at = f"--endpoints={copy.start().endpoint}"
-        wait_until(lambda: "put back from a copy" in martlet("diff", "/", f"--from={point}", at).stderr, "the warning")
+        wait_until(lambda: "put back from a copy" in martlet("history", "/", f"--since={point}", at).stderr,
+                   "the warning")
+        refused("undo", "/", f"--to={point}", "--yes", at, saying="put back from a copy")
+        martlet("undo", "/", f"--to={point}", f"--from={tmp_path}", "--yes", at)
+        with Client(copy.endpoint) as other:
+            assert set(contents(other)) == {b"/discarded"}
+
+
+def test_a_time_before_a_restore_that_kept_the_revisions_needs_a_source(tmp_path):
+    with archiving(tmp_path) as server, Client(server.endpoint) as client:
+        kept = put_archived(client, tmp_path, b"/a", b"kept")
+        next_second()
+        put_archived(client, tmp_path, b"/a", b"discarded")
+        point = next_second()
+        put_archived(client, tmp_path, b"/a", b"later")
+    with restored(tmp_path, f"--to={kept}", "--bump-revision=0") as client:
+        at = f"--endpoints={client.endpoint}"
+        refused("undo", "/", f"--to={point}", "--yes", at, saying=f"name revision {kept}")
+        martlet("undo", "/", f"--to={point}", f"--from={tmp_path}", "--yes", at)
+        assert contents(client) == {b"/a": b"discarded"}
+
+
+def test_a_member_that_archived_for_itself_reports_a_lag_without_its_flags(tmp_path):
+    with archiving(tmp_path, "--martlet-backup-from=member", "--martlet-backup-rpo=3s") as server:
+        at = f"--endpoints={server.endpoint}"
+        martlet("backup", "check", at)
+        assert metric(server, "rpo_seconds") == 3
+        server.flags = []
+        server.restart()
+        wait_until(lambda: metric(server, "lag_seconds") > 1, "the lag")
+        martlet("backup", "off", at)
+        wait_until(lambda: metric(server, "lag_seconds") == 0, "the end of the lag")
 
 
 @pytest.mark.cluster

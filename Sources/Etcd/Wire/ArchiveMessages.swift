@@ -11,12 +11,12 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         package init(rawValue: Int32) { self.rawValue = rawValue }
 
         package static let read = Action(rawValue: 0)
-        /// Records the place and the chain that the leader writes.
+        /// Records the place and the chain that the leader writes; without them, that members write their own.
         package static let register = Action(rawValue: 1)
         /// Makes a change that has no revision, for `martlet backup check`.
         package static let check = Action(rawValue: 2)
         package static let requestBase = Action(rawValue: 3)
-        /// Forgets the place and the chain.
+        /// Forgets all that was registered.
         package static let disable = Action(rawValue: 4)
         /// Does nothing, but makes the leader judge its clock.
         package static let checkClock = Action(rawValue: 5)
@@ -60,6 +60,8 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     package var index: UInt64 = 0
     /// When the archive was last found to have changes that the cluster lacks; 0 for never.
     package var rollbackSecond: Int64 = 0
+    /// Whether a member has written a chain of its own, so that at least one is expected to.
+    package var hasMemberChains = false
 
     package static var empty: Self { Self() }
 
@@ -72,6 +74,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
         try fields.field(5, &baseRequests)
         try fields.field(6, &index)
         try fields.field(7, &rollbackSecond)
+        try fields.field(8, &hasMemberChains)
     }
 }
 
@@ -90,6 +93,8 @@ package struct ArchiveProgress: FieldMessage, Hashable {
     package var baseRequests: UInt64 = 0
     /// Whether the place has another chain that a restore cannot tell from this cluster's.
     package var hasConflict = false
+    /// The writer's recovery point objective; 0 if no writer has reported one.
+    package var rpoMilliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -103,5 +108,6 @@ package struct ArchiveProgress: FieldMessage, Hashable {
         try fields.field(6, &baseRequests)
         try fields.field(7, &hasConflict)
         try fields.field(8, &index)
+        try fields.field(9, &rpoMilliseconds)
     }
 }

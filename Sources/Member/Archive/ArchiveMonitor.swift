@@ -23,6 +23,8 @@ package struct ArchiveMonitor: Sendable {
     private var isLeaderSilent = false
     /// Whether this member has the backup flags, or the cluster has recorded an archive.
     package private(set) var isExpected = false
+    /// Whether the leaders are expected to archive, and this member could not.
+    package private(set) var lacksFlags = false
 
     package init(member: UInt64, now: Tick) { (self.member, completeAt) = (member, now) }
 
@@ -48,9 +50,13 @@ package struct ArchiveMonitor: Sendable {
 
     /// Notes that it does not.
     ///
-    /// - Parameter hash: of its database.
-    package mutating func noteIdle(isExpected: Bool, leader: UInt64, hash: UInt64, now: Tick) {
-        (isWriter, self.isExpected) = (false, isExpected)
+    /// - Parameters:
+    ///   - record: the cluster's record if this member has no backup flags, and otherwise nil.
+    ///   - hash: of its database.
+    package mutating func noteIdle(record: ArchiveRecord?, leader: UInt64, hash: UInt64, now: Tick)
+    {
+        lacksFlags = record?.place.isEmpty == false
+        (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
         isLeaderSilent =
             ![0, member].contains(leader) && !fresh(now).contains { $0.member == leader }
         if !isExpected || known.hash == hash { completeAt = now }

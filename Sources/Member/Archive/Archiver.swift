@@ -154,6 +154,7 @@ package final class Archiver {
     /// What the other members are told, less the writer; the lag is only that from before this turn.
     package var progress: ArchiveProgress {
         .with { progress in
+            progress.rpoMilliseconds = settings.rpoMilliseconds
             guard let chain else { return }
             progress.lagMilliseconds = 1000 * UInt64(clamping: second - (behindSince ?? second))
             (progress.chain, progress.hasConflict) = (chain.name.text, chain.hasConflict)
@@ -165,9 +166,11 @@ package final class Archiver {
 
     /// The request that brings the cluster's record up to date; nil if it is.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
-        guard settings.member == 0, chain?.base != nil, let name = chain?.name.text,
-            (record.place, record.chain) != (settings.place, name)
-        else { return nil }
+        guard chain?.base != nil, let name = chain?.name.text else { return nil }
+        guard settings.member == 0 else {
+            return record.hasMemberChains ? nil : ArchiveRequest(.register)
+        }
+        guard (record.place, record.chain) != (settings.place, name) else { return nil }
         var request = ArchiveRequest(.register, place: settings.place, chain: name)
         request.rollbackSecond = chain?.rollbackSecond ?? 0
         return request

@@ -30,12 +30,16 @@ final class ArchiveMetrics: Sendable {
             "martlet_archive_lag_seconds",
             "Time since the archive was last known to have all committed changes; 0 without an archive."
         )
+        let rpo = registry.gauge(
+            "martlet_archive_rpo_seconds",
+            "Recovery point objective of the archive's writer; 0 if none is known.")
         let conflict = registry.gauge(
             "martlet_archive_conflict",
             "1 if another cluster or a copy has written to the archive, so that a restore needs --timeline."
         )
         // Computed by the scrape, so that the lag grows while the thread waits for a dead disk.
         lag.bind { [weak self] in Double(self?.progress?.lagMilliseconds ?? 0) / 1000 }
+        rpo.bind { [weak self] in Double(self?.progress?.rpoMilliseconds ?? 0) / 1000 }
         revision.bind { [weak self] in Double(self?.progress?.revision ?? 0) }
         conflict.bind { [weak self] in self?.progress?.hasConflict == true ? 1 : 0 }
     }

@@ -121,7 +121,7 @@ final class ArchiveThread: @unchecked Sendable {
         repeat {
             watchClock()
             let record = readRecord()
-            noteIdle(isExpected: !record.place.isEmpty)
+            noteIdle(record: record)
             let isMissed = !record.place.isEmpty && isOwnTurn()
             if isMissed, !hasWarned {
                 logger.error(
@@ -148,7 +148,7 @@ final class ArchiveThread: @unchecked Sendable {
                 if hadTurn || idlePolls > Self.heldPolls { hold(nil) }
                 archiver.suspend()
                 (hadTurn, failures) = (false, 0)
-                noteIdle(isExpected: true)
+                noteIdle(record: nil)
                 continue
             }
             // Before the step, which may wait for a dead disk.
@@ -236,11 +236,11 @@ final class ArchiveThread: @unchecked Sendable {
         inbox.add(&request)
     }
 
-    private func noteIdle(isExpected: Bool) {
+    private func noteIdle(record: ArchiveRecord?) {
         let status = inbox.status
         metrics.monitor.withLock {
             $0.noteIdle(
-                isExpected: isExpected, leader: status.leader, hash: status.databaseHash,
+                record: record, leader: status.leader, hash: status.databaseHash,
                 now: MonotonicClock.now)
         }
     }

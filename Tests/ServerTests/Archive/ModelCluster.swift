@@ -59,7 +59,8 @@ final class ModelCluster {
     private var generator: SeededGenerator
 
     init(
-        _ count: Int, stored: [FaultyDisk] = [], history: [State], time: ModelTime,
+        _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil, history: [State],
+        time: ModelTime,
         place: ModelPlace,
         isPerMember: Bool, seed: UInt64
     ) throws {
@@ -68,8 +69,9 @@ final class ModelCluster {
             clocks, history, place, isPerMember
         )
         generator = SeededGenerator(seed: seed)
-        world = try ClusterWorld(count, stored: stored) { settings in
-            let member = Int(settings.identity.memberID - ClusterWorld.id(0))
+        world = try ClusterWorld(count, stored: stored, ids: ids) { settings in
+            let member =
+                (0..<count).first { ClusterWorld.row($0).name == settings.member.name } ?? 0
             settings.readClocks = { clocks.read(member) }
             settings.incarnation = seed
         }
@@ -91,7 +93,7 @@ final class ModelCluster {
         var settings = ArchiverSettings(
             rpoMilliseconds: Self.rpoMilliseconds, retentionSeconds: Self.retentionSeconds)
         (settings.place, settings.member) = (
-            place.location, isPerMember ? ClusterWorld.id(member) : 0
+            place.location, isPerMember ? world.ids[member] : 0
         )
         settings.startSecond = clocks.read(member).second
         let archiver = Archiver(
@@ -102,7 +104,7 @@ final class ModelCluster {
         }
         return Process(
             archiver: hasFlags ? archiver : nil,
-            monitor: ArchiveMonitor(member: ClusterWorld.id(member), now: now))
+            monitor: ArchiveMonitor(member: world.ids[member], now: now))
     }
 
     private func moment(of member: Int) -> Archiver.Moment {
@@ -141,9 +143,28 @@ final class ModelCluster {
         world.run(milliseconds: 200)
     }
 
+    /// Loses a member with its disk, removes it, and adds an empty one with the backup flags.
+    func replace(_ member: Int) throws {
+        try world.lose(member)
+        try awaitLeader()
+        // Long enough for contacts to count in a membership change (K3).
+        world.run(milliseconds: 6000)
+        let addition = MemberAddRequest(
+            peerURLs: ClusterWorld.row(member).peerURLs, isLearner: false)
+        guard
+            case .answer = world.ask(
+                leader, .memberRemove(MemberRemoveRequest(id: world.ids[member]))),
+            case .answer(let bytes) = world.ask(
+                leader, .memberAdd(addition, nonce: generator.next()))
+        else { throw ModelFailure("a member could not be replaced") }
+        try world.join(id: try MemberAddResponse(decoding: bytes).added.id, replacing: member)
+        world.run(milliseconds: 1500)
+        processes[member] = process(of: member, hasFlags: true)
+    }
+
     func transferLeadership(to member: Int) throws {
         guard member != leader else { return }
-        _ = world.ask(leader, .moveLeader(to: ClusterWorld.id(member)))
+        _ = world.ask(leader, .moveLeader(to: world.ids[member]))
         try awaitLeader()
     }
 
@@ -192,17 +213,17 @@ final class ModelCluster {
                 }
                 archiver?.suspend()
                 processes[member].monitor.noteIdle(
-                    isExpected: archiver != nil || !record.place.isEmpty,
-                    leader: ClusterWorld.id(leader),
+                    record: archiver == nil ? record : nil,
+                    leader: world.ids[leader],
                     hash: world[member].status.databaseHash, now: now)
             }
             processes[member].hadTurn = hasTurn
         }
         for sender in processes.indices {
             let report = progress(on: sender)
-            guard sender == leader || report.writer == ClusterWorld.id(sender) else { continue }
+            guard sender == leader || report.writer == world.ids[sender] else { continue }
             for member in processes.indices where member != sender {
-                processes[member].monitor.take(report, from: ClusterWorld.id(sender), now: now)
+                processes[member].monitor.take(report, from: world.ids[sender], now: now)
             }
         }
     }

@@ -15,7 +15,7 @@ import TestSupport
 final class OperatorModel {
     enum Action: CaseIterable {
         case write, wait, restart, changeFlags, moveLeader, jumpClock, restartWithWrongClock
-        case runCopy, stopCopy, toggleMount, fillPlace, restore, takeBase
+        case runCopy, stopCopy, toggleMount, fillPlace, restore, takeBase, replaceMember
     }
 
     let time = ModelTime()
@@ -82,9 +82,7 @@ final class OperatorModel {
             try write()
         case .restart: try restart(member, hasFlags: production.processes[member].archiver != nil)
         case .changeFlags:
-            // A member that keeps a chain of its own is not expected to by the others.
-            try restart(
-                member, hasFlags: isPerMember || production.processes[member].archiver == nil)
+            try restart(member, hasFlags: production.processes[member].archiver == nil)
             try write()
         case .moveLeader:
             hasCopyAsRollback = hasCopyAsRollback || isCopyUnnoticed && member != production.leader
@@ -98,6 +96,12 @@ final class OperatorModel {
         case .fillPlace: try fillPlace()
         case .restore: try restore()
         case .takeBase: try takeBase()
+        case .replaceMember:
+            guard production.processes.count > 1 else { return }
+            hasCopyAsRollback = hasCopyAsRollback || isCopyUnnoticed
+            try production.replace(member)
+            try pass(seconds: 2)
+            try write()
         }
     }
 
@@ -190,7 +194,8 @@ final class OperatorModel {
                 production.world.disk(of: $0).copy(.everything)
             }
             copy = try ModelCluster(
-                disks.count, stored: disks, history: production.history, time: time, place: place,
+                disks.count, stored: disks, ids: production.world.ids, history: production.history,
+                time: time, place: place,
                 isPerMember: isPerMember, seed: generator.next() | 1)
         }
         hasCopyAsRollback = hasCopyAsRollback || !isArchiving
@@ -244,7 +249,8 @@ final class OperatorModel {
     // MARK: the place
 
     var isArchiving: Bool {
-        place.underlying == nil && production.processes[production.leader].archiver != nil
+        let writers = isPerMember ? production.processes : [production.processes[production.leader]]
+        return place.underlying == nil && writers.contains { $0.archiver != nil }
     }
 
     private func setMounted(_ isMounted: Bool) throws {

@@ -24,7 +24,7 @@ final class ClusterWorld {
     var cuts: Set<Way> = []
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
-    private var ids: [UInt64] = []
+    private(set) var ids: [UInt64] = []
     private(set) var snapshotFetches: [(member: Int, from: UInt64)] = []
     /// Nothing is forwarded: connections for requests don't stand.
     var refusesRequests = false
@@ -42,16 +42,18 @@ final class ClusterWorld {
             clientURLs: [], role: role)
     }
 
-    /// - Parameter stored: the disks of the members, if they have data already.
+    /// - Parameters:
+    ///   - stored: the disks of the members, if they have data already.
+    ///   - ids: their IDs, if a member has been replaced.
     init(
-        _ count: Int, stored: [FaultyDisk] = [],
+        _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil,
         _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }
     ) throws {
         self.adjust = adjust
         rigs = Array(repeating: nil, count: count)
         disks = stored
         for _ in stored.count..<count { try addDisk() }
-        ids = (0..<count).map(Self.id)
+        self.ids = ids ?? (0..<count).map(Self.id)
         for place in 0..<count { try start(place, initialMembers: count) }
     }
 
@@ -115,6 +117,12 @@ final class ClusterWorld {
         kill(place)
         try addDisk()
         disks[place] = disks.removeLast()
+    }
+
+    /// Starts a member that was added under a new ID in the place of a lost one.
+    func join(id: UInt64, replacing place: Int) throws {
+        ids[place] = id
+        try start(place, initialMembers: 0)
     }
 
     /// A member by its place; traps if it is down.

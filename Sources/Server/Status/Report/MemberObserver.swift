@@ -210,15 +210,16 @@ final class MemberObserver: Sendable {
     private func addArchive(to report: inout MemberReport) {
         let backup = configuration.backup
         report.set(.archives, if: backup.isContinuous)
-        report.set(
-            .lacksArchiveFlags,
-            if: !backup.isContinuous && metrics.archive.monitor.withLock { $0.isExpected })
+        report.set(.lacksArchiveFlags, if: metrics.archive.monitor.withLock { $0.lacksFlags })
         report.archive = metrics.archive.progress
-        guard let lag = report.archive.map({ Int64(clamping: $0.lagMilliseconds / 1000) }) else {
-            return
-        }
+        guard let progress = report.archive else { return }
+        let lag = Int64(clamping: progress.lagMilliseconds / 1000)
+        // A member without the backup flags has only the default objective of its own.
+        let rpo =
+            progress.rpoMilliseconds > 0
+            ? Int64(progress.rpoMilliseconds / 1000) : backup.rpo.components.seconds
         if metrics.backup == nil { report.lastBackup = WallClock.secondsSince1970 - lag }
-        report.set(.archiveLags, if: lag > backup.rpo.components.seconds + Self.archiveGraceSeconds)
+        report.set(.archiveLags, if: lag > rpo + Self.archiveGraceSeconds)
     }
 
     /// What this member tells the others of the archive each second; nil unless it leads, or writes one.
