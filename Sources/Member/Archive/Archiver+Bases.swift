@@ -86,7 +86,7 @@ extension Archiver {
         var manifest = BaseManifest(
             writer: settings.member, isOrdered: true, baseRequests: requests)
         let chains = try ArchiveChain.list(in: store, isTailEnough: true)
-        manifest.predecessors = try predecessors(among: chains.filter { $0.name != open.name })
+        manifest.predecessors = try predecessors(among: chains)
         manifest.followsRollback = open.followsRollback
         // Retention removes the base that first said so.
         manifest.isConfirmed =

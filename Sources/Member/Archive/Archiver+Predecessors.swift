@@ -7,20 +7,30 @@ internal import Storage
 
 extension Archiver {
     /// The entries for a base that begins now.
-    func predecessors(among others: [ArchiveChain]) throws(ArchiveError) -> [ChainEnd] {
+    func predecessors(among chains: [ArchiveChain]) throws(ArchiveError) -> [ChainEnd] {
         guard let chain else { return [] }
+        let others = chains.filter { $0.name != chain.name }
+        let own = chains.first { $0.name == chain.name && $0.origin != nil }
         let former = others.first { $0.name == ownEnd?.chain }
         var ends: [ChainEnd] = []
         for other in others {
             var end = ChainEnd(chain: other.name.path, index: other.end?.index ?? 0)
-            if chain.contested.contains(other.name) {
+            // Retention removes the base that first recorded another writer, so each later base repeats the mark.
+            let mark = own?.origin?.predecessors.first { $0.chain == end.chain && $0.isForeign }
+            if let mark {
+                (end.isForeign, end.ownRevision) = (true, mark.ownRevision)
+            } else if chain.contested.contains(other.name) {
                 end.index = 0
             } else if chain.followsRollback {
-                let own = try ownRevision(of: other, former: former)
-                (end.isForeign, end.ownRevision) = (own != nil, own ?? 0)
+                let revision = try ownRevision(of: other, former: former)
+                (end.isForeign, end.ownRevision) = (revision != nil, revision ?? 0)
             } else if other.name.timeline == chain.name.timeline {
                 guard other.writer == settings.member || other.origin?.isOrdered == false else {
                     continue
+                }
+                // A chain that is written beside this one is a copy's.
+                if let own, !other.bases.isEmpty, other.origin?.isOrdered == true {
+                    end.isForeign = !own.supersedes(other)
                 }
                 // A deposed leader can finish an upload late, with entries that this chain's first base includes.
                 if chain.base == nil { end.index = max(end.index, pages.committedState.index) }

@@ -43,6 +43,11 @@ import Testing
         #expect(total.allSatisfy { $0 >= 4 * Self.seeds.count })
     }
 
+    @Test("archive: a copy's changes stay marked after retention has removed the first base")
+    func marksOutliveRetention() throws {
+        try Self.run(seed: 186)
+    }
+
     #if SIMULATION
         private static func fails(seed: UInt64) -> Bool {
             do {
