@@ -34,8 +34,12 @@ struct ArchiveRetention {
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }
+            // The indexes of a superseded chain may be of a discarded history, so they say nothing about its siblings.
+            let candidates =
+                chain.name == current.name
+                ? chains : chains.filter(current.supersedes) + chains.filter(chain.supersedes)
             // Checking a base can mean reading it, so the first is checked only if something depends on it.
-            let isFirstNeeded = chains.contains {
+            let isFirstNeeded = candidates.contains {
                 Self.isReplaced($0, by: chain, from: first)
             }
             guard
@@ -45,7 +49,8 @@ struct ArchiveRetention {
                 continue
             }
             paths += try files(of: chain.name, before: kept)
-            for other in chains where other.name != current.name && !removed.contains(other.name) {
+            for other in candidates
+            where other.name != current.name && !removed.contains(other.name) {
                 guard Self.isReplaced(other, by: chain, from: kept) else { continue }
                 removed.append(other.name)
                 paths += try files(of: other.name, before: nil)
