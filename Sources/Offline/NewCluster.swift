@@ -42,9 +42,14 @@ struct NewCluster: Equatable {
         for member in members { try table.set(member) }
         let meta = MetaTable(connection: connection)
         if let parent = try StoreTimeline(storedOn: connection) {
+            let revision = try KeyReader(connection: connection).currentRevision()
+            // The parent's own restore or rollback is overwritten below, but still makes earlier times uncertain.
+            let wasRolledBack = try ArchiveRecord(storedOn: connection).rollbackSecond > 0
+            if let earlier = wasRolledBack ? revision : try meta.value(.parentRevision) {
+                try meta.set(.earlierRestoredRevision, to: earlier)
+            }
             try meta.set(.parentTimeline, to: Int64(bitPattern: parent.id))
-            try meta.set(
-                .parentRevision, to: try KeyReader(connection: connection).currentRevision())
+            try meta.set(.parentRevision, to: revision)
         }
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
         try meta.remove(.membership)

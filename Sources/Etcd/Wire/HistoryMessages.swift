@@ -51,6 +51,8 @@ package struct ChangesResponse: FieldMessage, Hashable {
     package var rollbackSecond: Int64 = 0
     /// The revision from which the cluster was restored or recovered; 0 if it never was.
     package var restoredRevision: Int64 = 0
+    /// The last revision that an ancestor's restore or rollback may have followed; 0 if there was none.
+    package var earlierRestoredRevision: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -69,6 +71,7 @@ package struct ChangesResponse: FieldMessage, Hashable {
         try fields.field(11, &clock)
         try fields.field(12, &rollbackSecond)
         try fields.field(13, &restoredRevision)
+        try fields.field(14, &earlierRestoredRevision)
     }
 }
 

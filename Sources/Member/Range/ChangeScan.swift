@@ -16,8 +16,10 @@ extension ChangesResponse {
         self = .empty
         let times = try RevisionTimes(connection: reader.connection)
         revision = try reader.currentRevision()
-        compacted = try MetaTable(connection: reader.connection).value(.compacted) ?? 0
-        restoredRevision = try MetaTable(connection: reader.connection).value(.parentRevision) ?? 0
+        let meta = MetaTable(connection: reader.connection)
+        compacted = try meta.value(.compacted) ?? 0
+        restoredRevision = try meta.value(.parentRevision) ?? 0
+        earlierRestoredRevision = try meta.value(.earlierRestoredRevision) ?? 0
         let record = try ArchiveRecord(storedOn: reader.connection)
         (timeline, archive, rollbackSecond) = (record.timeline, record.place, record.rollbackSecond)
         if request.second != 0 {

@@ -143,17 +143,22 @@ final class HistorySession {
             ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
         // The cluster's own times know of changes that a backup of it may lack.
         var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
+        var mayBeDiscarded = false
         if case .time(let second) = point?.kind, var found = live {
             try allowForSkew(of: &found, at: second)
             live = found
             if let reason = found.discardedPeriod(at: second) {
                 try refuseOwnHistory(found, because: reason)
+                mayBeDiscarded = true
             } else if found.latest > 0, found.earliest == found.latest {
                 exact = HistoryPoint(revision: found.latest)
             }
         }
         if hasSource, !ArchiveCatalog.isArchive(source) {
             let file = try PastDatabase.open(source, for: bounds)
+            if case .time(let second) = point?.kind {
+                try refuseDiscardedPeriod(of: file, at: second)
+            }
             let isOwn = try file.timeline() == live?.timeline
             if isOwn { try refuseAfterJump(point, live) }
             return try state(
@@ -168,7 +173,7 @@ final class HistorySession {
         // After a rollback, the cluster's times no longer tell what it had in the discarded period.
         let namesChain = flags.text("timeline").contains("-")
         let own = live.flatMap {
-            timeline == $0.timeline && !namesChain && !$0.isAtRestoredRevision
+            timeline == $0.timeline && !namesChain && !mayBeDiscarded
                 && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
         }
         try refuseAfterJump(point, own)
@@ -190,8 +195,19 @@ final class HistorySession {
             live.earliest == live.latest && live.latest > 0
             ? "revision \(live.latest)" : "a revision"
         throw .refused(
-            "\(reason). To get the state that it had then, name a backup or an archive with --\(sourceFlag). To use "
+            "\(reason). To get the state that it had then, name an archive or an older backup with --\(sourceFlag). To use "
                 + "its present history, name \(revision)")
+    }
+
+    /// Refuses a time that a backup from after a rollback or a restore knows as little about as its cluster.
+    private func refuseDiscardedPeriod(of file: PastDatabase, at second: Int64) throws(OfflineError)
+    {
+        let found = try reading(file.name) { () throws(StorageError) in
+            try ChangesResponse(.with { $0.second = second }, reader: file.reader)
+        }
+        guard let reason = found.discardedPeriod(at: second) else { return }
+        throw .refused(
+            "according to \(file.name), \(reason). Name an archive, an older backup or a revision")
     }
 
     /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.
@@ -312,9 +328,6 @@ final class HistorySession {
 }
 
 extension ChangesResponse {
-    /// Whether no change since the cluster's restore precedes the asked time, which may thus precede the restore.
-    fileprivate var isAtRestoredRevision: Bool { latest > 0 && latest == restoredRevision }
-
     /// Why the cluster may have discarded changes that it had at the asked time; nil if nothing suggests so.
     func discardedPeriod(at second: Int64) -> String? {
         if second <= rollbackSecond {
@@ -322,9 +335,11 @@ extension ChangesResponse {
                 "at \(CivilTime.text(rollbackSecond)) the archive had changes that the cluster lacks, as after its "
                 + "data was put back from a copy"
         }
-        guard isAtRestoredRevision else { return nil }
+        guard latest > 0, latest == restoredRevision || latest <= earlierRestoredRevision else {
+            return nil
+        }
         return
-            "the cluster was restored or recovered from revision \(latest), and may have had later changes at that time"
+            "the cluster was restored or recovered later, and may have had changes after revision \(latest) at that time"
     }
 
     /// What it says of the asked time.

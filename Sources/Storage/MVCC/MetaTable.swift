@@ -36,6 +36,8 @@ public struct MetaTable {
         case parentTimeline = "parent_timeline"
         /// The revision at which it left that timeline.
         case parentRevision = "parent_revision"
+        /// The last revision that an ancestor's restore or rollback may have followed; absent if there was none.
+        case earlierRestoredRevision = "earlier_restored_revision"
         /// The jumps of the clock that make recorded times uncertain (`ClockJumpList`); absent if there are none.
         case clockJumps = "clock_jumps"
         /// Where the continuous backup is written, and what operators have asked of it; encoded by the server.
