@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import subprocess
 import time
 
@@ -18,7 +19,7 @@ from archives import CONTINUOUS, archiving, contents, next_second, restored, wai
 from auth import Auth
 from client import Client
 from cluster import Cluster, wait_until
-from migration import martlet, refused
+from migration import martlet, refused, restore_flags
 from server import Server
 from test_archive import metric, put_archived, with_copy
 
@@ -157,6 +158,7 @@ def test_a_copy_that_wrote_into_the_chain_is_noticed_with_the_next_change(tmp_pa
         martlet("backup", "now", at)
         martlet("backup", "check", at)
         assert metric(server, "conflict") == 0
+        martlet("undo", "/", f"--to={polluted}", "--dry-run", at)
         listing = martlet("history", "/", f"--source={tmp_path}")
         assert "a copy of the cluster made them" in listing.stdout + listing.stderr
     for point, expected in [((), {b"/a": b"original"}), (("--to=1",), {})]:
@@ -283,6 +285,9 @@ def test_a_time_before_a_rollback_needs_a_source(tmp_path):
         wait_until(lambda: "put back from a copy" in martlet("history", "/", f"--since={point}", at).stderr,
                    "the warning")
         refused("undo", "/", f"--to={point}", "--yes", at, saying="put back from a copy")
+        martlet("snapshot", "save", tmp_path / "after.db", at)
+        refused("undo", "/", f"--to={point}", f"--from={tmp_path / 'after.db'}", "--yes", at, saying="an older backup")
+        wait_until(lambda: "archived a base" in copy.log(), "the new base")
         martlet("undo", "/", f"--to={point}", f"--from={tmp_path}", "--yes", at)
         with Client(copy.endpoint) as other:
             assert set(contents(other)) == {b"/discarded"}
@@ -300,6 +305,34 @@ def test_a_time_before_a_restore_that_kept_the_revisions_needs_a_source(tmp_path
         refused("undo", "/", f"--to={point}", "--yes", at, saying=f"name revision {kept}")
         martlet("undo", "/", f"--to={point}", f"--from={tmp_path}", "--yes", at)
         assert contents(client) == {b"/a": b"discarded"}
+        martlet("snapshot", "save", tmp_path / "second.db", at)
+    with Server(start=False) as second:
+        martlet("snapshot", "restore", tmp_path / "second.db", "--bump-revision=0", *restore_flags(second))
+        refused("undo", "/", f"--to={point}", "--yes", f"--endpoints={second.start().endpoint}", saying="was restored")
+
+
+def test_a_process_that_was_reverted_to_a_snapshot_of_its_memory_starts_a_chain(tmp_path):
+    place = tmp_path / "backups"
+    with archiving(place) as server, Client(server.endpoint) as client, Server(flags(place), start=False) as future:
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+        put_archived(client, place, b"/a", b"before")
+        # A copy plays the discarded future of the paused process, and the chain then gets its token back.
+        server.process.send_signal(signal.SIGSTOP)
+        shutil.copytree(server.data_dir, future.data_dir, symlinks=True, dirs_exist_ok=True)
+        [mark] = place.glob("archive/*/writer")
+        token = mark.read_bytes()
+        with Client(future.start().endpoint) as other:
+            for _ in range(5):
+                put_archived(other, place, b"/a", b"discarded")
+        martlet("backup", "now", f"--endpoints={future.endpoint}")
+        future.kill()
+        mark.write_bytes(token)
+        server.process.send_signal(signal.SIGCONT)
+        client.put(b"/a", b"present")
+        martlet("backup", "check", f"--endpoints={server.endpoint}")
+        assert metric(server, "gaps_total") == 1
+    with restored(place) as client:
+        assert contents(client) == {b"/a": b"present"}
 
 
 def test_a_member_that_archived_for_itself_reports_a_lag_without_its_flags(tmp_path):

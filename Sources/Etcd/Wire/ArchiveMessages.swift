@@ -20,15 +20,16 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         package static let disable = Action(rawValue: 4)
         /// Does nothing, but makes the leader judge its clock.
         package static let checkClock = Action(rawValue: 5)
+        package static let recordRollback = Action(rawValue: 6)
 
         /// Whether only members send it, so that no user is checked.
-        package var isInternal: Bool { self == .register || self == .checkClock }
+        package var isInternal: Bool { [.register, .checkClock, .recordRollback].contains(self) }
     }
 
     package var action = Action.read
     package var place = ""
     package var chain = ""
-    /// As in the record; 0 leaves that as it is.
+    /// For `recordRollback`.
     package var rollbackSecond: Int64 = 0
 
     package init(_ action: Action, place: String = "", chain: String = "") {

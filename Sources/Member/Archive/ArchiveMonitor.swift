@@ -57,9 +57,18 @@ package struct ArchiveMonitor: Sendable {
     {
         lacksFlags = record?.place.isEmpty == false
         (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
-        isLeaderSilent =
-            ![0, member].contains(leader) && !fresh(now).contains { $0.member == leader }
-        if !isExpected || known.hash == hash { completeAt = now }
+        isLeaderSilent = leader != 0 && !hasReports(from: leader, now: now)
+        if !isExpected || isLeaderSilent || known.hash == hash { completeAt = now }
+    }
+
+    /// Whether a member is this one or has reported recently, which releases up to b88ff637 never do.
+    package func hasReports(from sender: UInt64, now: Tick) -> Bool {
+        sender == member || fresh(now).contains { $0.member == sender }
+    }
+
+    /// Sets the objective that applies until a writer reports its own.
+    package mutating func assume(rpoMilliseconds: UInt64) {
+        known.rpoMilliseconds = rpoMilliseconds
     }
 
     private func fresh(_ now: Tick) -> [(member: UInt64, progress: ArchiveProgress, received: Tick)]

@@ -14,8 +14,8 @@ package protocol ArchiveStore: AnyObject {
     ///   - before: nil for no upper limit.
     func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String]
     func read(_ path: String) throws(ArchiveError) -> [UInt8]
-    /// Whether a file exists.
-    func contains(_ name: String, in folder: String) throws(ArchiveError) -> Bool
+    /// A file's name if the file exists, followed by the later names in its folder.
+    func names(from name: String, in folder: String) throws(ArchiveError) -> [String]
     /// Creates a folder, where that means anything.
     func createFolder(_ path: String) throws(ArchiveError)
     /// Stores a file durably; readers see all of it or nothing.
@@ -27,8 +27,8 @@ package protocol ArchiveStore: AnyObject {
 }
 
 extension ArchiveStore {
-    package func contains(_ name: String, in folder: String) throws(ArchiveError) -> Bool {
-        try list(folder, after: String(name.dropLast()), before: name + "~").contains(name)
+    package func names(from name: String, in folder: String) throws(ArchiveError) -> [String] {
+        try list(folder, after: String(name.dropLast()), before: nil).filter { $0 >= name }
     }
 }
 

@@ -76,7 +76,13 @@ extension Archiver {
         }
         try startChain(at: moment, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
-        if gap?.isRollback == true, contested.isEmpty { chain?.rollbackSecond = second }
+        // A process that has written the chain has met a copy, and a member with a chain of its own may only lag.
+        if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
+            settings.member == 0 || moment.isAlone
+        {
+            rollbackSecond = second
+        }
+        mayBeReverted = false
         guard let gap else { return }
         report(
             .gap(
@@ -103,7 +109,7 @@ extension Archiver {
         behindSince = next.isExact ? next.second : nil
         opened.mayNeedBase = try record().baseRequests > opened.baseRequests
         (chain, aheadSince, isRetentionDue, unstartedChain) = (opened, nil, true, nil)
-        ownEnd = (found.name, tail.end)
+        (ownEnd, mayBeReverted) = ((found.name, tail.end), false)
         if missingChain == found.name.text { missingChain = nil }
         report(.resumed(found.name, revision: tail.end.revision))
         if let newest, opened.base == nil {
@@ -147,11 +153,15 @@ extension Archiver {
         else { return false }
         let mark = try WriterMark.read(of: name, in: store)
         if isClaimed, mark?.token == token {
-            // A place that was put back from a copy has the token too.
-            guard let last = chain?.tail.lastSegment?.text,
-                try !store.contains(last, in: name.path + SegmentName.folder)
-            else { return true }
-            throw .missing(file: store.location + name.path + SegmentName.folder + last)
+            // A place that was put back from a copy has the token too, and so has a process that was reverted to a
+            // snapshot of its memory.
+            guard let last = chain?.tail.lastSegment?.text else { return true }
+            let names = try store.names(from: last, in: name.path + SegmentName.folder)
+            guard names.first == last else {
+                throw .missing(file: store.location + name.path + SegmentName.folder + last)
+            }
+            guard names.dropFirst().contains(where: { SegmentName($0) != nil }) else { return true }
+            mayBeReverted = true
         }
         let missing = ArchiveError.missing(file: store.location + name.path + WriterMark.name)
         // Chains of older releases have no mark before the first claim.

@@ -92,6 +92,10 @@ package final class Archiver {
     var unstartedChain: ChainName?
     /// The last state that this process has written to a chain, or found there to be its own.
     var ownEnd: (chain: ChainName, position: ArchivePosition)?
+    /// Whether the chain has log under this process's token that this process does not remember writing.
+    var mayBeReverted = false
+    /// When this process found that the cluster's data had been rolled back; 0 if it has not.
+    var rollbackSecond: Int64 = 0
     /// The cluster's chain whose absence has been reported.
     var missingChain: String?
     /// The age of the archive at a reading of the monotonic clock, in milliseconds.
@@ -122,8 +126,6 @@ package final class Archiver {
         var isClaimed = false
         /// Whether it replaces a chain with changes that this member does not have.
         var followsRollback = false
-        /// When it replaced a chain with changes that this member never had; 0 if it did not.
-        var rollbackSecond: Int64 = 0
         /// The chains that its first base must not supersede.
         var contested: [ChainName] = []
         /// Whether an operator's request has started it, to settle a conflict.
@@ -166,14 +168,18 @@ package final class Archiver {
 
     /// The request that brings the cluster's record up to date; nil if it is.
     package func registration(replacing record: ArchiveRecord) -> ArchiveRequest? {
+        // Not only after the new base, because operators run an undo just after a rollback.
+        if rollbackSecond > record.rollbackSecond {
+            var request = ArchiveRequest(.recordRollback)
+            request.rollbackSecond = rollbackSecond
+            return request
+        }
         guard chain?.base != nil, let name = chain?.name.text else { return nil }
         guard settings.member == 0 else {
             return record.hasMemberChains ? nil : ArchiveRequest(.register)
         }
         guard (record.place, record.chain) != (settings.place, name) else { return nil }
-        var request = ArchiveRequest(.register, place: settings.place, chain: name)
-        request.rollbackSecond = chain?.rollbackSecond ?? 0
-        return request
+        return ArchiveRequest(.register, place: settings.place, chain: name)
     }
 
     /// Forgets the chain, because another member writes it now.

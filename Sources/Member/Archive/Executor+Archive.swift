@@ -30,7 +30,8 @@ extension Executor {
         case .register where request.place.isEmpty: record.hasMemberChains = true
         case .register:
             (record.place, record.chain) = (request.place, request.chain)
-            if request.rollbackSecond > 0 { record.rollbackSecond = request.rollbackSecond }
+        case .recordRollback:
+            record.rollbackSecond = max(record.rollbackSecond, request.rollbackSecond)
         case .check: record.checks += 1
         case .requestBase: record.baseRequests += 1
         case .disable: (record.place, record.chain, record.hasMemberChains) = ("", "", false)

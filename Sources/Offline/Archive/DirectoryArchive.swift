@@ -2,6 +2,7 @@
 // Belongs here: durable files, and leaving space for the store. Never here: what the files are (Member/Archive).
 
 internal import Etcd
+internal import Glibc
 package import Member
 internal import Storage
 
@@ -14,6 +15,8 @@ package final class DirectoryArchive: ArchiveStore {
     private let disk = PosixDisk()
     private let writer: UInt64
     private let spareBytes: () -> UInt64
+    /// The last file written to each folder, and the folder's modification time just afterward.
+    private var lastWrites: [String: (file: String, modified: [Int])] = [:]
 
     /// - Parameters:
     ///   - writer: tells the unfinished files of members in a shared directory apart.
@@ -53,8 +56,23 @@ package final class DirectoryArchive: ArchiveStore {
         }
     }
 
-    package func contains(_ name: String, in folder: String) throws(ArchiveError) -> Bool {
-        try onDisk { () throws(DiskError) in try disk.exists(location + folder + name) }
+    /// Lists the folder only if it has changed since this file was written, because it may hold a million files.
+    package func names(from name: String, in folder: String) throws(ArchiveError) -> [String] {
+        let file = location + folder + name
+        let parent = DataDirectory.parent(of: file)
+        if let last = lastWrites[parent], last.file == file,
+            last.modified == Self.modificationTime(of: parent),
+            try onDisk({ () throws(DiskError) in try disk.exists(file) })
+        {
+            return [name]
+        }
+        return try list(folder, after: "", before: nil).filter { $0 >= name }
+    }
+
+    /// Seconds and nanoseconds; nil if the path cannot be read.
+    private static func modificationTime(of path: String) -> [Int]? {
+        var status = stat()
+        return stat(path, &status) == 0 ? [status.st_mtim.tv_sec, status.st_mtim.tv_nsec] : nil
     }
 
     package func createFolder(_ path: String) throws(ArchiveError) {
@@ -95,6 +113,7 @@ package final class DirectoryArchive: ArchiveStore {
                 try disk.rename(unfinished, to: name)
                 try disk.syncDirectory(folder)
             }
+            lastWrites[folder] = Self.modificationTime(of: folder).map { (name, $0) }
         } catch {
             try onDisk { () throws(DiskError) in try disk.remove(unfinished) }
             throw error

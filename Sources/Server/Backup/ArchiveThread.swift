@@ -19,7 +19,7 @@ final class ArchiveThread: @unchecked Sendable {
     private let reader: LoopStore
     /// The cluster's record, and the hash of the database in which it was read.
     private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
-    private var nextRegistration = Tick(milliseconds: 0)
+    private var lastRegistration: (body: ArchiveRequest, retryAt: Tick)?
     private var clockWatch = ClockWatch()
     private let member: UInt64
     private let inbox: ReplicaInbox
@@ -65,6 +65,9 @@ final class ArchiveThread: @unchecked Sendable {
         (settings.place, settings.member) = (
             backup.archiveLocation, backup.source == .member ? member : 0
         )
+        metrics.monitor.withLock { [settings] in
+            $0.assume(rpoMilliseconds: settings.rpoMilliseconds)
+        }
         settings.startSecond = WallClock.secondsSince1970
         (location, pollMilliseconds) = (archive.location, settings.pollMilliseconds)
         let baseFailures = RateLimitedWarning(logger)
@@ -204,12 +207,13 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// Has the cluster record this member's place and chain, until it has.
     private func register(_ archiver: Archiver) {
-        guard MonotonicClock.now >= nextRegistration, archiver.progress.hash != 0 else {
-            return
-        }
-        nextRegistration = MonotonicClock.now.advanced(
-            milliseconds: ArchiveMonitor.reportMilliseconds)
-        guard let body = archiver.registration(replacing: readRecord()) else { return }
+        let (now, leader) = (MonotonicClock.now, inbox.status.leader)
+        guard let body = archiver.registration(replacing: readRecord()),
+            body != lastRegistration?.body || now >= lastRegistration?.retryAt ?? now,
+            // An older leader would refuse the request with a log entry each time.
+            metrics.monitor.withLock({ $0.hasReports(from: leader, now: now) })
+        else { return }
+        lastRegistration = (body, now.advanced(milliseconds: ArchiveMonitor.reportMilliseconds))
         submit(body)
     }
 
