@@ -41,6 +41,7 @@ extension Replica {
         executor.leases.agreed = status.applied
         executor.writtenBytes = { [pages] in pages.pendingBytes }
         executor.allowance.clock = { [unowned self] in output.processorMilliseconds }
+        executor.allowance.elapsedClock = { [unowned self] in output.turnMilliseconds.total }
         executor.clusterView = { [unowned self] in clusterView }
         executor.isAnyDiskNearlyFull = { [unowned self] in diskRoom.isAnyNearlyFull(of: $0) }
         executor.leases.use(status.leaseBoard)

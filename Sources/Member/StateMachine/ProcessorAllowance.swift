@@ -2,6 +2,7 @@
 // Belongs here: the limit, and when the clock is read. Never here: the limit in steps of SQLite (RangeLimits.swift).
 // Why: counts do not show the size of rows. Each comparison with a key of 1 MiB, even by a lookup of another key, takes
 // as long as 30,000 steps. Processor time does not grow while the member waits for its disk or is paused.
+// On a busy host it understates how long other clients wait, so half of it suffices once all of it has elapsed.
 
 internal import Etcd
 
@@ -9,12 +10,14 @@ internal import Etcd
 package final class ProcessorAllowance {
     /// The processor time of this thread, in milliseconds.
     var clock: () -> UInt64
+    /// A monotonic clock, in milliseconds.
+    var elapsedClock: () -> UInt64
     /// Whether the request must stop.
     private(set) var isSpent = false
     private var milliseconds = ProcessorAllowance.requestMilliseconds
     private var operationCount = 0
     private var changeCount = 0
-    private var start: UInt64?
+    private var start: (processor: UInt64, elapsed: UInt64)?
 
     package static let requestMilliseconds: UInt64 = 1000
     /// So many changed keys add a millisecond: eight times their usual cost, so an ordinary mass deletion never stops.
@@ -22,7 +25,11 @@ package final class ProcessorAllowance {
     /// Reading the clock is a system call, which the short requests of most clients never make.
     private static let operationsPerReading = 8
 
-    package init(clock: @escaping () -> UInt64 = { 0 }) { self.clock = clock }
+    package init(
+        clock: @escaping () -> UInt64 = { 0 }, elapsedClock: @escaping () -> UInt64 = { 0 }
+    ) {
+        (self.clock, self.elapsedClock) = (clock, elapsedClock)
+    }
 
     /// Starts the next request.
     package func begin(milliseconds: UInt64 = requestMilliseconds) {
@@ -63,10 +70,12 @@ package final class ProcessorAllowance {
 
     /// Updates `isSpent`; the first reading starts the measurement.
     func readClock() {
-        let now = clock()
+        let now = (processor: clock(), elapsed: elapsedClock())
         let began = start ?? now
         start = began
-        if now - began > milliseconds + UInt64(changeCount / Self.changesPerMillisecond) {
+        let limit = milliseconds + UInt64(changeCount / Self.changesPerMillisecond)
+        let isLate = now.elapsed > began.elapsed + limit
+        if now.processor - began.processor > (isLate ? limit / 2 : limit) {
             isSpent = true
         }
     }

@@ -17,9 +17,10 @@ final class ReadTxns {
 
     init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.desk, self.auth) = (context, desk, auth)
-        allowance = ProcessorAllowance { [environment = context.environment] in
-            environment.processorMilliseconds
-        }
+        let environment = context.environment
+        allowance = ProcessorAllowance(
+            clock: { environment.processorMilliseconds },
+            elapsedClock: { environment.now.milliseconds })
     }
 
     func abandon() { queue = ReadTxnQueue() }

@@ -158,4 +158,16 @@ import Testing
         #expect(rig.pages.committedState.header.revision - before == 3)
         #expect(rig.replica.tip?.executor.leases.count == 0)
     }
+
+    @Test(
+        "a request that has kept others waiting for a second stops at half of its processor time",
+        arguments: [(900, 900, false), (600, 1100, true), (400, 5000, false), (1001, 0, true)]
+            as [(UInt64, UInt64, Bool)])
+    func busyHost(processor: UInt64, elapsed: UInt64, isSpent: Bool) {
+        let allowance = ProcessorAllowance()
+        allowance.readClock()
+        (allowance.clock, allowance.elapsedClock) = ({ processor }, { elapsed })
+        allowance.readClock()
+        #expect(allowance.isSpent == isSpent)
+    }
 }
