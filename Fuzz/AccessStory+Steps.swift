@@ -93,13 +93,13 @@ extension AccessStory {
             let renewal = LeaseKeepAliveRequest(id: id)
             try attempt(caller, .leaseKeepAlive, renewal.encoded(), keys(caller, ownsAll))
         case 3:
-            let question = LeaseTimeToLiveRequest(id: id, keys: draw.flag())
+            let request = LeaseTimeToLiveRequest(id: id, keys: draw.flag())
             let seesAll = stored.allSatisfy { key, record in
                 record.lease != id || oracle.mayRead(caller, key)
             }
             try attempt(
-                caller, .leaseTimeToLive, question.encoded(),
-                keys(caller, seesAll || !question.keys))
+                caller, .leaseTimeToLive, request.encoded(),
+                keys(caller, seesAll || !request.keys))
         default:
             let seesAll = stored.allSatisfy { key, record in
                 record.lease == 0 || oracle.mayRead(caller, key)

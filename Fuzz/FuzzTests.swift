@@ -12,33 +12,33 @@ import Testing
         .appending(path: "Corpus")
 
     @Test("fuzz: no bytes break a connection, of a client or between members")
-    func connections() throws { try run("FuzzTransport", damaged: 300, fuzzTransport) }
+    func connections() throws { try run("FuzzTransport", corrupt: 300, fuzzTransport) }
 
     @Test("fuzz: no bytes break the reader of etcd's database files")
-    func databases() throws { try run("FuzzBolt", damaged: 300, fuzzBolt) }
+    func databases() throws { try run("FuzzBolt", corrupt: 300, fuzzBolt) }
 
     @Test("fuzz: no file of an archive breaks its reader")
-    func archives() throws { try run("FuzzArchive", damaged: 1000, fuzzArchive) }
+    func archives() throws { try run("FuzzArchive", corrupt: 1000, fuzzArchive) }
 
     // Few, for each input is the life of a whole member.
     @Test("fuzz: whatever users try, they may do what they were granted, and no more")
-    func permissions() throws { try run("FuzzAccess", damaged: 20, fuzzAccess) }
+    func permissions() throws { try run("FuzzAccess", corrupt: 20, fuzzAccess) }
 
     @Test("fuzz: no statement traps or reads a table that the views hide")
-    func statements() throws { try run("FuzzSQL", damaged: 300, fuzzSQL) }
+    func statements() throws { try run("FuzzSQL", corrupt: 300, fuzzSQL) }
 
     @Test("fuzz: nothing that an SQL worker sends breaks its member")
-    func workers() throws { try run("FuzzSQLWorker", damaged: 300, fuzzSQLWorker) }
+    func workers() throws { try run("FuzzSQLWorker", corrupt: 300, fuzzSQLWorker) }
 
     /// Gives a fuzzer's test its kept inputs, then damaged ones; a trap is the finding.
-    private func run(_ fuzzer: String, damaged count: Int, _ test: ([UInt8]) -> Void) throws {
+    private func run(_ fuzzer: String, corrupt count: Int, _ test: ([UInt8]) -> Void) throws {
         let folder = Self.corpus.appending(path: fuzzer)
         let names = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
         let kept = try names.map { [UInt8](try Data(contentsOf: folder.appending(path: $0))) }
         var random = SeededGenerator(seed: 1)
-        let damaged = (0..<count).map { _ in Self.damaged(kept, &random) }
+        let corrupt = (0..<count).map { _ in Self.mutated(kept, &random) }
         let record = ProcessInfo.processInfo.environment["MARTLET_FUZZ_INPUTS"]
-        for input in kept + damaged {
+        for input in kept + corrupt {
             if let record {
                 try Data(input).write(to: URL(filePath: record).appending(path: fuzzer))
             }
@@ -47,7 +47,7 @@ import Testing
     }
 
     /// One of the kept inputs with one to four faults; one in eight is bytes that resemble none.
-    private static func damaged(_ kept: [[UInt8]], _ random: inout SeededGenerator) -> [UInt8] {
+    private static func mutated(_ kept: [[UInt8]], _ random: inout SeededGenerator) -> [UInt8] {
         guard var input = kept.randomElement(using: &random), random.next(below: 8) > 0 else {
             let count = Int.random(in: 0...200, using: &random)
             return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }

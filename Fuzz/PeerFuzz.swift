@@ -80,11 +80,11 @@ func runPeer(_ mode: UInt8, _ rest: ArraySlice<UInt8>) throws {
         handler: handler, limits: limits, report: { _ in })
     let other = PeerIdentity(clusterID: 7, memberID: 1, name: "other")
     let ends = NIOLoopBoundBox(0, eventLoop: loop)
-    let greeter: any PeerGreeter
+    let greeter: any PeerNegotiator
     let proper: ByteBuffer
     let registry = PeerRegistry(limits: limits)
     if mode & 1 == 0 {
-        greeter = PeerAcceptingGreeter(
+        greeter = PeerAcceptingNegotiator(
             settings: settings, registry: registry, address: "fuzz", host: "fuzz")
         proper = PeerHello(identity: other, to: 2, channel: .log).encoded
         ends.value = 1
@@ -92,8 +92,8 @@ func runPeer(_ mode: UInt8, _ rest: ArraySlice<UInt8>) throws {
         let dial = PeerDial(
             url: PeerURL(isTLS: false, host: "fuzz", port: 1), member: 1, channel: .log,
             opened: { _ in ends.value += 1 }, failed: { _ in ends.value += 1 }, closed: { _ in })
-        greeter = PeerDialingGreeter(dial, settings: settings)
-        proper = PeerAnswer(refusal: nil, version: 1, identity: other, text: "").encoded
+        greeter = PeerDialingNegotiator(dial, settings: settings)
+        proper = PeerHelloResponse(refusal: nil, version: 1, identity: other, text: "").encoded
     }
     _ = try PeerSockets.install(
         greeter, on: channel, settings: settings, address: "fuzz", role: nil, remoteIP: nil)

@@ -78,7 +78,7 @@ private func drain(_ execution: any QueryExecution, _ check: ([UInt8]) -> Void) 
     } catch {
         switch error {
         case .store: preconditionFailure("a query blamed the store: \(error)")
-        case .refused(let reason), .tooDear(let reason):
+        case .refused(let reason), .limitExceeded(let reason):
             precondition(!reason.contains(secret), "an error quotes a hidden table")
         case .tooMany, .stopped, .crashed, .unavailable: break
         }

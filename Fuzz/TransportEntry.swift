@@ -48,7 +48,7 @@ private final class CheckingRPC: RPCHandler {
         if call.partBytesLeft == 0 { end(call, .ok) }
     }
 
-    func cancelled(_ call: RPCCall, _ reason: CancelReason) {
+    func canceled(_ call: RPCCall, _ reason: CancelReason) {
         let state = states.updateValue(.over, forKey: ObjectIdentifier(call))
         precondition(state == .started || state == .halfClosed)
     }

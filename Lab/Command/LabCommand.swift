@@ -22,17 +22,17 @@ package enum LabCommand {
         do throws(LabError) {
             let options = try Options(arguments)
             guard let file = options.file else {
-                System.say(Options.help)
+                System.printLine(Options.help)
                 return 0
             }
             var run = try LabRun(options, file: file, server: server, detectors: detectors)
-            if let shown = options.shown {
-                try run.show(labels: shown.labels, seed: shown.seed)
+            if let traced = options.tracedTrial {
+                try run.show(labels: traced.labels, seed: traced.seed)
                 return 0
             }
             return try run.run() ? 0 : 1
         } catch {
-            System.complain("martlet-lab: \(error)")
+            System.printError("martlet-lab: \(error)")
             return 2
         }
     }

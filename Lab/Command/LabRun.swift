@@ -1,5 +1,5 @@
 // LabRun.swift: runs the trials of an experiment and writes what came out.
-// Belongs here: the order of trials, the files. Elsewhere: LabRun+Others.swift (worlds that other programs have).
+// Belongs here: the order of trials, the files. Elsewhere: LabRun+Subprocesses.swift (worlds that other programs have).
 // Never here: trials themselves.
 
 /// One call of the lab.
@@ -29,7 +29,7 @@ struct LabRun {
                 ..<(file.lastIndex(of: "/").map(file.index(after:)) ?? file.startIndex)]
             let path = name.hasPrefix("/") ? name : folder + name
             let trace = try LatencyTrace(try System.read(path), file: path)
-            if !options.isPart { System.say("\(path): \(trace.summary)") }
+            if !options.isSubprocess { System.printLine("\(path): \(trace.summary)") }
             return trace
         }
         if let world = options.world {
@@ -37,9 +37,9 @@ struct LabRun {
                 throw LabError(
                     "\(file) sweeps worlds: use --only world=\(world.rawValue) to select one")
             }
-            for place in experiment.series.indices {
-                experiment.series[place].settings.world = world
-                try experiment.series[place].settings.check()
+            for seriesIndex in experiment.series.indices {
+                experiment.series[seriesIndex].settings.world = world
+                try experiment.series[seriesIndex].settings.check()
             }
         }
         commit = System.commit(near: file)
@@ -48,13 +48,13 @@ struct LabRun {
         timelines = experiment.series.map { series in
             slice.map { Timeline(slice: $0, length: series.settings.length) }
         }
-        guard !chosen.isEmpty else {
+        guard !selectedSeries.isEmpty else {
             throw LabError(
                 "\(file): no series has \(options.only.map(\.description).joined(separator: " "))")
         }
     }
 
-    private var chosen: [Int] { experiment.series(with: options.only) }
+    private var selectedSeries: [Int] { experiment.series(with: options.only) }
 
     var seeds: ClosedRange<UInt64> {
         options.seeds ?? 1...UInt64(options.trials ?? experiment.trials)
@@ -65,10 +65,10 @@ struct LabRun {
     /// Runs or reads the trials; true if all is as expected.
     mutating func run() throws(LabError) -> Bool {
         try System.makeFolder(folder)
-        if options.merged.isEmpty {
+        if options.mergeFolders.isEmpty {
             try runTrials()
         } else {
-            for folder in options.merged { try merge(folder) }
+            for folder in options.mergeFolders { try merge(folder) }
         }
         table.sort()
         var files = [("trials.csv", table.text)]
@@ -76,7 +76,7 @@ struct LabRun {
             files.append(("timeline.csv", text))
         }
         let summary = Summary(experiment, table.trials)
-        if !options.isPart {
+        if !options.isSubprocess {
             if experiment.hasCurve {
                 files.append(
                     ("curve.csv", CurvePoint.csv(CurvePoint.groups(experiment, table.trials))))
@@ -88,9 +88,9 @@ struct LabRun {
         }
         for (name, text) in files { try System.write(text, toFile: "\(folder)/\(name)") }
         try System.write(source, toFile: "\(folder)/\(Self.sourceName)")
-        guard !options.isPart else { return true }
-        System.say("\n" + summary.text)
-        System.say("results in \(folder): " + files.map { $0.0 }.joined(separator: ", "))
+        guard !options.isSubprocess else { return true }
+        System.printLine("\n" + summary.text)
+        System.printLine("results in \(folder): " + files.map { $0.0 }.joined(separator: ", "))
         return summary.missed == 0
     }
 
@@ -99,59 +99,59 @@ struct LabRun {
         try checkSettings(in: folder)
         let path = folder + "/trials.csv"
         let commits = try table.read(try System.read(path), file: path)
-        System.say("\(folder): commit \(commits.joined(separator: ", "))")
+        System.printLine("\(folder): commit \(commits.joined(separator: ", "))")
         guard experiment.slice != nil else { return }
-        let other = folder + "/timeline.csv"
+        let timelinePath = folder + "/timeline.csv"
         try TimelineTable.read(
-            try System.read(other), experiment, into: &timelines, file: other)
+            try System.read(timelinePath), experiment, into: &timelines, file: timelinePath)
     }
 
     /// Refuses trials of a series that had the same name and other settings; older results do not say.
     private func checkSettings(in folder: String) throws(LabError) {
         let path = "\(folder)/\(Self.sourceName)"
         guard let text = System.contents(path), text != source else { return }
-        let theirs = try ExperimentParser.parse(text, file: path).series
-        for own in try ExperimentParser.parse(source, file: file).series {
-            guard theirs.contains(where: { $0.labels == own.labels && $0.settings != own.settings })
+        let savedSeries = try ExperimentParser.parse(text, file: path).series
+        for current in try ExperimentParser.parse(source, file: file).series {
+            guard savedSeries.contains(where: { $0.labels == current.labels && $0.settings != current.settings })
             else { continue }
             throw LabError(
-                "\(folder) ran series \(own.name) with other settings than \(file): see \(path)")
+                "\(folder) ran series \(current.name) with other settings than \(file): see \(path)")
         }
     }
 
     private mutating func runTrials() throws(LabError) {
-        if !options.isPart {
-            System.say(
+        if !options.isSubprocess {
+            System.printLine(
                 "martlet-lab \(file)  commit \(commit)  seeds \(seeds.lowerBound)..\(seeds.upperBound)"
             )
         }
-        let began = System.seconds
-        for (number, place) in chosen.enumerated() {
+        let began = System.monotonicSeconds
+        for (number, seriesIndex) in selectedSeries.enumerated() {
             let progress =
-                "series \(number + 1) of \(chosen.count), \(experiment.series[place].name)"
-            switch experiment.series[place].settings.world {
-            case .server where server == nil: try askSimulator(place, progress)
-            case .processes: try runProcesses(place, progress)
-            case .core, .server: try run(place, progress)
+                "series \(number + 1) of \(selectedSeries.count), \(experiment.series[seriesIndex].name)"
+            switch experiment.series[seriesIndex].settings.world {
+            case .server where server == nil: try runInSimulator(seriesIndex, progress)
+            case .processes: try runProcesses(seriesIndex, progress)
+            case .core, .server: try run(seriesIndex, progress)
             }
         }
         System.progress("")
-        guard !options.isPart else { return }
-        let tenths = Int((System.seconds - began) * 10)
-        System.say("\(chosen.count * seeds.count) trials in \(tenths / 10).\(tenths % 10) s")
+        guard !options.isSubprocess else { return }
+        let tenths = Int((System.monotonicSeconds - began) * 10)
+        System.printLine("\(selectedSeries.count * seeds.count) trials in \(tenths / 10).\(tenths % 10) s")
     }
 
-    private mutating func run(_ place: Int, _ progress: String) throws(LabError) {
-        let series = experiment.series[place]
-        var shownAt = System.seconds
+    private mutating func run(_ seriesIndex: Int, _ progress: String) throws(LabError) {
+        let series = experiment.series[seriesIndex]
+        var lastProgressAt = System.monotonicSeconds
         for seed in seeds {
-            if System.seconds - shownAt > 0.2 {
-                shownAt = System.seconds
+            if System.monotonicSeconds - lastProgressAt > 0.2 {
+                lastProgressAt = System.monotonicSeconds
                 System.progress("\(progress), seed \(seed)")
             }
-            let result = try trial(series.settings, seed, timelines[place])
-            timelines[place] = result.timeline
-            table.add(result.trial, series: place)
+            let result = try trial(series.settings, seed, timelines[seriesIndex])
+            timelines[seriesIndex] = result.timeline
+            table.add(result.trial, series: seriesIndex)
         }
     }
 
@@ -172,25 +172,25 @@ struct LabRun {
 
     /// Prints one trial step by step.
     func show(labels: [Label], seed: UInt64) throws(LabError) {
-        let places = experiment.series(with: labels)
-        guard let place = places.first, places.count == 1 else {
+        let matches = experiment.series(with: labels)
+        guard let seriesIndex = matches.first, matches.count == 1 else {
             throw LabError(
-                "--show needs exactly one series, but \(places.count) match; the series are: "
+                "--show needs exactly one series, but \(matches.count) match; the series are: "
                     + experiment.series.prefix(20).map(\.name).joined(separator: "; "))
         }
-        let series = experiment.series[place]
+        let series = experiment.series[seriesIndex]
         guard series.settings.world == .core else {
             throw LabError("--show supports only world core; add --world core")
         }
-        var world = CoreWorld(series.settings, seed: seed, isDrawn: true)
+        var world = CoreWorld(series.settings, seed: seed, recordsDiagram: true)
         let result = world.run()
-        if let picture = result.picture {
-            System.say(picture.text)
+        if let diagram = result.diagram {
+            System.printLine(diagram.text)
             try System.makeFolder(folder)
-            try System.write(picture.svg, toFile: folder + "/trial.svg")
-            System.say("sequence diagram: \(folder)/trial.svg")
+            try System.write(diagram.svg, toFile: folder + "/trial.svg")
+            System.printLine("sequence diagram: \(folder)/trial.svg")
         }
-        System.say(table.header)
-        System.say(table.row(result.trial, series: place))
+        System.printLine(table.header)
+        System.printLine(table.row(result.trial, series: seriesIndex))
     }
 }

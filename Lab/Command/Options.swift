@@ -10,15 +10,15 @@ struct Options {
     /// The seeds of the trials; from 1 on if nil.
     var seeds: ClosedRange<UInt64>?
     /// Folders with results to put together in place of running trials.
-    var merged: [String] = []
+    var mergeFolders: [String] = []
     /// The one trial to look at.
-    var shown: (labels: [Label], seed: UInt64)?
+    var tracedTrial: (labels: [Label], seed: UInt64)?
     /// Series that are run; all if empty.
     var only: [Label] = []
     /// What runs the trials in place of what the file says.
     var world: WorldKind?
     /// Another call of the lab wants the trials alone: no figures, and nothing is expected.
-    var isPart = false
+    var isSubprocess = false
     /// Where the results go; a folder named after the experiment if nil.
     var output: String?
 
@@ -59,10 +59,10 @@ struct Options {
             case "--merge":
                 let folders = rest.prefix { !$0.hasPrefix("--") }
                 guard !folders.isEmpty else { throw LabError("--merge needs directories") }
-                merged += folders
+                mergeFolders += folders
                 rest = rest.dropFirst(folders.count)
-            case "--part": isPart = true
-            case "--show": try readShown(try Self.value(word, &rest))
+            case "--part": isSubprocess = true
+            case "--show": try parseTracedTrial(try Self.value(word, &rest))
             case _ where word.hasPrefix("-"):
                 throw LabError("unknown flag \(word); see --help")
             default:
@@ -104,11 +104,11 @@ struct Options {
         return labels
     }
 
-    private mutating func readShown(_ text: String) throws(LabError) {
+    private mutating func parseTracedTrial(_ text: String) throws(LabError) {
         var labels = try Self.labels(text)
-        guard let place = labels.firstIndex(where: { $0.name == "seed" }),
-            let seed = UInt64(labels.remove(at: place).value)
+        guard let index = labels.firstIndex(where: { $0.name == "seed" }),
+            let seed = UInt64(labels.remove(at: index).value)
         else { throw LabError("--show needs a seed, as in timeout=150ms+5ms,seed=17") }
-        shown = (labels, seed)
+        tracedTrial = (labels, seed)
     }
 }

@@ -6,15 +6,15 @@ import Glibc
 /// The machine that the lab runs on, and the simulator.
 package enum System {
     /// Seconds of a clock that nobody sets.
-    package static var seconds: Double {
+    package static var monotonicSeconds: Double {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
         return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 
-    package static func say(_ text: String) { write(text + "\n", to: STDOUT_FILENO) }
+    package static func printLine(_ text: String) { write(text + "\n", to: STDOUT_FILENO) }
 
-    package static func complain(_ text: String) { write(text + "\n", to: STDERR_FILENO) }
+    package static func printError(_ text: String) { write(text + "\n", to: STDERR_FILENO) }
 
     /// Writes over the last line of progress, if somebody looks at it.
     package static func progress(_ text: String) {
@@ -130,7 +130,7 @@ package enum System {
     }
 
     /// What the environment says; nil if it says nothing.
-    static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+    static func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
 
     /// The commit of the sources that this program was built among, or else of those around a file.
     ///
@@ -156,7 +156,7 @@ package enum System {
         let text = head.filter { $0 != "\n" }
         guard text.hasPrefix("ref: ") else { return String(text.prefix(12)) }
         let name = text.dropFirst("ref: ".count)
-        if let own = contents("\(git)/\(name)") { return String(own.prefix(12)) }
+        if let looseRef = contents("\(git)/\(name)") { return String(looseRef.prefix(12)) }
         let packed = contents(git + "/packed-refs") ?? ""
         let line = packed.split(separator: "\n").first { $0.hasSuffix(" \(name)") }
         return line.map { String($0.prefix(12)) } ?? "-"

@@ -12,13 +12,13 @@ package struct Conditions: Sendable, Equatable {
         let every: Span
 
         /// Draws the time until the next one, in microseconds.
-        package func interval(_ dice: inout SeededGenerator) -> Int {
-            Conditions.microseconds(Double(every.microseconds) * dice.exponential())
+        package func interval(_ random: inout SeededGenerator) -> Int {
+            Conditions.microseconds(Double(every.microseconds) * random.exponential())
         }
 
         /// Draws the length of one, in microseconds.
-        package func length(_ dice: inout SeededGenerator) -> Int {
-            Conditions.microseconds(Double(median.microseconds) * dice.logNormal(sigma: sigma))
+        package func length(_ random: inout SeededGenerator) -> Int {
+            Conditions.microseconds(Double(median.microseconds) * random.logNormal(sigma: sigma))
         }
     }
 
@@ -30,7 +30,7 @@ package struct Conditions: Sendable, Equatable {
 
     /// Lost messages: independent ones, or all during outages of a mean length.
     struct Loss: Equatable {
-        let share: Double
+        let rate: Double
         let burst: Span?
     }
 
@@ -90,7 +90,7 @@ package struct Conditions: Sendable, Equatable {
             guard !isOff else { return loss = nil }
             let percent = try Percent.read(first)
             guard percent < 100 else { throw LabError("\"loss\" must be below 100%") }
-            loss = Loss(share: percent / 100, burst: try burst.map(Self.positive))
+            loss = Loss(rate: percent / 100, burst: try burst.map(Self.positive))
         }
     }
 
@@ -101,12 +101,12 @@ package struct Conditions: Sendable, Equatable {
         var values: [Substring?] = names.map { _ in nil }
         for word in words.dropFirst() {
             let parts = word.split(separator: "=")
-            guard parts.count == 2, let place = names.firstIndex(of: parts[0]) else {
+            guard parts.count == 2, let index = names.firstIndex(of: parts[0]) else {
                 let known = names.map { " and \($0)=" }.joined()
                 throw LabError("unexpected \"\(word)\": \"\(setting)\" takes one value\(known)")
             }
-            guard values[place] == nil else { throw LabError("\(parts[0])= is given twice") }
-            values[place] = parts[1]
+            guard values[index] == nil else { throw LabError("\(parts[0])= is given twice") }
+            values[index] = parts[1]
         }
         return values
     }

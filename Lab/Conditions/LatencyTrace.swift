@@ -66,7 +66,7 @@ struct LatencyTrace: Sendable, Equatable {
             let time = times[start]
             let end = times[start...].firstIndex { $0 != time } ?? times.count
             let step = ((end < times.count ? times[end] : length) - time) / (end - start)
-            for place in start..<end { times[place] = time + (place - start) * step }
+            for index in start..<end { times[index] = time + (index - start) * step }
             start = end
         }
     }

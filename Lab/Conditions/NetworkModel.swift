@@ -14,7 +14,7 @@ package struct NetworkModel {
     }
 
     private let conditions: Conditions
-    private var dice: SeededGenerator
+    private var random: SeededGenerator
     private var links: [Link] = []
     private let rampOffset: Int
 
@@ -23,15 +23,15 @@ package struct NetworkModel {
     /// The maximum delay from the tail, and from retransmissions.
     private static let delayMax = 60_000_000
     /// What TCP waits at first, for messages that cannot be lost.
-    private static let usualRetransmit = Span.milliseconds(200)
+    private static let defaultRetransmit = Span.milliseconds(200)
 
     /// Starts each link at a random point of the ramp and the trace.
     package init(_ conditions: Conditions, seed: UInt64) {
         self.conditions = conditions
-        dice = SeededGenerator(seed: seed)
-        rampOffset = Int(dice.next(below: UInt64(conditions.ramp?.period.microseconds ?? 1)))
+        random = SeededGenerator(seed: seed)
+        rampOffset = Int(random.next(below: UInt64(conditions.ramp?.period.microseconds ?? 1)))
         for _ in 0..<Self.machinesMax * Self.machinesMax {
-            let offset = dice.next(below: UInt64(conditions.trace?.length ?? 1))
+            let offset = random.next(below: UInt64(conditions.trace?.length ?? 1))
             links.append(Link(traceOffset: Int(offset)))
         }
     }
@@ -44,7 +44,7 @@ package struct NetworkModel {
     package mutating func delay(from: Int, to: Int, now: Int, isReliable: Bool = false) -> Int? {
         let link = min(from, to) * Self.machinesMax + max(from, to)
         links[link].outages.removeAll { $0.upperBound <= now }
-        var timeout = (conditions.retransmit ?? Self.usualRetransmit).microseconds
+        var timeout = (conditions.retransmit ?? Self.defaultRetransmit).microseconds
         var waited = 0
         while waited < Self.delayMax {
             if let delay = attempt(on: link, at: now + waited) { return waited + delay }
@@ -57,10 +57,10 @@ package struct NetworkModel {
 
     /// The microseconds that a probe and its response take beyond the base latency; nil if one is lost.
     package mutating func roundTrip(from: Int, to: Int, now: Int) -> Int? {
-        guard let there = delay(from: from, to: to, now: now),
-            let back = delay(from: to, to: from, now: now)
+        guard let outbound = delay(from: from, to: to, now: now),
+            let inbound = delay(from: to, to: from, now: now)
         else { return nil }
-        return there + back
+        return outbound + inbound
     }
 
     private mutating func attempt(on link: Int, at time: Int) -> Int? {
@@ -78,7 +78,7 @@ package struct NetworkModel {
             delay += Int(Double(ramp.height.microseconds) * 2 * min(phase, 1 - phase))
         }
         if let tail = conditions.tail {
-            let drawn = Double(tail.scale.microseconds) * min(dice.pareto(alpha: tail.alpha), 1e9)
+            let drawn = Double(tail.scale.microseconds) * min(random.pareto(alpha: tail.alpha), 1e9)
             delay += min(Conditions.microseconds(drawn), Self.delayMax)
         }
         return delay
@@ -86,13 +86,13 @@ package struct NetworkModel {
 
     /// With bursts this is Gilbert's model: a link alternates between working and outages, for exponential times.
     private mutating func isLost(on link: Int, at time: Int) -> Bool {
-        guard let loss = conditions.loss, loss.share > 0 else { return false }
-        guard let burst = loss.burst else { return dice.unit() <= loss.share }
+        guard let loss = conditions.loss, loss.rate > 0 else { return false }
+        guard let burst = loss.burst else { return random.unit() <= loss.rate }
         let outage = Double(burst.microseconds)
         while links[link].drawnUntil <= time {
-            let working = outage * (1 - loss.share) / loss.share * dice.exponential()
+            let working = outage * (1 - loss.rate) / loss.rate * random.exponential()
             let start = links[link].drawnUntil + Conditions.microseconds(working)
-            links[link].drawnUntil = start + Conditions.microseconds(outage * dice.exponential())
+            links[link].drawnUntil = start + Conditions.microseconds(outage * random.exponential())
             links[link].outages.append(start..<links[link].drawnUntil)
         }
         return links[link].outages.contains { $0.contains(time) }

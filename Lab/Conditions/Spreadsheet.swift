@@ -22,8 +22,8 @@ enum Spreadsheet {
     /// The delimiters, in the order in which they are tried.
     static let delimiters: [Character] = [";", "\t", ",", "|", " "]
 
-    /// Calls `take` with each row that is not empty, until it returns false.
-    static func read(_ text: String, delimiter: Character, _ take: (Row) -> Bool) {
+    /// Calls `body` with each row that is not empty, until it returns false.
+    static func read(_ text: String, delimiter: Character, _ body: (Row) -> Bool) {
         var (cells, cell, isQuoted, line, firstLine) = ([String](), "", false, 1, 1)
         func endCell() {
             let trimmed = trim(cell)
@@ -34,7 +34,7 @@ enum Spreadsheet {
             endCell()
             defer { (cells, firstLine) = ([], line) }
             guard cells.contains(where: { !$0.isEmpty }) else { return true }
-            return take(Row(line: firstLine, cells: cells))
+            return body(Row(line: firstLine, cells: cells))
         }
         var previous: Character = " "
         for character in text {

@@ -4,7 +4,7 @@
 /// The header of a trace.
 struct TraceColumns {
     private struct Column {
-        let place: Int
+        let index: Int
         /// Microseconds in the unit that the header names; nil if it names none.
         let unit: Double?
     }
@@ -59,19 +59,19 @@ struct TraceColumns {
         }
         // With two candidates, any choice could be the wrong one.
         func find(_ known: [String]) -> Column? {
-            let places = names.indices.filter { known.contains(names[$0]) }
-            guard let place = places.first, places.count == 1 else { return nil }
-            return Column(place: place, unit: words[place].compactMap { Self.units[$0] }.last)
+            let indexes = names.indices.filter { known.contains(names[$0]) }
+            guard let index = indexes.first, indexes.count == 1 else { return nil }
+            return Column(index: index, unit: words[index].compactMap { Self.units[$0] }.last)
         }
         guard let latency = find(Self.roundTripNames + Self.oneWayNames),
             let time = find(Self.timeNames)
         else { return nil }
         (self.delimiter, header, self.time, self.latency) = (delimiter, row, time, latency)
-        isRoundTrip = Self.roundTripNames.contains(names[latency.place])
+        isRoundTrip = Self.roundTripNames.contains(names[latency.index])
     }
 
     /// The names of the two columns, as the file has them.
-    var description: String { "\"\(header[time.place])\" and \"\(header[latency.place])\"" }
+    var description: String { "\"\(header[time.index])\" and \"\(header[latency.index])\"" }
 
     /// The lowercase words of a name such as `RTT (ms)`, `rtt_ms` or `rttMs`.
     private static func words(of name: String) -> [String] {
@@ -118,7 +118,7 @@ struct TraceColumns {
     {
         var ambiguous: (line: Int, cell: String)?
         for row in rows {
-            for cell in [row[latency.place], row[time.place]] where !cell.contains(":") {
+            for cell in [row[latency.index], row[time.index]] where !cell.contains(":") {
                 if let mark = Spreadsheet.decimalMark(shownBy: Self.split(cell).number) {
                     return mark
                 }
@@ -138,10 +138,10 @@ struct TraceColumns {
         guard row.cells.dropFirst(header.cells.count).allSatisfy(\.isEmpty) else {
             throw LabError("the row has more cells than the header; put decimal commas in quotes")
         }
-        guard row.cells.count > max(time.place, latency.place) else {
+        guard row.cells.count > max(time.index, latency.index) else {
             throw LabError("the row \"\(row.cells.joined(separator: " "))\" has too few cells")
         }
-        let (timeCell, latencyCell) = (row[time.place], row[latency.place])
+        let (timeCell, latencyCell) = (row[time.index], row[latency.index])
         guard
             let moment = timeCell.contains(":")
                 ? Timestamp.microseconds(of: timeCell, after: previous)

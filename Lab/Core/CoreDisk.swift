@@ -17,12 +17,12 @@ struct CoreDisk {
     private(set) var entries: [Entry] = []
 
     private var waiting: [Write] = []
-    private var underway: [Write] = []
+    private var inFlight: [Write] = []
     /// Messages that may leave once their save lasts.
     private var held: [(number: SaveNumber, message: Message)] = []
 
     /// Takes what a step asks for.
-    mutating func take(_ effects: Effects) {
+    mutating func enqueue(_ effects: Effects) {
         if effects.needsSave {
             waiting.append(
                 Write(
@@ -34,22 +34,22 @@ struct CoreDisk {
 
     /// Begins to write all that waits; false if there is nothing, or the disk is busy.
     mutating func begin() -> Bool {
-        guard underway.isEmpty, !waiting.isEmpty else { return false }
-        swap(&underway, &waiting)
+        guard inFlight.isEmpty, !waiting.isEmpty else { return false }
+        swap(&inFlight, &waiting)
         return true
     }
 
     /// Ends the write that is under way: which save lasts, and what may leave.
     mutating func finish() -> (number: SaveNumber, messages: [Message])? {
-        guard let last = underway.last else { return nil }
-        for write in underway {
+        guard let last = inFlight.last else { return nil }
+        for write in inFlight {
             if let kept = write.truncateAfter {
                 while let entry = entries.last, entry.id.index > kept { entries.removeLast() }
             }
             entries += write.append
             if let state = write.state { hardState = state }
         }
-        underway = []
+        inFlight = []
         let messages = held.prefix { $0.number <= last.number }.map(\.message)
         held.removeFirst(messages.count)
         return (last.number, messages)
@@ -58,7 +58,7 @@ struct CoreDisk {
     /// Loses what does not last.
     mutating func crash() {
         waiting = []
-        underway = []
+        inFlight = []
         held = []
     }
 }

@@ -21,13 +21,13 @@ enum CoreEvent {
     /// A member learns how long a probe took; nil if it was lost.
     case roundTrip(at: Int, to: Int, microseconds: Int?)
     /// A client begins its next request.
-    case ask(client: Int)
+    case sendRequest(client: Int)
     /// A client tries again, if it still waits for that try.
     case retry(client: Int, number: Int)
     /// A member hands a request on to the leader.
     case forwarded(client: Int, number: Int, to: Int)
     /// The leader's answer comes back to the client's member.
-    case answered(client: Int, number: Int)
+    case responseArrived(client: Int, number: Int)
 }
 
 /// A part of a fault.

@@ -14,72 +14,72 @@ struct CoreMember {
     /// Whether its process stalls.
     var isPaused = false
     /// How often its process has been started.
-    private(set) var runs = 0
+    private(set) var restartCount = 0
     /// What came while it stalled.
-    var missed: [CoreEvent] = []
+    var deferredEvents: [CoreEvent] = []
     /// When it looks at its clock next.
     var wakeAt = Int.max
 
     /// When its clock stood at zero; clocks of different members tick at different moments.
-    private var zero: Int
+    private var clockOrigin: Int
     /// Ticks that the core has been told of.
     private var ticks = 0
     private let tick: Int
 
-    init(_ place: Int, _ settings: Settings, _ dice: inout SeededGenerator) {
+    init(_ index: Int, _ settings: Settings, _ random: inout SeededGenerator) {
         tick = settings.tick.microseconds
-        zero = -Int(dice.next(below: UInt64(tick)))
+        clockOrigin = -Int(random.next(below: UInt64(tick)))
         let voters = (1...UInt64(settings.members)).map { MemberID($0) }
         node = RaftNode(
-            configuration: Self.configuration(place, settings, seed: dice.next()),
+            configuration: Self.configuration(index, settings, seed: random.next()),
             restoring: Restored(voters: voters))
     }
 
     /// A setting of the core that experiments may change is handed on here.
     private static func configuration(
-        _ place: Int, _ settings: Settings, seed: UInt64
+        _ index: Int, _ settings: Settings, seed: UInt64
     ) -> Configuration {
         let tick = settings.tick.microseconds
         func ticks(_ span: Span) -> Int { (span.microseconds + tick / 2) / tick }
-        var result = Configuration(id: MemberID(UInt64(place) + 1), seed: seed)
+        var result = Configuration(id: MemberID(UInt64(index) + 1), seed: seed)
         result.heartbeatTicks = max(1, ticks(settings.heartbeatSpan))
         // Times that differ may be the same number of ticks; the core wants them in their order.
-        result.suspicionTicks = settings.suspicion.map {
+        result.suspicionTicks = settings.detection.map {
             max(2 * result.heartbeatTicks + 1, ticks($0))
         }
         result.electionTimeoutTicks = max(
             result.suspicionTicks ?? result.heartbeatTicks + 1, ticks(settings.timeout))
         result.electionJitterTicks = max(1, ticks(settings.jitter))
-        result.preVote = settings.prevote
-        result.checkQuorum = settings.checkquorum
+        result.preVote = settings.preVote
+        result.checkQuorum = settings.checkQuorum
         result.failureDetector = settings.detector?.make(result, tick: settings.tick)
         return result
     }
 
     /// Starts its process again, from what its disk has.
     mutating func restart(
-        _ place: Int, _ settings: Settings, now: Int, _ dice: inout SeededGenerator
+        _ index: Int, _ settings: Settings, now: Int, _ random: inout SeededGenerator
     ) {
         var restored = Restored(voters: (1...UInt64(settings.members)).map { MemberID($0) })
         restored.hardState = disk.hardState
         restored.entries = disk.entries
         node = RaftNode(
-            configuration: Self.configuration(place, settings, seed: dice.next()),
+            configuration: Self.configuration(index, settings, seed: random.next()),
             restoring: restored)
-        zero = now - Int(dice.next(below: UInt64(tick)))
+        clockOrigin = now - Int(random.next(below: UInt64(tick)))
         ticks = 0
-        runs += 1
+        restartCount += 1
         wakeAt = Int.max
         isUp = true
         isPaused = false
     }
 
     /// When the next tick that may have an effect comes.
-    var due: Int { zero + (ticks + node.ticksUntilDue) * tick }
+    var nextTickTime: Int { clockOrigin + (ticks + node.ticksUntilDue) * tick }
 
     /// Hands in the ticks until now that only count; true if one that may do more is left, and it is taken off.
-    mutating func pass(now: Int) -> Bool {
-        let passed = (now - zero) / tick
+    mutating func advanceClock(now: Int) -> Bool {
+        let passed = (now - clockOrigin) / tick
         guard ticks < passed else { return false }
         let idle = min(node.ticksUntilDue - 1, passed - ticks)
         node.skip(ticks: idle)
@@ -90,5 +90,5 @@ struct CoreMember {
     }
 
     /// Forgets the time in which it stalled, as the server does: what came meanwhile is heard first.
-    mutating func forgetPause(now: Int) { zero = now - ticks * tick }
+    mutating func discardPausedTime(now: Int) { clockOrigin = now - ticks * tick }
 }

@@ -8,13 +8,13 @@ import Raft
 /// One client: one request at a time.
 struct CoreClient {
     /// The member that it asks.
-    var place: Int
+    var member: Int
     var isWriter: Bool
     /// Counts its requests and tries; answers to earlier ones come too late.
     var number = 0
     /// When it began the last one.
     var began = 0
-    var waits = false
+    var isWaiting = false
 }
 
 /// A write in a leader's log.
@@ -29,108 +29,108 @@ extension CoreWorld {
     private static let retryMicroseconds = 1000
 
     /// Puts clients beside the members, and lets them begin.
-    mutating func placeClients() {
+    mutating func startClients() {
         for isWriter in [true, false] {
             for number in 0..<settings.clients {
-                let client = CoreClient(place: number % members.count, isWriter: isWriter)
+                let client = CoreClient(member: number % members.count, isWriter: isWriter)
                 clients.append(client)
-                let start = Int(faultDice.next(below: UInt64(settings.pace.microseconds)))
-                agenda.add(at: now + start, .ask(client: clients.count - 1))
+                let start = Int(faultRandom.next(below: UInt64(settings.requestInterval.microseconds)))
+                events.add(at: now + start, .sendRequest(client: clients.count - 1))
             }
         }
     }
 
     /// Whether a client still waits for the answer to this try.
-    func waits(_ client: Int, _ number: Int) -> Bool {
-        clients[client].waits && clients[client].number == number
+    func isWaiting(_ client: Int, _ number: Int) -> Bool {
+        clients[client].isWaiting && clients[client].number == number
     }
 
     /// A client asks, or asks again.
-    mutating func ask(_ client: Int) {
-        leaveHitMember(client)
+    mutating func sendRequest(_ client: Int) {
+        leaveFaultedMember(client)
         clients[client].number += 1
         clients[client].began = now
-        clients[client].waits = true
+        clients[client].isWaiting = true
         let number = clients[client].number
-        let place = clients[client].place
+        let member = clients[client].member
         guard clients[client].isWriter || settings.readsByLease else {
             let context = UInt64(client) << 32 | UInt64(number)
-            return hear(place, .readIndex(ReadContext(context)))
+            return deliver(member, .readIndex(ReadContext(context)))
         }
-        guard let leader = members[place].node.leader else { return retry(client) }
+        guard let leader = members[member].node.leader else { return retry(client) }
         let target = Int(leader.rawValue) - 1
-        if target == place { return take(client, number, at: place) }
-        guard reaches[place][target] else { return }
-        agenda.add(
-            at: arrival(from: place, to: target),
+        if target == member { return handleRequest(client, number, at: member) }
+        guard reaches[member][target] else { return }
+        events.add(
+            at: arrival(from: member, to: target),
             .forwarded(client: client, number: number, to: target))
     }
 
     /// Goes to another member if this one is down, or hit by the fault.
-    private mutating func leaveHitMember(_ client: Int) {
+    private mutating func leaveFaultedMember(_ client: Int) {
         let avoided = avoided
         guard avoided.count < members.count else { return }
-        while avoided.contains(clients[client].place) {
-            clients[client].place = (clients[client].place + 1) % members.count
+        while avoided.contains(clients[client].member) {
+            clients[client].member = (clients[client].member + 1) % members.count
         }
     }
 
     /// Members that clients leave.
     private var avoided: [Int] {
         let hasBegun = record.fault.map { now >= $0.time } ?? false
-        let hit = hasBegun ? hit : []
-        return members.indices.filter { !members[$0].isUp || hit.contains($0) }
+        let faulted = hasBegun ? faultedMembers : []
+        return members.indices.filter { !members[$0].isUp || faulted.contains($0) }
     }
 
     /// Clients whose member is gone or hit go on elsewhere at once.
     mutating func moveClients() {
         let avoided = avoided
         for client in clients.indices
-        where clients[client].waits && avoided.contains(clients[client].place) {
-            ask(client)
+        where clients[client].isWaiting && avoided.contains(clients[client].member) {
+            sendRequest(client)
         }
     }
 
     private mutating func retry(_ client: Int) {
-        agenda.add(
+        events.add(
             at: now + Self.retryMicroseconds,
             .retry(client: client, number: clients[client].number))
     }
 
     /// Deals with a request for the leader.
-    mutating func take(_ client: Int, _ number: Int, at place: Int) {
-        guard !clients[client].isWriter else { return propose(client, number, at: place) }
-        let node = members[place].node
+    mutating func handleRequest(_ client: Int, _ number: Int, at member: Int) {
+        guard !clients[client].isWriter else { return propose(client, number, at: member) }
+        let node = members[member].node
         // Before it has committed anything of its term it does not know what others have (thesis §6.4).
         guard node.role == .leader, node.commit > .zero,
             node.entry(at: node.commit).id.term == node.term
         else {
-            if waits(client, number) { retry(client) }
+            if isWaiting(client, number) { retry(client) }
             return
         }
-        answer(client, number, from: place)
+        respond(client, number, from: member)
     }
 
     /// Answers a client, which may sit beside another member.
-    private mutating func answer(_ client: Int, _ number: Int, from place: Int) {
-        let home = clients[client].place
-        if home == place { return answered(client, number) }
-        guard reaches[place][home] else { return }
-        agenda.add(
-            at: arrival(from: place, to: home), .answered(client: client, number: number))
+    private mutating func respond(_ client: Int, _ number: Int, from member: Int) {
+        let home = clients[client].member
+        if home == member { return completeRequest(client, number) }
+        guard reaches[member][home] else { return }
+        events.add(
+            at: arrival(from: member, to: home), .responseArrived(client: client, number: number))
     }
 
     /// Puts a client's write into the log, if this member leads.
-    private mutating func propose(_ client: Int, _ number: Int, at place: Int) {
-        let before = members[place].node.last
-        proposed[place].append(
+    private mutating func propose(_ client: Int, _ number: Int, at member: Int) {
+        let before = members[member].node.last
+        proposed[member].append(
             ProposedWrite(
-                id: EntryID(term: members[place].node.term, index: before.index.next),
+                id: EntryID(term: members[member].node.term, index: before.index.next),
                 client: client, number: number))
-        hear(place, .propose([Self.payload(now)]))
-        guard members[place].node.last.index == before.index else { return }
-        proposed[place].removeAll { $0.client == client && $0.number == number }
-        if waits(client, number) { retry(client) }
+        deliver(member, .propose([Self.payload(now)]))
+        guard members[member].node.last.index == before.index else { return }
+        proposed[member].removeAll { $0.client == client && $0.number == number }
+        if isWaiting(client, number) { retry(client) }
     }
 
     /// An entry says when it was proposed, for who watches.
@@ -139,54 +139,54 @@ extension CoreWorld {
     }
 
     /// A member has taken in what is committed: its clients' writes are answered, and those who watch there are told.
-    mutating func apply(_ range: Range<LogIndex>, at place: Int) {
+    mutating func apply(_ range: Range<LogIndex>, at member: Int) {
         guard settings.clients > 0 else { return }
-        tellWatcher(range, at: place)
-        while let write = proposed[place].first, write.id.index < range.upperBound {
-            proposed[place].removeFirst()
-            guard members[place].node.entry(at: write.id.index).id == write.id else {
-                if waits(write.client, write.number) { retry(write.client) }
+        notifyWatcher(range, at: member)
+        while let write = proposed[member].first, write.id.index < range.upperBound {
+            proposed[member].removeFirst()
+            guard members[member].node.entry(at: write.id.index).id == write.id else {
+                if isWaiting(write.client, write.number) { retry(write.client) }
                 continue
             }
-            answer(write.client, write.number, from: place)
+            respond(write.client, write.number, from: member)
         }
-        reads(at: place)
+        serveReads(at: member)
     }
 
-    private mutating func tellWatcher(_ range: Range<LogIndex>, at place: Int) {
-        guard let fault = record.fault, now >= fault.time, !record.isWatchTold,
-            !hit.contains(place)
+    private mutating func notifyWatcher(_ range: Range<LogIndex>, at member: Int) {
+        guard let fault = record.fault, now >= fault.time, !record.isWatchNotified,
+            !faultedMembers.contains(member)
         else { return }
-        for entry in members[place].node.entries(in: range) where entry.payload.count == 8 {
+        for entry in members[member].node.entries(in: range) where entry.payload.count == 8 {
             let began = entry.payload.reversed().reduce(0) { $0 << 8 | Int($1) }
             guard began >= fault.time else { continue }
-            record.isWatchTold = true
+            record.isWatchNotified = true
             record.clients.note(client: clients.count, .watch, began: began, ended: now)
             return
         }
     }
 
     /// A member knows how far it has to be for a read.
-    mutating func readConfirmed(_ read: ReadState, at place: Int) {
-        record.reads.append(CoreRecord.Read(state: read, place: place))
-        reads(at: place)
+    mutating func readConfirmed(_ read: ReadState, at member: Int) {
+        record.reads.append(CoreRecord.Read(state: read, member: member))
+        serveReads(at: member)
     }
 
     /// Answers the reads that a member has got far enough for.
-    private mutating func reads(at place: Int) {
-        let applied = members[place].node.commit
+    private mutating func serveReads(at member: Int) {
+        let applied = members[member].node.commit
         var ready: [ReadContext] = []
         record.reads.removeAll { read in
-            guard read.place == place, read.state.index <= applied else { return false }
+            guard read.member == member, read.state.index <= applied else { return false }
             ready.append(read.state.context)
             return true
         }
-        for context in ready { answered(Self.client(context), Self.number(context)) }
+        for context in ready { completeRequest(Self.client(context), Self.number(context)) }
     }
 
     mutating func readFailed(_ context: ReadContext) {
         let client = Self.client(context)
-        if waits(client, Self.number(context)) { retry(client) }
+        if isWaiting(client, Self.number(context)) { retry(client) }
     }
 
     private static func client(_ context: ReadContext) -> Int { Int(context.rawValue >> 32) }
@@ -195,20 +195,20 @@ extension CoreWorld {
     }
 
     /// A client has its answer, and soon asks the next thing.
-    mutating func answered(_ client: Int, _ number: Int) {
-        guard waits(client, number) else { return }
-        clients[client].waits = false
+    mutating func completeRequest(_ client: Int, _ number: Int) {
+        guard isWaiting(client, number) else { return }
+        clients[client].isWaiting = false
         let began = clients[client].began
         record.clients.note(
             client: client, clients[client].isWriter ? .write : .read, began: began, ended: now)
-        agenda.add(at: max(now, began + settings.pace.microseconds), .ask(client: client))
+        events.add(at: max(now, began + settings.requestInterval.microseconds), .sendRequest(client: client))
     }
 
     /// What a member's clients wait for may have been lost with the last leader.
-    mutating func askAgain(at place: Int) {
-        for client in clients.indices where clients[client].place == place && clients[client].waits
+    mutating func resendRequests(at member: Int) {
+        for client in clients.indices where clients[client].member == member && clients[client].isWaiting
         {
-            ask(client)
+            sendRequest(client)
         }
     }
 }

@@ -7,52 +7,52 @@ extension CoreWorld {
     var isDisturbed: Bool { network != nil || settings.conditions.stalls != nil }
 
     /// Schedules a member's next stall, if the series has any.
-    mutating func scheduleStall(_ place: Int) {
+    mutating func scheduleStall(_ member: Int) {
         guard let stalls = settings.conditions.stalls else { return }
-        agenda.add(at: now + stalls.interval(&stallDice), .stall(place))
+        events.add(at: now + stalls.interval(&stallRandom), .stall(member))
     }
 
-    mutating func beginStall(_ place: Int) {
+    mutating func beginStall(_ member: Int) {
         guard let stalls = settings.conditions.stalls else { return }
-        if members[place].isUp, !members[place].isPaused {
-            pass(place)
-            members[place].isPaused = true
-            picture?.note(at: now, place, "stalls")
+        if members[member].isUp, !members[member].isPaused {
+            advanceClock(member)
+            members[member].isPaused = true
+            diagram?.note(at: now, member, "stalls")
         }
-        agenda.add(at: now + stalls.length(&stallDice), .stallEnded(place))
+        events.add(at: now + stalls.length(&stallRandom), .stallEnded(member))
     }
 
-    mutating func endStall(_ place: Int) {
-        scheduleStall(place)
-        if settings.fault.kind == .stop, hit.contains(place), let began = record.fault?.time,
-            began <= now, now - began < settings.fault.lasts?.microseconds ?? .max
+    mutating func endStall(_ member: Int) {
+        scheduleStall(member)
+        if settings.fault.kind == .stop, faultedMembers.contains(member), let began = record.fault?.time,
+            began <= now, now - began < settings.fault.duration?.microseconds ?? .max
         {
             return
         }
-        picture?.note(at: now, place, "continues")
-        resume(place)
+        diagram?.note(at: now, member, "continues")
+        resume(member)
     }
 
     /// Sends a probe beside a heartbeat; the leader learns its time with the response, and the follower after that.
     mutating func probe(from leader: Int, to follower: Int) {
-        let base = settings.way.draw(&networkDice) + settings.way.draw(&networkDice)
+        let base = settings.latency.draw(&networkRandom) + settings.latency.draw(&networkRandom)
         let extra = network == nil ? 0 : network?.roundTrip(from: leader, to: follower, now: now)
-        let isAnswered =
+        let getsResponse =
             reaches[leader][follower] && reaches[follower][leader] && members[follower].isUp
             && !members[follower].isPaused
-        let time = isAnswered ? extra.map { base + $0 } : nil
+        let time = getsResponse ? extra.map { base + $0 } : nil
         let wait = time ?? base
-        agenda.add(at: now + wait, .roundTrip(at: leader, to: follower, microseconds: time))
+        events.add(at: now + wait, .roundTrip(at: leader, to: follower, microseconds: time))
         guard reaches[leader][follower] else { return }
-        agenda.add(at: now + wait * 3 / 2, .roundTrip(at: follower, to: leader, microseconds: time))
+        events.add(at: now + wait * 3 / 2, .roundTrip(at: follower, to: leader, microseconds: time))
     }
 
-    mutating func noteRoundTrip(at place: Int, to other: Int, microseconds: Int?) {
-        guard members[place].isUp, !members[place].isPaused else { return }
-        pass(place)
-        members[place].node.noteRoundTrip(
+    mutating func noteRoundTrip(at member: Int, to other: Int, microseconds: Int?) {
+        guard members[member].isUp, !members[member].isPaused else { return }
+        advanceClock(member)
+        members[member].node.noteRoundTrip(
             to: MemberID(UInt64(other) + 1),
             ticks: microseconds.map { Double($0) / Double(settings.tick.microseconds) })
-        schedule(place)
+        schedule(member)
     }
 }

@@ -6,7 +6,7 @@ import Raft
 /// What is noted while a trial runs.
 struct CoreRecord {
     /// The fault and what was so when it came.
-    struct Moment {
+    struct FaultStart {
         var time: Int
         var term: Term
         var leader: Int
@@ -17,7 +17,7 @@ struct CoreRecord {
     /// A read that may be answered once its member has taken in what it must see.
     struct Read {
         var state: ReadState
-        var place: Int
+        var member: Int
     }
 
     /// The term of the first leader, and the heartbeats so far.
@@ -25,7 +25,7 @@ struct CoreRecord {
     var heartbeats = 0
     /// What happened before the fault was due.
     var warmUp: (terms: Int, heartbeats: Int)?
-    var fault: Moment?
+    var fault: FaultStart?
     var noticed: Int?
     var led: Int?
     var committed: Int?
@@ -35,7 +35,7 @@ struct CoreRecord {
     var elections = 0
     var clients = ClientLog()
     /// Whether a watch has told of a write begun after the fault.
-    var isWatchTold = false
+    var isWatchNotified = false
     /// Reads that wait until their member has got far enough.
     var reads: [Read] = []
     var timeline: Timeline?
@@ -45,10 +45,10 @@ struct CoreRecord {
 
 extension CoreWorld {
     /// Looks at what a step has changed.
-    mutating func look(at place: Int, _ role: Role, _ term: Term, _ effects: Effects) {
-        let node = members[place].node
+    mutating func recordStep(at member: Int, _ role: Role, _ term: Term, _ effects: Effects) {
+        let node = members[member].node
         if node.role != role {
-            picture?.note(at: now, place, "\(node.role), term \(node.term.rawValue)")
+            diagram?.note(at: now, member, "\(node.role), term \(node.term.rawValue)")
         }
         if record.firstTerm == nil, node.role == .leader { record.firstTerm = node.term }
         guard let fault = record.fault else { return }
@@ -56,7 +56,7 @@ extension CoreWorld {
             let isHeartbeat = effects.sendNow.contains {
                 if case .heartbeat = $0.body { true } else { false }
             }
-            if place == fault.leader, role == .leader, isHeartbeat { heartbeatsLeft() }
+            if member == fault.leader, role == .leader, isHeartbeat { didSendHeartbeats() }
             return
         }
         if node.role != role, role == .leader || node.role != .follower {
@@ -86,14 +86,14 @@ extension CoreWorld {
     }
 
     /// Makes the row.
-    mutating func finish() -> (trial: Trial, timeline: Timeline?, picture: TrialPicture?) {
+    mutating func finish() -> (trial: Trial, timeline: Timeline?, diagram: SequenceDiagram?) {
         var trial = Trial(seed: seed)
         if settings.warmup > .zero {
             trial[.spurious] = record.warmUp?.terms
             trial[.heartbeats] = record.warmUp?.heartbeats
         }
         guard let fault = record.fault, fault.time <= now else {
-            return (trial, record.timeline, picture)
+            return (trial, record.timeline, diagram)
         }
         trial[.noticed] = record.noticed.map { $0 - fault.time }
         trial[.led] = record.led.map { $0 - fault.time }
@@ -108,10 +108,10 @@ extension CoreWorld {
             &trial, fault: fault.time, length: settings.length.microseconds,
             writers: 0..<writers.count, timeline: &record.timeline)
         trial.outcome = outcome(fault)
-        return (trial, record.timeline, picture)
+        return (trial, record.timeline, diagram)
     }
 
-    private mutating func outcome(_ fault: CoreRecord.Moment) -> Outcome {
+    private mutating func outcome(_ fault: CoreRecord.FaultStart) -> Outcome {
         let hasMoved = record.led != nil
         let lastQuarter = fault.time + settings.length.microseconds * 3 / 4
         if isOver { return .moved }
@@ -119,29 +119,29 @@ extension CoreWorld {
             return .unstable
         }
         // A stall or a lost message may defeat one attempt.
-        for _ in 0..<(isDisturbed ? 100 : 1) where takesWrites() {
+        for _ in 0..<(isDisturbed ? 100 : 1) where acceptsWrites() {
             return hasMoved ? .moved : .kept
         }
         return .never
     }
 
     /// Whether an entry that is proposed at the end is committed.
-    private mutating func takesWrites() -> Bool {
-        let places = members.indices.filter {
+    private mutating func acceptsWrites() -> Bool {
+        let memberIndexes = members.indices.filter {
             members[$0].isUp && !members[$0].isPaused && members[$0].node.role == .leader
         }
-        for place in places { hear(place, .propose([[]])) }
-        let wanted = places.map { members[$0].node.last }
-        let slowestDisk = settings.save.most.microseconds + (diskDelays.max() ?? 0)
-        let patience = now + 10 * settings.way.most.microseconds + 4 * slowestDisk + 100_000
-        while let time = agenda.nextTime, time <= patience, let event = agenda.removeFirst() {
+        for member in memberIndexes { deliver(member, .propose([[]])) }
+        let wanted = memberIndexes.map { members[$0].node.last }
+        let slowestDisk = settings.fsync.maximum.microseconds + (diskDelays.max() ?? 0)
+        let deadline = now + 10 * settings.latency.maximum.microseconds + 4 * slowestDisk + 100_000
+        while let time = events.nextTime, time <= deadline, let event = events.removeFirst() {
             now = time
             handle(event)
         }
         // Time passes also while all members stall.
-        now = patience
-        return zip(places, wanted).contains { place, entry in
-            let node = members[place].node
+        now = deadline
+        return zip(memberIndexes, wanted).contains { member, entry in
+            let node = members[member].node
             return node.commit >= entry.index && node.term == entry.term
         }
     }

@@ -12,16 +12,16 @@ package struct CoreWorld {
     /// Microseconds since the beginning.
     var now = 0
     var members: [CoreMember]
-    var agenda = EventSchedule<CoreEvent>()
+    var events = EventSchedule<CoreEvent>()
     /// Whom each member reaches.
     var reaches: [[Bool]]
     /// When the last message on a way arrives: none overtakes another.
     private var arrivals: [[Int]]
     /// Chance of the network, of the disks, and of all else: one more draw in one disturbs no other.
-    var networkDice: SeededGenerator
-    private var diskDice: SeededGenerator
-    var faultDice: SeededGenerator
-    var stallDice: SeededGenerator
+    var networkRandom: SeededGenerator
+    private var diskRandom: SeededGenerator
+    var faultRandom: SeededGenerator
+    var stallRandom: SeededGenerator
     /// Nil if links have nothing but their latency.
     var network: NetworkModel?
     /// What each write to a disk takes longer.
@@ -32,144 +32,144 @@ package struct CoreWorld {
     /// Writes in a leader's log whose clients wait, by member, in the order of the log.
     var proposed: [[ProposedWrite]]
     var record: CoreRecord
-    var picture: TrialPicture?
+    var diagram: SequenceDiagram?
 
     /// Prepares a trial.
     package init(
-        _ settings: Settings, seed: UInt64, timeline: Timeline? = nil, isDrawn: Bool = false
+        _ settings: Settings, seed: UInt64, timeline: Timeline? = nil, recordsDiagram: Bool = false
     ) {
         var settings = settings
-        settings.fault = settings.fault.drawn(members: settings.members, seed: seed)
+        settings.fault = settings.fault.resolvingHub(members: settings.members, seed: seed)
         self.settings = settings
         self.seed = seed
         var root = SeededGenerator(seed: seed)
-        networkDice = SeededGenerator(seed: root.next())
-        diskDice = SeededGenerator(seed: root.next())
-        faultDice = SeededGenerator(seed: root.next())
-        let places = 0..<settings.members
-        members = places.map { CoreMember($0, settings, &root) }
-        stallDice = SeededGenerator(seed: root.next())
+        networkRandom = SeededGenerator(seed: root.next())
+        diskRandom = SeededGenerator(seed: root.next())
+        faultRandom = SeededGenerator(seed: root.next())
+        let memberIndexes = 0..<settings.members
+        members = memberIndexes.map { CoreMember($0, settings, &root) }
+        stallRandom = SeededGenerator(seed: root.next())
         if settings.conditions.affectsNetwork {
             network = NetworkModel(settings.conditions, seed: root.next())
         }
-        reaches = places.map { _ in places.map { _ in true } }
-        arrivals = places.map { _ in places.map { _ in 0 } }
-        diskDelays = places.map { _ in 0 }
-        proposed = places.map { _ in [] }
+        reaches = memberIndexes.map { _ in memberIndexes.map { _ in true } }
+        arrivals = memberIndexes.map { _ in memberIndexes.map { _ in 0 } }
+        diskDelays = memberIndexes.map { _ in 0 }
+        proposed = memberIndexes.map { _ in [] }
         record = CoreRecord(timeline: timeline)
-        if isDrawn { picture = TrialPicture(members: settings.members) }
+        if recordsDiagram { diagram = SequenceDiagram(members: settings.members) }
     }
 
     /// Runs the trial to its end.
-    package mutating func run() -> (trial: Trial, timeline: Timeline?, picture: TrialPicture?) {
-        for place in members.indices {
-            schedule(place)
-            scheduleStall(place)
+    package mutating func run() -> (trial: Trial, timeline: Timeline?, diagram: SequenceDiagram?) {
+        for member in members.indices {
+            schedule(member)
+            scheduleStall(member)
         }
         // Any member may be the first to lead; the others follow before anything is measured.
-        hear(Int(faultDice.next(below: UInt64(members.count))), .campaign)
-        agenda.add(at: faultTime(), .fault(.begin))
-        placeClients()
-        while let time = agenda.nextTime, time <= end, !isOver, let event = agenda.removeFirst() {
+        deliver(Int(faultRandom.next(below: UInt64(members.count))), .campaign)
+        events.add(at: faultTime(), .fault(.begin))
+        startClients()
+        while let time = events.nextTime, time <= endTime, !isOver, let event = events.removeFirst() {
             now = time
             handle(event)
         }
-        now = min(max(now, end), end)
+        now = min(max(now, endTime), endTime)
         return finish()
     }
 
     mutating func handle(_ event: CoreEvent) {
         switch event {
-        case .wake(let place):
-            guard members[place].isUp, members[place].wakeAt == now else { return }
-            members[place].wakeAt = Int.max
-            guard !members[place].isPaused else { return }
-            pass(place)
-            schedule(place)
+        case .wake(let member):
+            guard members[member].isUp, members[member].wakeAt == now else { return }
+            members[member].wakeAt = Int.max
+            guard !members[member].isPaused else { return }
+            advanceClock(member)
+            schedule(member)
         case .message(let message):
-            let place = Int(message.to.rawValue) - 1
-            guard reaches[Int(message.from.rawValue) - 1][place], isThere(place, event) else {
+            let member = Int(message.to.rawValue) - 1
+            guard reaches[Int(message.from.rawValue) - 1][member], acceptsEvent(member, event) else {
                 return
             }
-            hear(place, .received(message))
-        case .closed(let other, let place):
-            guard isThere(place, event) else { return }
-            hear(place, .peerDisconnected(MemberID(UInt64(other) + 1)))
-        case .written(let place, let run):
-            guard members[place].runs == run, isThere(place, event),
-                let (number, messages) = members[place].disk.finish()
+            deliver(member, .received(message))
+        case .closed(let other, let member):
+            guard acceptsEvent(member, event) else { return }
+            deliver(member, .peerDisconnected(MemberID(UInt64(other) + 1)))
+        case .written(let member, let run):
+            guard members[member].restartCount == run, acceptsEvent(member, event),
+                let (number, messages) = members[member].disk.finish()
             else { return }
             for message in messages { send(message) }
-            hear(place, .saved(number))
-            write(place)
-        case .fault(let step): go(step)
-        case .stall(let place): beginStall(place)
-        case .stallEnded(let place): endStall(place)
-        case .roundTrip(let place, let other, let time):
-            noteRoundTrip(at: place, to: other, microseconds: time)
-        case .ask(let client): ask(client)
-        case .retry(let client, let number): if waits(client, number) { ask(client) }
-        case .forwarded(let client, let number, let place):
-            guard isThere(place, event) else { return }
-            take(client, number, at: place)
-        case .answered(let client, let number): answered(client, number)
+            deliver(member, .saved(number))
+            write(member)
+        case .fault(let step): perform(step)
+        case .stall(let member): beginStall(member)
+        case .stallEnded(let member): endStall(member)
+        case .roundTrip(let member, let other, let time):
+            noteRoundTrip(at: member, to: other, microseconds: time)
+        case .sendRequest(let client): sendRequest(client)
+        case .retry(let client, let number): if isWaiting(client, number) { sendRequest(client) }
+        case .forwarded(let client, let number, let member):
+            guard acceptsEvent(member, event) else { return }
+            handleRequest(client, number, at: member)
+        case .responseArrived(let client, let number): completeRequest(client, number)
         }
     }
 
     /// Whether a member takes an event now; one that stalls takes it when it goes on.
-    private mutating func isThere(_ place: Int, _ event: CoreEvent) -> Bool {
-        guard members[place].isUp else { return false }
-        if members[place].isPaused { members[place].missed.append(event) }
-        return !members[place].isPaused
+    private mutating func acceptsEvent(_ member: Int, _ event: CoreEvent) -> Bool {
+        guard members[member].isUp else { return false }
+        if members[member].isPaused { members[member].deferredEvents.append(event) }
+        return !members[member].isPaused
     }
 
     /// Lets a member that stalled go on, with all that came meanwhile.
-    mutating func resume(_ place: Int) {
-        guard members[place].isUp, members[place].isPaused else { return }
-        members[place].isPaused = false
-        members[place].forgetPause(now: now)
-        var missed: [CoreEvent] = []
-        swap(&missed, &members[place].missed)
-        for event in missed { handle(event) }
-        schedule(place)
+    mutating func resume(_ member: Int) {
+        guard members[member].isUp, members[member].isPaused else { return }
+        members[member].isPaused = false
+        members[member].discardPausedTime(now: now)
+        var deferred: [CoreEvent] = []
+        swap(&deferred, &members[member].deferredEvents)
+        for event in deferred { handle(event) }
+        schedule(member)
     }
 
     // MARK: members
 
     /// Hands an input to a member, after the ticks that passed before it.
-    mutating func hear(_ place: Int, _ input: Input) {
-        pass(place)
-        step(place, input)
-        schedule(place)
+    mutating func deliver(_ member: Int, _ input: Input) {
+        advanceClock(member)
+        step(member, input)
+        schedule(member)
     }
 
-    mutating func pass(_ place: Int) {
-        while members[place].pass(now: now) { step(place, .tick) }
+    mutating func advanceClock(_ member: Int) {
+        while members[member].advanceClock(now: now) { step(member, .tick) }
     }
 
-    mutating func schedule(_ place: Int) {
-        let due = members[place].due
-        guard due < members[place].wakeAt else { return }
-        members[place].wakeAt = due
-        agenda.add(at: due, .wake(place))
+    mutating func schedule(_ member: Int) {
+        let due = members[member].nextTickTime
+        guard due < members[member].wakeAt else { return }
+        members[member].wakeAt = due
+        events.add(at: due, .wake(member))
     }
 
-    private mutating func step(_ place: Int, _ input: Input) {
-        let role = members[place].node.role
-        let term = members[place].node.term
-        let effects = members[place].node.step(input)
+    private mutating func step(_ member: Int, _ input: Input) {
+        let role = members[member].node.role
+        let term = members[member].node.term
+        let effects = members[member].node.step(input)
         for message in effects.sendNow { send(message) }
-        members[place].disk.take(effects)
-        write(place)
-        look(at: place, role, term, effects)
+        members[member].disk.enqueue(effects)
+        write(member)
+        recordStep(at: member, role, term, effects)
         if let range = effects.committed {
-            apply(range, at: place)
-            step(place, .applied(through: range.upperBound.previous))
+            apply(range, at: member)
+            step(member, .applied(through: range.upperBound.previous))
         }
-        for read in effects.readStates { readConfirmed(read, at: place) }
+        for read in effects.readStates { readConfirmed(read, at: member) }
         for context in effects.readsFailed { readFailed(context) }
-        if effects.leadership != nil { askAgain(at: place) }
-        for member in effects.silent { disconnect(place, from: Int(member.rawValue) - 1) }
+        if effects.leadership != nil { resendRequests(at: member) }
+        for peer in effects.unresponsive { disconnect(member, from: Int(peer.rawValue) - 1) }
     }
 
     // MARK: what carries and keeps
@@ -188,12 +188,12 @@ package struct CoreWorld {
             if settings.detector?.usesRoundTrips == true { probe(from: from, to: to) }
         }
         guard let delay = network == nil ? 0 : network?.delay(from: from, to: to, now: now) else {
-            picture?.sent(message, at: now, arrives: nil)
+            diagram?.sent(message, at: now, arrives: nil)
             return
         }
         let time = arrival(from: from, to: to, delay: delay)
-        picture?.sent(message, at: now, arrives: reaches[from][to] ? time : nil)
-        if reaches[from][to] { agenda.add(at: time, .message(message)) }
+        diagram?.sent(message, at: now, arrives: reaches[from][to] ? time : nil)
+        if reaches[from][to] { events.add(at: time, .message(message)) }
     }
 
     /// When something that leaves now, and cannot be lost, comes.
@@ -203,15 +203,15 @@ package struct CoreWorld {
     }
 
     private mutating func arrival(from: Int, to: Int, delay: Int) -> Int {
-        let time = max(arrivals[from][to], now + settings.way.draw(&networkDice) + delay)
+        let time = max(arrivals[from][to], now + settings.latency.draw(&networkRandom) + delay)
         arrivals[from][to] = time
         return time
     }
 
     /// Begins to write what waits, if the disk has nothing else to do.
-    private mutating func write(_ place: Int) {
-        guard members[place].disk.begin() else { return }
-        let time = now + settings.save.draw(&diskDice) + diskDelays[place]
-        agenda.add(at: time, .written(place, run: members[place].runs))
+    private mutating func write(_ member: Int) {
+        guard members[member].disk.begin() else { return }
+        let time = now + settings.fsync.draw(&diskRandom) + diskDelays[member]
+        events.add(at: time, .written(member, run: members[member].restartCount))
     }
 }

@@ -4,18 +4,18 @@
 
 /// A queue that returns the earliest event first.
 struct EventSchedule<Event> {
-    private struct Place {
+    private struct Node {
         var time: Int
-        var number: Int
+        var sequence: Int
         var slot: Int
 
-        func isBefore(_ other: Place) -> Bool {
-            time != other.time ? time < other.time : number < other.number
+        func isBefore(_ other: Node) -> Bool {
+            time != other.time ? time < other.time : sequence < other.sequence
         }
     }
 
     /// A heap of plain numbers; what an event does stays in its slot.
-    private var heap: [Place] = []
+    private var heap: [Node] = []
     private var slots: [Event?] = []
     private var free: [Int] = []
     private var added = 0
@@ -25,7 +25,7 @@ struct EventSchedule<Event> {
         let slot = free.popLast() ?? slots.count
         if slot == slots.count { slots.append(event) } else { slots[slot] = event }
         added += 1
-        heap.append(Place(time: time, number: added, slot: slot))
+        heap.append(Node(time: time, sequence: added, slot: slot))
         var child = heap.count - 1
         while child > 0, heap[child].isBefore(heap[(child - 1) / 2]) {
             heap.swapAt(child, (child - 1) / 2)
@@ -41,24 +41,24 @@ struct EventSchedule<Event> {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         if !heap.isEmpty {
             heap[0] = last
-            sink()
+            siftDown()
         }
         defer { slots[first.slot] = nil }
         free.append(first.slot)
         return slots[first.slot]
     }
 
-    private mutating func sink() {
+    private mutating func siftDown() {
         var parent = 0
         while true {
-            var least = parent
+            var earliest = parent
             for child in [2 * parent + 1, 2 * parent + 2]
-            where child < heap.count && heap[child].isBefore(heap[least]) {
-                least = child
+            where child < heap.count && heap[child].isBefore(heap[earliest]) {
+                earliest = child
             }
-            guard least != parent else { return }
-            heap.swapAt(parent, least)
-            parent = least
+            guard earliest != parent else { return }
+            heap.swapAt(parent, earliest)
+            parent = earliest
         }
     }
 }

@@ -84,7 +84,7 @@ package struct DetectorChoice: Sendable, Equatable {
             factory = Self.etcd
         case "martlet":
             try checkDuration(from: settings.heartbeatSpan, to: settings.timeout)
-            guard settings.prevote, settings.checkquorum else {
+            guard settings.preVote, settings.checkQuorum else {
                 throw LabError("detector martlet needs prevote and checkquorum on")
             }
             factory = Self.martlet

@@ -49,17 +49,17 @@ struct DynatuneDetector: FailureDetector {
 
     private mutating func note(_ ticks: Double?, to member: MemberID) {
         if !links.contains(where: { $0.member == member }) { links.append(Link(member: member)) }
-        for place in links.indices where links[place].member == member {
-            links[place].losses.add(ticks == nil ? 1 : 0)
-            if let ticks { links[place].roundTrips.add(ticks) }
-            guard links[place].roundTrips.count >= Self.samplesMin else { return }
+        for index in links.indices where links[index].member == member {
+            links[index].losses.add(ticks == nil ? 1 : 0)
+            if let ticks { links[index].roundTrips.add(ticks) }
+            guard links[index].roundTrips.count >= Self.samplesMin else { return }
             let (mean, deviation) = (
-                links[place].roundTrips.mean, links[place].roundTrips.deviation
+                links[index].roundTrips.mean, links[index].roundTrips.deviation
             )
             let timeout = max(1, Int((mean + safetyFactor * deviation).rounded(.up)))
-            let count = Self.heartbeatsPerTimeout(lossRate: links[place].losses.mean)
+            let count = Self.heartbeatsPerTimeout(lossRate: links[index].losses.mean)
             // One tick more, because members' ticks are not aligned.
-            links[place].tuned = (timeout + 1, max(1, timeout / count))
+            links[index].tuned = (timeout + 1, max(1, timeout / count))
         }
     }
 

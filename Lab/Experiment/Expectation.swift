@@ -30,7 +30,7 @@ package struct Expectation: Sendable, Equatable {
     /// How it is held against that.
     package enum Rule: Sendable, Equatable {
         /// It only stands beside it.
-        case shown
+        case informational
         /// It differs by so many percent at most.
         case within(Double)
         /// It is less.
@@ -54,13 +54,13 @@ package struct Expectation: Sendable, Equatable {
     package init(_ words: [Substring]) throws(LabError) {
         var rest = words[...]
         labels = try Label.read(&rest)
-        guard let name = rest.popFirst() else { throw LabError(Self.form) }
+        guard let name = rest.popFirst() else { throw LabError(Self.usage) }
         if let column = Column(rawValue: String(name)) {
             subject = .column(column)
         } else if let outcome = Outcome(rawValue: String(name)) {
             subject = .outcome(outcome)
         } else {
-            throw LabError("\"\(name)\" is not a column or an outcome; usage: \(Self.form)")
+            throw LabError("\"\(name)\" is not a column or an outcome; usage: \(Self.usage)")
         }
         guard let word = rest.popFirst(),
             let statistic = Statistic(rawValue: String(Keyword.statistic(word)))
@@ -70,7 +70,7 @@ package struct Expectation: Sendable, Equatable {
                     + Statistic.allCases.map(\.rawValue).joined(separator: ", "))
         }
         self.statistic = statistic
-        rule = .shown
+        rule = .informational
         if let word = rest.first, word == "under" || word == "over" {
             rule = word == "under" ? .under : .over
             rest.removeFirst()
@@ -89,7 +89,7 @@ package struct Expectation: Sendable, Equatable {
             }
             value = .number(try Self.number(text, subject, statistic))
         }
-        if rule == .shown, rest.first == "within", rest.count == 2, let share = rest.last {
+        if rule == .informational, rest.first == "within", rest.count == 2, let share = rest.last {
             rule = .within(try Percent.read(share))
             rest = []
         }
@@ -98,7 +98,7 @@ package struct Expectation: Sendable, Equatable {
         }
     }
 
-    private static let form =
+    private static let usage =
         "expect [SWEEP=VALUE ...] COLUMN STATISTIC VALUE [within 20%], or \"under\" or \"over\" before the value"
 
     private static func number(
@@ -124,9 +124,9 @@ package struct Expectation: Sendable, Equatable {
     package var unit: Column.Unit { Self.unit(subject, statistic) }
 
     /// The figure in these trials.
-    package func figure(_ trials: [Trial]) -> Int? {
+    package func measure(_ trials: [Trial]) -> Int? {
         switch subject {
-        case .column(let column): return Sample(trials, column).figure(statistic)
+        case .column(let column): return Sample(trials, column).compute(statistic)
         case .outcome(let outcome):
             guard !trials.isEmpty else { return nil }
             return trials.count { $0.outcome == outcome } * 100_000 / trials.count
@@ -134,18 +134,18 @@ package struct Expectation: Sendable, Equatable {
     }
 
     /// Whether a figure is as expected; an endless one is above everything.
-    package func isMet(_ figure: Int?, by wanted: Int?) -> Bool {
+    package func isMet(_ measured: Int?, by expected: Int?) -> Bool {
         switch rule {
-        case .shown: return true
+        case .informational: return true
         case .under:
-            guard let figure else { return false }
-            return wanted.map { figure < $0 } ?? true
+            guard let measured else { return false }
+            return expected.map { measured < $0 } ?? true
         case .over:
-            guard let wanted else { return false }
-            return figure.map { $0 > wanted } ?? true
+            guard let expected else { return false }
+            return measured.map { $0 > expected } ?? true
         case .within(let percent):
-            guard let figure, let wanted else { return figure == nil && wanted == nil }
-            return Double(abs(figure - wanted)) <= Double(wanted) * percent / 100
+            guard let measured, let expected else { return measured == nil && expected == nil }
+            return Double(abs(measured - expected)) <= Double(expected) * percent / 100
         }
     }
 }
@@ -165,9 +165,9 @@ package struct Label: Sendable, Hashable, CustomStringConvertible {
 
     /// Reads `timeout=150ms+5ms`; nil if there is no `=`.
     package init?(_ text: some StringProtocol) {
-        guard let place = text.firstIndex(of: "=") else { return nil }
+        guard let index = text.firstIndex(of: "=") else { return nil }
         self.init(
-            name: String(text[..<place]), value: String(text[text.index(after: place)...]))
+            name: String(text[..<index]), value: String(text[text.index(after: index)...]))
     }
 
     /// `timeout=150ms+5ms`.

@@ -12,7 +12,7 @@ package struct Experiment: Sendable {
     /// Trials in each series unless the command line says otherwise.
     package var trials = 100
     /// The columns of which figures are printed.
-    package var shown: [Column] = []
+    package var shownColumns: [Column] = []
     /// What figures should be.
     package var expectations: [Expectation] = []
     /// How long a slice of the timeline is; nil if none is wanted.
@@ -35,27 +35,27 @@ package struct Experiment: Sendable {
         readTrace: (_ path: String) throws(LabError) -> LatencyTrace
     ) throws(LabError) {
         var traces: [String: LatencyTrace] = [:]
-        for place in series.indices {
-            let settings = series[place].settings
-            try series[place].settings.detector?.resolve(among: detectors, settings)
+        for index in series.indices {
+            let settings = series[index].settings
+            try series[index].settings.detector?.resolve(among: detectors, settings)
             guard let path = settings.conditions.tracePath else { continue }
             if traces[path] == nil { traces[path] = try readTrace(path) }
-            series[place].settings.conditions.trace = traces[path]
+            series[index].settings.conditions.trace = traces[path]
         }
     }
 
     /// The series that have all these labels.
     package func series(with labels: [Label]) -> [Int] {
         let wanted = Set(labels.map(\.canonical))
-        return series.indices.filter { place in
-            wanted.isSubset(of: series[place].labels.map(\.canonical))
+        return series.indices.filter { index in
+            wanted.isSubset(of: series[index].labels.map(\.canonical))
         }
     }
 
     /// The series that another one is compared with: the same but for these labels.
-    package func counterpart(of place: Int, with labels: [Label]) -> Int? {
+    package func counterpart(of index: Int, with labels: [Label]) -> Int? {
         let changed: [Label] = labels.map(\.canonical)
-        let own: [Label] = series[place].labels.map(\.canonical)
+        let own: [Label] = series[index].labels.map(\.canonical)
         let wanted: [Label] = own.map { label in
             changed.first { $0.name == label.name } ?? label
         }

@@ -40,13 +40,13 @@ package struct ExperimentParser {
         for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
             parser.line += 1
             do throws(LabError) { try parser.read(line) } catch {
-                throw parser.complaint(error, parser.line)
+                throw parser.locatedError(error, parser.line)
             }
         }
         return try parser.finish()
     }
 
-    private func complaint(_ error: LabError, _ line: Int) -> LabError {
+    private func locatedError(_ error: LabError, _ line: Int) -> LabError {
         LabError("\(file):\(line): \(error)")
     }
 
@@ -70,7 +70,7 @@ package struct ExperimentParser {
                         "\"\(word)\" is not one of "
                             + Column.allCases.map(\.rawValue).joined(separator: ", "))
                 }
-                experiment.shown.append(column)
+                experiment.shownColumns.append(column)
             }
         case "curve":
             guard rest.isEmpty else { throw LabError("\"curve\" takes no value") }
@@ -107,7 +107,7 @@ package struct ExperimentParser {
             guard base.members <= 4 else {
                 throw LabError("\"all links\" supports at most 4 members; use \"hub\" for 5")
             }
-            values = Fault.allWays(members: base.members, keyword: String(words[2]))
+            values = Fault.allLinkMatrices(members: base.members, keyword: String(words[2]))
                 .map { $0.split(separator: " ") }
         } else {
             guard name == "trace" || !words.contains(where: { $0.contains("=") }) else {
@@ -130,14 +130,14 @@ package struct ExperimentParser {
         let settings = words.dropFirst().joined(separator: " ").split(separator: ";")
             .map(Self.words).filter { !$0.isEmpty }
         let value = (text: String(first.dropLast()), settings: settings)
-        if let place = sweeps.firstIndex(where: { $0.name == "case" }) {
+        if let index = sweeps.firstIndex(where: { $0.name == "case" }) {
             guard !value.text.contains(","),
-                !sweeps[place].values.contains(where: { $0.text == value.text })
+                !sweeps[index].values.contains(where: { $0.text == value.text })
             else {
                 throw LabError(
                     "a case name must be unique and contain no comma: \"\(value.text)\"")
             }
-            sweeps[place].values.append(value)
+            sweeps[index].values.append(value)
         } else {
             try add("case", [value])
         }
@@ -163,23 +163,23 @@ package struct ExperimentParser {
                 throw LabError("\(file): more than \(Self.seriesMax) series")
             }
             var next: [Series] = []
-            for one in series {
+            for current in series {
                 for value in sweep.values {
-                    var settings = one.settings
+                    var settings = current.settings
                     do throws(LabError) {
                         for words in value.settings {
                             try settings.set(words[0], Array(words.dropFirst()))
                         }
-                    } catch { throw complaint(error, sweep.line) }
+                    } catch { throw locatedError(error, sweep.line) }
                     let label = Label(name: sweep.name, value: value.text)
-                    next.append(Series(labels: one.labels + [label], settings: settings))
+                    next.append(Series(labels: current.labels + [label], settings: settings))
                 }
             }
             series = next
         }
-        for one in series {
-            do throws(LabError) { try one.settings.check() } catch {
-                throw LabError("\(file): \(one.name): \(error)")
+        for current in series {
+            do throws(LabError) { try current.settings.check() } catch {
+                throw LabError("\(file): \(current.name): \(error)")
             }
         }
         experiment.series = series
@@ -199,14 +199,14 @@ package struct ExperimentParser {
             guard experiment.sweeps.contains("detector"),
                 series.allSatisfy({ $0.settings.warmup > .zero })
             else { throw LabError("\(file): \"curve\" needs \"sweep detector\" and a \"warmup\"") }
-        } else if experiment.shown.isEmpty {
-            experiment.shown = shownByDefault
+        } else if experiment.shownColumns.isEmpty {
+            experiment.shownColumns = defaultColumns
         }
         return experiment
     }
 
     /// What is expected of, or else what every world can tell.
-    private var shownByDefault: [Column] {
+    private var defaultColumns: [Column] {
         var columns: [Column] = []
         for case .column(let column) in experiment.expectations.map(\.subject)
         where !columns.contains(column) {

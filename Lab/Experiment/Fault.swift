@@ -36,7 +36,7 @@ package struct Fault: Hashable, Sendable {
         /// A machine is lost with its disk, and whoever runs the cluster puts a new member in its place.
         case replace
         /// Only these ways are left: row by row whom each member reaches, the leader being the first.
-        case ways([[Bool]])
+        case links([[Bool]])
         /// Ways drawn by the trial's seed, of which the best connected member has both ways with so many others.
         case hub(Int)
     }
@@ -52,7 +52,7 @@ package struct Fault: Hashable, Sendable {
     }
 
     /// When it happens.
-    package enum When: Hashable, Sendable {
+    package enum Timing: Hashable, Sendable {
         /// At any moment between two heartbeats.
         case random
         /// Heartbeats to all leave at one moment, and then it happens at any moment until the next.
@@ -66,9 +66,9 @@ package struct Fault: Hashable, Sendable {
     /// Whom it hits.
     package var target = Target.leader
     /// When.
-    package var when = When.random
+    package var timing = Timing.random
     /// How long it lasts; nil if it lasts.
-    package var lasts: Span?
+    package var duration: Span?
     /// The words that it was written in, joined by `_`.
     package var text = "kill_leader"
 
@@ -79,7 +79,7 @@ package struct Fault: Hashable, Sendable {
     package init(_ words: [Substring]) throws(LabError) {
         text = words.joined(separator: "_")
         var rest = words[...]
-        kind = try Self.readKind(&rest, lasts: &lasts)
+        kind = try Self.readKind(&rest, duration: &duration)
         var hasTarget = false
         while let word = rest.popFirst() {
             switch word {
@@ -95,15 +95,15 @@ package struct Fault: Hashable, Sendable {
                 guard rest.popFirst() == "heartbeat" else {
                     throw LabError("\"\(word)\" must be followed by \"heartbeat\"")
                 }
-                when = word == "at" ? .atHeartbeat : .afterHeartbeat
+                timing = word == "at" ? .atHeartbeat : .afterHeartbeat
             case "for":
                 guard let span = rest.popFirst() else { throw LabError("\"for\" needs a duration") }
-                lasts = try Span(span)
+                duration = try Span(span)
             default:
-                throw LabError("unexpected \"\(word)\" in a fault; expected \(Self.form)")
+                throw LabError("unexpected \"\(word)\" in a fault; expected \(Self.usage)")
             }
         }
-        if kind == .stop, lasts == nil {
+        if kind == .stop, duration == nil {
             throw LabError("\"stop\" needs a duration: stop 5s leader")
         }
         if kind == .move, target != .leader {
@@ -114,15 +114,15 @@ package struct Fault: Hashable, Sendable {
         }
     }
 
-    private static let form =
+    private static let usage =
         "kill, power, stop 5s, cut, cut-inbound, cut-outbound, disk +100ms, transfer, restarts, replace, "
         + "links 011/101/110, hub 2 or none; "
         + "then leader, follower or both with \"and\"; then \"after heartbeat\" or \"at heartbeat\"; then \"for 10s\""
 
     private static func readKind(
-        _ rest: inout ArraySlice<Substring>, lasts: inout Span?
+        _ rest: inout ArraySlice<Substring>, duration: inout Span?
     ) throws(LabError) -> Kind {
-        guard let word = rest.popFirst() else { throw LabError("a fault is one of \(form)") }
+        guard let word = rest.popFirst() else { throw LabError("a fault is one of \(usage)") }
         switch Keyword.fault(word) {
         case "none": return .none
         case "kill": return .kill
@@ -135,7 +135,7 @@ package struct Fault: Hashable, Sendable {
         case "replace": return .replace
         case "stop":
             if let time = rest.first, time.first?.isNumber == true {
-                lasts = try Span(time)
+                duration = try Span(time)
                 rest.removeFirst()
             }
             return .stop
@@ -148,17 +148,17 @@ package struct Fault: Hashable, Sendable {
             guard let matrix = rest.popFirst() else {
                 throw LabError("\"links\" needs a connectivity matrix: links 011/101/110")
             }
-            return .ways(try readWays(matrix))
+            return .links(try readLinks(matrix))
         case "hub":
             guard let word = rest.popFirst(), let others = Int(word), others >= 0 else {
                 throw LabError("\"hub\" needs a number of bidirectional links: hub 2")
             }
             return .hub(others)
-        default: throw LabError("unknown fault \"\(word)\"; expected \(form)")
+        default: throw LabError("unknown fault \"\(word)\"; expected \(usage)")
         }
     }
 
-    private static func readWays(_ text: Substring) throws(LabError) -> [[Bool]] {
+    private static func readLinks(_ text: Substring) throws(LabError) -> [[Bool]] {
         let rows = text.split(separator: "/", omittingEmptySubsequences: false).map { row in
             row.map { $0 == "1" }
         }
@@ -170,18 +170,18 @@ package struct Fault: Hashable, Sendable {
     }
 
     /// The same with ways of this trial in place of a hub: any graph that has one is as likely as the others.
-    func drawn(members: Int, seed: UInt64) -> Fault {
+    func resolvingHub(members: Int, seed: UInt64) -> Fault {
         guard case .hub(let others) = kind else { return self }
-        var dice = SeededGenerator(seed: seed)
+        var random = SeededGenerator(seed: seed)
         var fault = self
         var rows: [[Bool]]
         repeat {
-            let bits = dice.next()
+            let bits = random.next()
             rows = (0..<members).map { from in
                 (0..<members).map { to in from != to && bits >> (from * members + to) & 1 == 1 }
             }
         } while Self.hub(of: rows) != others
-        fault.kind = .ways(rows)
+        fault.kind = .links(rows)
         return fault
     }
 
@@ -193,7 +193,7 @@ package struct Fault: Hashable, Sendable {
     /// All directed graphs of so many members, each as the text of a fault.
     ///
     /// Those whose members only change places are there as well: the leader's place matters.
-    package static func allWays(members: Int, keyword: String = "links") -> [String] {
+    package static func allLinkMatrices(members: Int, keyword: String = "links") -> [String] {
         let pairs = members * (members - 1)
         return (0..<1 << pairs).map { number in
             var bit = pairs

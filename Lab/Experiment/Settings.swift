@@ -18,9 +18,9 @@ package struct Settings: Sendable, Equatable {
     /// How many members vote.
     package var members = 3
     /// How long a message takes from one member to another, the disk apart.
-    package var way = Spread(Span(microseconds: 45), Span(microseconds: 55))
+    package var latency = SpanRange(Span(microseconds: 45), Span(microseconds: 55))
     /// How long a save takes until it lasts.
-    package var save = Spread(Span(microseconds: 900), Span(microseconds: 1100))
+    package var fsync = SpanRange(Span(microseconds: 900), Span(microseconds: 1100))
     /// What members count time in.
     package var tick = Span.milliseconds(25)
     /// The time between two heartbeats.
@@ -30,7 +30,7 @@ package struct Settings: Sendable, Equatable {
     /// How much longer it may be by chance.
     package var jitter = Span.milliseconds(1000)
     /// How long a leader, or its quorum, is silent before it is suspected; nil to wait for the timeout.
-    package var suspicion: Span?
+    package var detection: Span?
     /// A failure detector that replaces those rules.
     package var detector: DetectorChoice?
     /// How the network and the processes misbehave throughout.
@@ -38,9 +38,9 @@ package struct Settings: Sendable, Equatable {
     /// How long the cluster runs before the fault, beyond what it needs to settle; its elections are false ones.
     package var warmup = Span.zero
     /// Members ask whether they could win before they campaign.
-    package var prevote = true
+    package var preVote = true
     /// A leader that hears from no quorum steps down.
-    package var checkquorum = true
+    package var checkQuorum = true
     /// Followers have logs of different lengths when the fault comes.
     package var logsDiffer = false
     /// What goes wrong.
@@ -50,7 +50,7 @@ package struct Settings: Sendable, Equatable {
     /// The leader answers reads alone as long as it leads, without asking a quorum.
     package var readsByLease = false
     /// The least time from the beginning of one request of a client to that of its next.
-    package var pace = Span.milliseconds(5)
+    package var requestInterval = Span.milliseconds(5)
     /// How long the cluster is watched after the fault.
     package var length = Span.seconds(10)
 
@@ -75,15 +75,15 @@ package struct Settings: Sendable, Equatable {
     }
 
     /// Refuses what whole members have no setting for.
-    package func checkForMembers() throws(LabError) {
-        let usual = max(
+    package func checkSupportedByServer() throws(LabError) {
+        let defaultDetection = max(
             .milliseconds(250), Span(microseconds: heartbeatSpan.microseconds * 5 / 2))
-        guard jitter == timeout, checkquorum, !logsDiffer, fault.when == .random, !readsByLease,
-            suspicion == nil || suspicion == usual
+        guard jitter == timeout, checkQuorum, !logsDiffer, fault.timing == .random, !readsByLease,
+            detection == nil || detection == defaultDetection
         else {
             throw LabError(
                 "worlds server and processes need a timeout of the form T+T, checkquorum on, logs equal, "
-                    + "reads quorum, detection \(usual) or off, and a fault that is not tied to a heartbeat"
+                    + "reads quorum, detection \(defaultDetection) or off, and a fault that is not tied to a heartbeat"
             )
         }
     }
@@ -100,8 +100,8 @@ package struct Settings: Sendable, Equatable {
     /// Sets what a line names.
     package mutating func set(_ name: Substring, _ words: [Substring]) throws(LabError) {
         switch Keyword.setting(name) {
-        case "latency": way = try Spread(words)
-        case "fsync": save = try Spread(words)
+        case "latency": latency = try SpanRange(words)
+        case "fsync": fsync = try SpanRange(words)
         case "fault": fault = try Fault(words)
         case _ where Conditions.names.contains(String(name)): try conditions.set(name, words)
         default:
@@ -122,16 +122,16 @@ package struct Settings: Sendable, Equatable {
             heartbeat =
                 word.hasSuffix("%") ? .percent(try Percent.read(word)) : .span(try Span(word))
         case "timeout": try setTimeout(word)
-        case "detection": suspicion = word == "off" ? nil : try Span(word)
-        case "prevote": prevote = try Self.choice(word, of: Self.switches)
-        case "checkquorum": checkquorum = try Self.choice(word, of: Self.switches)
+        case "detection": detection = word == "off" ? nil : try Span(word)
+        case "prevote": preVote = try Self.choice(word, of: Self.switches)
+        case "checkquorum": checkQuorum = try Self.choice(word, of: Self.switches)
         case "logs": logsDiffer = try Self.choice(word, of: [("equal", false), ("differ", true)])
         case "clients": clients = try Self.count(word, 0...100)
         case "reads":
             readsByLease = try Self.choice(word, of: [("quorum", false), ("lease", true)])
         case "detector": detector = try DetectorChoice(word)
         case "warmup": warmup = try Span(word)
-        case "pace": pace = try Span(word)
+        case "pace": requestInterval = try Span(word)
         case "length": length = try Span(word)
         default:
             throw LabError(
@@ -183,16 +183,16 @@ package struct Settings: Sendable, Equatable {
             throw LabError(
                 "a timeout of \(timeout) must exceed the heartbeat interval \(heartbeatSpan)")
         }
-        if let suspicion {
-            guard suspicion > Span(microseconds: 2 * heartbeatSpan.microseconds),
-                suspicion <= timeout, prevote, checkquorum
+        if let detection {
+            guard detection > Span(microseconds: 2 * heartbeatSpan.microseconds),
+                detection <= timeout, preVote, checkQuorum
             else {
                 throw LabError(
                     "\"detection\" must be over two heartbeats and at most the timeout, with prevote and checkquorum on"
                 )
             }
         }
-        guard detector == nil || suspicion == nil else {
+        guard detector == nil || detection == nil else {
             throw LabError("\"detector\" replaces \"detection\"; set only one of them")
         }
         guard
@@ -208,7 +208,7 @@ package struct Settings: Sendable, Equatable {
                 "\"replace\" needs world server and at least 3 members"
             )
         }
-        if case .ways(let rows) = fault.kind, rows.count != members {
+        if case .links(let rows) = fault.kind, rows.count != members {
             throw LabError("\"links\" has \(rows.count) rows for \(members) members")
         }
         if case .hub(let others) = fault.kind {
@@ -220,7 +220,7 @@ package struct Settings: Sendable, Equatable {
         guard fault.target == .leader || members > 1 else {
             throw LabError("a single-node cluster has no follower")
         }
-        guard clients == 0 || pace > .zero else {
+        guard clients == 0 || requestInterval > .zero else {
             throw LabError("\"pace\" must be greater than 0")
         }
         guard length > .zero else { throw LabError("\"length\" must be greater than 0") }

@@ -25,7 +25,7 @@ package struct Span: Hashable, Comparable, Sendable {
     ]
 
     /// A day: longer than any trial, and short enough for every sum.
-    private static let most = 86_400_000_000.0
+    private static let microsecondsMax = 86_400_000_000.0
 
     /// Reads `150ms`, `1.5s` or `0`.
     package init(_ text: some StringProtocol) throws(LabError) {
@@ -42,7 +42,7 @@ package struct Span: Hashable, Comparable, Sendable {
             throw LabError("\"\(text)\" needs a unit: us, ms, s, m or h")
         }
         let microseconds = (number * Double(scale)).rounded()
-        guard microseconds <= Self.most else { throw LabError("\"\(text)\" is more than a day") }
+        guard microseconds <= Self.microsecondsMax else { throw LabError("\"\(text)\" is more than a day") }
         self.init(microseconds: Int(microseconds))
     }
 
@@ -53,28 +53,28 @@ package struct Span: Hashable, Comparable, Sendable {
 }
 
 /// A length of time that differs from one time to the next, each between two bounds being equally likely.
-package struct Spread: Hashable, Sendable {
+package struct SpanRange: Hashable, Sendable {
     /// The shortest.
-    package var least: Span
+    package var minimum: Span
     /// The longest.
-    package var most: Span
+    package var maximum: Span
 
     /// Makes one of its bounds.
-    package init(_ least: Span, _ most: Span) {
-        self.least = least
-        self.most = most
+    package init(_ minimum: Span, _ maximum: Span) {
+        self.minimum = minimum
+        self.maximum = maximum
     }
 
     /// Reads `2ms`, `2ms spread=10%` or `30ms..40ms`.
     package init(_ words: [Substring]) throws(LabError) {
         guard let first = words.first else { throw LabError("a duration is missing") }
         if let dots = first.firstRange(of: "..") {
-            let least = try Span(first[..<dots.lowerBound])
-            let most = try Span(first[dots.upperBound...])
-            guard words.count == 1, least <= most else {
+            let minimum = try Span(first[..<dots.lowerBound])
+            let maximum = try Span(first[dots.upperBound...])
+            guard words.count == 1, minimum <= maximum else {
                 throw LabError("a range is written as 30ms..40ms")
             }
-            self.init(least, most)
+            self.init(minimum, maximum)
             return
         }
         let middle = try Span(first)
@@ -92,13 +92,13 @@ package struct Spread: Hashable, Sendable {
     }
 
     /// The one between both bounds.
-    package var mean: Span { Span(microseconds: (least.microseconds + most.microseconds) / 2) }
+    package var mean: Span { Span(microseconds: (minimum.microseconds + maximum.microseconds) / 2) }
 
     /// Draws one, in microseconds.
-    package func draw(_ dice: inout SeededGenerator) -> Int {
-        let width = most.microseconds - least.microseconds
-        guard width > 0 else { return least.microseconds }
-        return least.microseconds + Int(dice.next(below: UInt64(width) + 1))
+    package func draw(_ random: inout SeededGenerator) -> Int {
+        let width = maximum.microseconds - minimum.microseconds
+        guard width > 0 else { return minimum.microseconds }
+        return minimum.microseconds + Int(random.next(below: UInt64(width) + 1))
     }
 }
 

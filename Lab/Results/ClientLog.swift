@@ -3,14 +3,14 @@
 
 /// The answers that the clients of one trial got.
 package struct ClientLog: Sendable {
-    private struct Answer {
+    private struct Response {
         var client: Int
         var kind: Column
         var began: Int
         var ended: Int
     }
 
-    private var answers: [Answer] = []
+    private var responses: [Response] = []
 
     /// Makes one without answers.
     package init() {}
@@ -23,7 +23,7 @@ package struct ClientLog: Sendable {
     ///   - began: when it was asked, in microseconds of the world's clock.
     ///   - ended: when the answer came.
     package mutating func note(client: Int, _ kind: Column, began: Int, ended: Int) {
-        answers.append(Answer(client: client, kind: kind, began: began, ended: ended))
+        responses.append(Response(client: client, kind: kind, began: began, ended: ended))
     }
 
     /// Fills in what clients have seen of a fault at a time, up to the end of the trial.
@@ -32,12 +32,12 @@ package struct ClientLog: Sendable {
         timeline: inout Timeline?
     ) {
         for kind in [Column.write, .read, .watch, .keepalive] {
-            let first = answers.lazy.filter { $0.kind == kind && $0.began >= fault }.map(\.ended)
+            let first = responses.lazy.filter { $0.kind == kind && $0.began >= fault }.map(\.ended)
                 .min()
             trial[kind] = first.map { $0 - fault }
         }
-        for answer in answers where answer.kind == .write || answer.kind == .read {
-            timeline?.note(at: answer.ended - fault, isWrite: answer.kind == .write)
+        for response in responses where response.kind == .write || response.kind == .read {
+            timeline?.note(at: response.ended - fault, isWrite: response.kind == .write)
         }
         timeline?.endTrial()
         guard !writers.isEmpty else { return }
@@ -56,21 +56,21 @@ package struct ClientLog: Sendable {
     /// any before it.
     private func gaps(of client: Int, fault: Int, end: Int) -> (longest: Int, unwritable: Int) {
         var last: Int?
-        var usual = 0
+        var baselineGap = 0
         var longest = 0
         var unwritable = 0
-        for answer in answers where answer.client == client && answer.ended <= end {
-            let gap = answer.ended - (last ?? answer.began)
-            last = answer.ended
-            if answer.ended < fault {
-                usual = max(usual, gap)
+        for response in responses where response.client == client && response.ended <= end {
+            let gap = response.ended - (last ?? response.began)
+            last = response.ended
+            if response.ended < fault {
+                baselineGap = max(baselineGap, gap)
                 continue
             }
             longest = max(longest, gap)
-            if gap > 2 * usual { unwritable += min(gap, answer.ended - fault) }
+            if gap > 2 * baselineGap { unwritable += min(gap, response.ended - fault) }
         }
         let open = end - max(last ?? fault, fault)
-        if open > 2 * usual { unwritable += open }
+        if open > 2 * baselineGap { unwritable += open }
         return (max(longest, open), unwritable)
     }
 }

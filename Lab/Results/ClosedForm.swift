@@ -20,27 +20,27 @@ package struct ClosedForm: Sendable {
 
     /// Nil for settings that the model does not fit.
     package init?(_ settings: Settings) {
-        let isGone = settings.fault.kind == .kill || settings.fault.kind == .power
-        let isHinted = settings.fault.kind == .kill && settings.prevote
-        guard isGone, !isHinted, settings.fault.target == .leader, settings.fault.lasts == nil,
-            !settings.logsDiffer, settings.suspicion == nil, settings.members > 2,
+        let isLeaderDown = settings.fault.kind == .kill || settings.fault.kind == .power
+        let hasDisconnectHint = settings.fault.kind == .kill && settings.preVote
+        guard isLeaderDown, !hasDisconnectHint, settings.fault.target == .leader, settings.fault.duration == nil,
+            !settings.logsDiffer, settings.detection == nil, settings.members > 2,
             settings.jitter > .zero, settings.detector == nil, settings.conditions == Conditions()
         else { return nil }
         let followers = settings.members - 1
         let votes = settings.members / 2
-        let way = Self.milliseconds(settings.way.mean)
+        let latency = Self.milliseconds(settings.latency.mean)
         let range = Self.milliseconds(settings.jitter)
-        guard way < range / 2 else { return nil }
-        splitShare = Self.splitShare(followers, votes, way / range)
-        let least = Self.milliseconds(settings.timeout)
+        guard latency < range / 2 else { return nil }
+        splitShare = Self.splitShare(followers, votes, latency / range)
+        let timeoutMin = Self.milliseconds(settings.timeout)
         let heartbeat = Self.milliseconds(settings.heartbeatSpan)
-        let step = (least + range) * 4 / Double(Self.steps)
+        let step = (timeoutMin + range) * 4 / Double(Self.steps)
         self.step = step
-        let first = Self.firstOf(
-            followers, votes, way: way / range, least: least, range: range, step: step)
-        let age = settings.fault.when == .atHeartbeat ? 0 : Int(heartbeat / step)
+        let first = Self.firstTimeout(
+            followers, votes, latency: latency / range, timeoutMin: timeoutMin, range: range, step: step)
+        let age = settings.fault.timing == .atHeartbeat ? 0 : Int(heartbeat / step)
         func sinceFault(_ shares: [Double]) -> [Double] {
-            Self.shifted(Self.aged(shares, by: age), by: way / step)
+            Self.shifted(Self.aged(shares, by: age), by: latency / step)
         }
         var won = sinceFault(first.won)
         var split = sinceFault(first.split)
@@ -48,14 +48,14 @@ package struct ClosedForm: Sendable {
         var sum = won
         for _ in 0..<Self.roundsMax {
             // Those that campaign begin their next timeouts then: half the time of a message later, about.
-            split = Self.shifted(split, by: way / 2 / step)
+            split = Self.shifted(split, by: latency / 2 / step)
             won = Self.sum(split, first.won)
             split = Self.sum(split, first.split)
-            for place in sum.indices { sum[place] += won[place] }
+            for index in sum.indices { sum[index] += won[index] }
             guard split.reduce(0, +) > 1e-6 else { break }
         }
         let election =
-            Self.milliseconds(settings.save.mean) + way * (settings.prevote ? 4 : 2)
+            Self.milliseconds(settings.fsync.mean) + latency * (settings.preVote ? 4 : 2)
         led = Self.shifted(sum, by: election / step)
     }
 
@@ -77,24 +77,24 @@ package struct ClosedForm: Sendable {
 
     /// When the first of several timeouts is over: the shares of elections that are won, and of those that are split
     /// since too many others campaign within the time of a message.
-    private static func firstOf(
-        _ count: Int, _ votes: Int, way: Double, least: Double, range: Double, step: Double
+    private static func firstTimeout(
+        _ count: Int, _ votes: Int, latency: Double, timeoutMin: Double, range: Double, step: Double
     ) -> (won: [Double], split: [Double]) {
         var won = [Double](repeating: 0, count: steps)
         var split = won
-        for place in won.indices {
-            let begin = max(0, (Double(place) * step - least) / range)
-            let end = min(1, (Double(place + 1) * step - least) / range)
+        for index in won.indices {
+            let begin = max(0, (Double(index) * step - timeoutMin) / range)
+            let end = min(1, (Double(index + 1) * step - timeoutMin) / range)
             guard end > begin else { continue }
             let middle = (begin + end) / 2
-            let late = min(way, 1 - middle)
-            for standing in 0..<count {
+            let late = min(latency, 1 - middle)
+            for campaigning in 0..<count {
                 var share = Double(count) * (end - begin)
-                for factor in 0..<standing {
+                for factor in 0..<campaigning {
                     share *= Double(count - 1 - factor) / Double(factor + 1) * late
                 }
-                for _ in standing..<(count - 1) { share *= 1 - middle - late }
-                if standing >= count - votes { split[place] += share } else { won[place] += share }
+                for _ in campaigning..<(count - 1) { share *= 1 - middle - late }
+                if campaigning >= count - votes { split[index] += share } else { won[index] += share }
             }
         }
         return (won, split)
@@ -105,10 +105,10 @@ package struct ClosedForm: Sendable {
         guard steps > 0 else { return values }
         var result = values
         var sum = values.prefix(steps).reduce(0, +)
-        for place in values.indices {
-            sum += place + steps < values.count ? values[place + steps] : 0
-            result[place] = sum / Double(steps + 1)
-            sum -= values[place]
+        for index in values.indices {
+            sum += index + steps < values.count ? values[index + steps] : 0
+            result[index] = sum / Double(steps + 1)
+            sum -= values[index]
         }
         return result
     }
@@ -122,9 +122,9 @@ package struct ClosedForm: Sendable {
     private static func sum(_ left: [Double], _ right: [Double]) -> [Double] {
         var result = [Double](repeating: 0, count: left.count)
         let others = right.indices.filter { right[$0] > 0 }
-        for (place, share) in left.enumerated() where share > 0 {
-            for other in others where place + other < result.count {
-                result[place + other] += share * right[other]
+        for (index, share) in left.enumerated() where share > 0 {
+            for other in others where index + other < result.count {
+                result[index + other] += share * right[other]
             }
         }
         return result
@@ -139,7 +139,7 @@ package struct ClosedForm: Sendable {
     }
 
     /// A figure of a column, as that of a sample; nil if the formula has none.
-    package func figure(_ column: Column, _ statistic: Statistic) -> Int? {
+    package func predict(_ column: Column, _ statistic: Statistic) -> Int? {
         if column == .splits, statistic == .share {
             return Int((splitShare * 100_000).rounded())
         }
@@ -150,10 +150,10 @@ package struct ClosedForm: Sendable {
         }
         guard let rank = statistic.rank, rank > 0, rank < 1000 else { return nil }
         var sum = 0.0
-        for (place, share) in shares.enumerated() {
+        for (index, share) in shares.enumerated() {
             sum += share
             if sum >= Double(rank) / 1000 {
-                return Int(((Double(place) + 0.5) * step * 1000).rounded())
+                return Int(((Double(index) + 0.5) * step * 1000).rounded())
             }
         }
         return nil
@@ -164,9 +164,9 @@ package struct ClosedForm: Sendable {
         guard let shares = shares(column) else { return [] }
         var sum = 0.0
         var points: [(time: Int, share: Double)] = []
-        for (place, share) in shares.enumerated() where share > 0 {
+        for (index, share) in shares.enumerated() where share > 0 {
             sum += share
-            points.append((Int(Double(place + 1) * step * 1000), min(1, sum)))
+            points.append((Int(Double(index + 1) * step * 1000), min(1, sum)))
         }
         return points
     }

@@ -66,7 +66,7 @@ package enum Column: String, Sendable, CaseIterable {
         }
 
         /// What stands behind a value where people read it.
-        package var sign: String {
+        package var suffix: String {
             switch self {
             case .time: " ms"
             case .share: "%"

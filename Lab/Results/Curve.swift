@@ -63,8 +63,8 @@ struct CurvePoint {
         var groups: [[CurvePoint]] = []
         for (series, trials) in zip(experiment.series, trials) where !trials.isEmpty {
             let point = CurvePoint(series, trials)
-            if let place = groups.firstIndex(where: { $0[0].conditions == point.conditions }) {
-                groups[place].append(point)
+            if let index = groups.firstIndex(where: { $0[0].conditions == point.conditions }) {
+                groups[index].append(point)
             } else {
                 groups.append([point])
             }

@@ -3,7 +3,7 @@
 
 extension Drawing {
     /// Adds a panel with a curve for each detector, and the confidence intervals as bars.
-    mutating func addCurves(_ group: [CurvePoint], colours: [String]) {
+    mutating func addCurves(_ group: [CurvePoint], colors: [String]) {
         let times = group.compactMap(\.led?.value)
         let rates = group.map(\.falseElectionsPerHour.high)
         guard let fastest = times.min(), let slowest = times.max(), let lowest = rates.min(),
@@ -20,19 +20,19 @@ extension Drawing {
         var families: [String] = []
         for point in group where !families.contains(point.family) { families.append(point.family) }
         for (number, family) in families.enumerated() {
-            let colour = colours[number % colours.count]
-            var centres: [(Double, Double)] = []
+            let color = colors[number % colors.count]
+            var centers: [(Double, Double)] = []
             for point in group where point.family == family {
                 guard let time = point.led else { continue }
                 let rate = point.falseElectionsPerHour
                 let x = max(rate.value, edge)
-                centres.append((x, time.value))
-                panel.dot(&self, (x, time.value), colour)
-                panel.bar(&self, (x, max(time.low, 0.01)), (x, time.high), colour)
-                panel.bar(&self, (max(rate.low, edge), time.value), (rate.high, time.value), colour)
+                centers.append((x, time.value))
+                panel.dot(&self, (x, time.value), color)
+                panel.bar(&self, (x, max(time.low, 0.01)), (x, time.high), color)
+                panel.bar(&self, (max(rate.low, edge), time.value), (rate.high, time.value), color)
             }
-            panel.line(&self, centres, colour)
-            panel.legend(&self, family, colour)
+            panel.line(&self, centers, color)
+            panel.legend(&self, family, color)
         }
         height += 330
     }

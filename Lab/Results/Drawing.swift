@@ -50,7 +50,7 @@ struct Drawing {
     }
 
     mutating func line(
-        _ points: [(Double, Double)], _ colour: String, width: Double = 1.5, dash: String = ""
+        _ points: [(Double, Double)], _ color: String, width: Double = 1.5, dash: String = ""
     ) {
         var text = ""
         var last = (x: -Double.infinity, y: 0.0)
@@ -63,13 +63,13 @@ struct Drawing {
         }
         let dashes = dash.isEmpty ? "" : " stroke-dasharray=\"\(dash)\""
         shapes +=
-            "<polyline fill=\"none\" stroke=\"\(colour)\" stroke-width=\"\(Self.number(width))\"\(dashes) "
+            "<polyline fill=\"none\" stroke=\"\(color)\" stroke-width=\"\(Self.number(width))\"\(dashes) "
             + "points=\"\(text)\"/>\n"
     }
 
-    mutating func dot(_ x: Double, _ y: Double, _ colour: String) {
+    mutating func dot(_ x: Double, _ y: Double, _ color: String) {
         shapes +=
-            "<circle cx=\"\(Self.number(x))\" cy=\"\(Self.number(y))\" r=\"3\" fill=\"\(colour)\"/>\n"
+            "<circle cx=\"\(Self.number(x))\" cy=\"\(Self.number(y))\" r=\"3\" fill=\"\(color)\"/>\n"
     }
 }
 
@@ -86,7 +86,7 @@ enum Scale {
     }
 
     /// The place of a value, from 0 to 1.
-    func place(_ value: Double) -> Double {
+    func position(_ value: Double) -> Double {
         let share =
             switch self {
             case .linear(let range):
@@ -98,7 +98,7 @@ enum Scale {
     }
 
     /// Round values on the axis.
-    var steps: [Double] {
+    var ticks: [Double] {
         switch self {
         case .linear(let range):
             let width = range.upperBound - range.lowerBound
@@ -136,28 +136,28 @@ struct Panel {
 
     private func point(_ value: (Double, Double)) -> (Double, Double) {
         (
-            left + horizontal.place(value.0) * (right - left),
-            top + (1 - vertical.place(value.1)) * height
+            left + horizontal.position(value.0) * (right - left),
+            top + (1 - vertical.position(value.1)) * height
         )
     }
 
-    func frame(_ drawing: inout Drawing, _ below: String, _ beside: String, hasSteps: Bool = true) {
+    func frame(_ drawing: inout Drawing, _ horizontalLabel: String, _ verticalLabel: String, hasVerticalTicks: Bool = true) {
         let bottom = top + height
-        for step in horizontal.steps {
-            let x = left + horizontal.place(step) * (right - left)
+        for step in horizontal.ticks {
+            let x = left + horizontal.position(step) * (right - left)
             drawing.line([(x, top), (x, bottom)], "#ddd", width: 1)
             drawing.text(Self.text(step), x: x, y: bottom + 16, anchor: "middle")
         }
-        for step in hasSteps ? vertical.steps : [] {
-            let y = top + (1 - vertical.place(step)) * height
+        for step in hasVerticalTicks ? vertical.ticks : [] {
+            let y = top + (1 - vertical.position(step)) * height
             drawing.line([(left, y), (right, y)], "#ddd", width: 1)
             drawing.text(Self.text(step), x: left - 6, y: y + 4, anchor: "end")
         }
         drawing.line(
             [(left, top), (right, top), (right, bottom), (left, bottom), (left, top)], "#888",
             width: 1)
-        drawing.text(below, x: (left + right) / 2, y: bottom + 34, anchor: "middle")
-        drawing.text(beside, x: left, y: top - 6)
+        drawing.text(horizontalLabel, x: (left + right) / 2, y: bottom + 34, anchor: "middle")
+        drawing.text(verticalLabel, x: left, y: top - 6)
     }
 
     private static func text(_ value: Double) -> String {
@@ -169,28 +169,28 @@ struct Panel {
     }
 
     func line(
-        _ drawing: inout Drawing, _ points: [(Double, Double)], _ colour: String,
+        _ drawing: inout Drawing, _ points: [(Double, Double)], _ color: String,
         isDashed: Bool = false
     ) {
-        drawing.line(points.map(point), colour, dash: isDashed ? "5 4" : "")
+        drawing.line(points.map(point), color, dash: isDashed ? "5 4" : "")
     }
 
     func bar(
         _ drawing: inout Drawing, _ start: (Double, Double), _ end: (Double, Double),
-        _ colour: String
+        _ color: String
     ) {
-        drawing.line([point(start), point(end)], colour, width: 0.6)
+        drawing.line([point(start), point(end)], color, width: 0.6)
     }
 
-    func cross(_ drawing: inout Drawing, _ value: (Double, Double), _ colour: String) {
+    func cross(_ drawing: inout Drawing, _ value: (Double, Double), _ color: String) {
         let (x, y) = point(value)
-        drawing.line([(x - 6, y - 6), (x + 6, y + 6)], colour, width: 2.5)
-        drawing.line([(x - 6, y + 6), (x + 6, y - 6)], colour, width: 2.5)
+        drawing.line([(x - 6, y - 6), (x + 6, y + 6)], color, width: 2.5)
+        drawing.line([(x - 6, y + 6), (x + 6, y - 6)], color, width: 2.5)
     }
 
-    func dot(_ drawing: inout Drawing, _ value: (Double, Double), _ colour: String) {
+    func dot(_ drawing: inout Drawing, _ value: (Double, Double), _ color: String) {
         let (x, y) = point(value)
-        drawing.dot(x, y, colour)
+        drawing.dot(x, y, color)
     }
 
     func label(_ drawing: inout Drawing, _ text: String, at row: Double) {
@@ -198,9 +198,9 @@ struct Panel {
     }
 
     /// Names a colour beside the panel.
-    mutating func legend(_ drawing: inout Drawing, _ text: String, _ colour: String) {
+    mutating func legend(_ drawing: inout Drawing, _ text: String, _ color: String) {
         let y = top + 10 + Double(legends) * 18
-        drawing.line([(right + 12, y), (right + 34, y)], colour, width: 3)
+        drawing.line([(right + 12, y), (right + 34, y)], color, width: 3)
         drawing.text(text, x: right + 40, y: y + 4, size: 11)
         legends += 1
     }

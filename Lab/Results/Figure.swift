@@ -10,7 +10,7 @@ package struct Figure {
 
     /// More series than this are drawn as a row each.
     private static let curvesMax = 10
-    private static let colours = [
+    private static let colors = [
         "#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000", "#8c6d31",
         "#7b4173", "#637939",
     ]
@@ -31,28 +31,28 @@ package struct Figure {
     }
 
     /// Series that have trials.
-    private var places: [Int] { experiment.series.indices.filter { !trials[$0].isEmpty } }
+    private var seriesWithTrials: [Int] { experiment.series.indices.filter { !trials[$0].isEmpty } }
 
     private mutating func draw() {
         drawing.title(experiment.name)
-        for column in experiment.shown {
-            if places.count <= Self.curvesMax { drawCurves(column) } else { drawRows(column) }
+        for column in experiment.shownColumns {
+            if seriesWithTrials.count <= Self.curvesMax { drawCurves(column) } else { drawRows(column) }
         }
         for group in CurvePoint.groups(experiment, trials) {
-            drawing.addCurves(group, colours: Self.colours)
+            drawing.addCurves(group, colors: Self.colors)
         }
-        if places.contains(where: { timelines[$0] != nil }) { drawTimeline() }
+        if seriesWithTrials.contains(where: { timelines[$0] != nil }) { drawTimeline() }
     }
 
     /// The axis for a column; nil if there is nothing above zero.
     ///
     /// Times are shown by their ratios if they differ by much, shares and counts from zero on.
     private func scale(_ column: Column) -> Scale? {
-        let values = places.flatMap { trials[$0].compactMap { $0[column] } }.filter { $0 > 0 }
-        guard let least = values.min(), let most = values.max() else { return nil }
-        let last = Double(most) / Self.unit(column)
+        let values = seriesWithTrials.flatMap { trials[$0].compactMap { $0[column] } }.filter { $0 > 0 }
+        guard let minimum = values.min(), let maximum = values.max() else { return nil }
+        let last = Double(maximum) / Self.unit(column)
         guard column.unit == .time else { return .linear(0...last * 1.05) }
-        let first = Double(least) / Self.unit(column)
+        let first = Double(minimum) / Self.unit(column)
         return last > 3 * first
             ? .logarithmic(first...last) : .linear(first...max(last, first * 1.01))
     }
@@ -76,9 +76,9 @@ package struct Figure {
             top: drawing.height, height: 300, horizontal: horizontal,
             vertical: .linear(0...100))
         panel.frame(&drawing, name(column), "% of trials")
-        for (number, place) in places.enumerated() {
-            let colour = Self.colours[number]
-            let sample = Sample(trials[place], column)
+        for (number, seriesIndex) in seriesWithTrials.enumerated() {
+            let color = Self.colors[number]
+            let sample = Sample(trials[seriesIndex], column)
             var points: [(Double, Double)] = [(range.lowerBound, 0)]
             for (rank, value) in sample.values.enumerated() {
                 let time = max(range.lowerBound, Double(value) / scale)
@@ -86,12 +86,12 @@ package struct Figure {
                 points.append((time, Double(rank + 1) * 100 / Double(sample.count)))
             }
             points.append((range.upperBound, points.last?.1 ?? 0))
-            panel.line(&drawing, points, colour)
-            if let formula = ClosedForm(experiment.series[place].settings) {
+            panel.line(&drawing, points, color)
+            if let formula = ClosedForm(experiment.series[seriesIndex].settings) {
                 let curve = formula.curve(column).map { (Double($0.time) / scale, $0.share * 100) }
-                panel.line(&drawing, curve, colour, isDashed: true)
+                panel.line(&drawing, curve, color, isDashed: true)
             }
-            panel.legend(&drawing, experiment.series[place].name, colour)
+            panel.legend(&drawing, experiment.series[seriesIndex].name, color)
         }
         for expectation in experiment.expectations { mark(expectation, column, scale, panel) }
         drawing.height += panel.height + 70
@@ -105,9 +105,9 @@ package struct Figure {
             let rank = expectation.statistic.rank,
             expectation.rule != .under, expectation.rule != .over
         else { return }
-        for place in experiment.series(with: expectation.labels) {
-            guard let number = places.firstIndex(of: place) else { continue }
-            panel.cross(&drawing, (Double(value) / scale, Double(rank) / 10), Self.colours[number])
+        for seriesIndex in experiment.series(with: expectation.labels) {
+            guard let number = seriesWithTrials.firstIndex(of: seriesIndex) else { continue }
+            panel.cross(&drawing, (Double(value) / scale, Double(rank) / 10), Self.colors[number])
         }
     }
 
@@ -117,21 +117,21 @@ package struct Figure {
         let range = horizontal.range
         let scale = Self.unit(column)
         var panel = Panel(
-            top: drawing.height, height: Double(places.count) * 14 + 10,
-            horizontal: horizontal, vertical: .linear(0...Double(places.count)))
+            top: drawing.height, height: Double(seriesWithTrials.count) * 14 + 10,
+            horizontal: horizontal, vertical: .linear(0...Double(seriesWithTrials.count)))
         panel.left = 330
-        panel.frame(&drawing, name(column) + ": min, median, p99", "", hasSteps: false)
-        for (number, place) in places.enumerated() {
-            let row = Double(places.count - number) - 0.5
-            let sample = Sample(trials[place], column)
-            panel.label(&drawing, experiment.series[place].name, at: row)
-            guard let least = sample.figure(.least) else { continue }
-            let most = sample.figure(.p99).map { Double($0) / scale } ?? range.upperBound
-            let colour = sample.values.count == sample.count ? Self.colours[0] : Self.colours[1]
-            let left = max(range.lowerBound, Double(least) / scale)
-            panel.line(&drawing, [(left, row), (max(left, most), row)], colour)
-            if let median = sample.figure(.median) {
-                panel.dot(&drawing, (max(range.lowerBound, Double(median) / scale), row), colour)
+        panel.frame(&drawing, name(column) + ": min, median, p99", "", hasVerticalTicks: false)
+        for (number, seriesIndex) in seriesWithTrials.enumerated() {
+            let row = Double(seriesWithTrials.count - number) - 0.5
+            let sample = Sample(trials[seriesIndex], column)
+            panel.label(&drawing, experiment.series[seriesIndex].name, at: row)
+            guard let minimum = sample.compute(.minimum) else { continue }
+            let p99 = sample.compute(.p99).map { Double($0) / scale } ?? range.upperBound
+            let color = sample.values.count == sample.count ? Self.colors[0] : Self.colors[1]
+            let left = max(range.lowerBound, Double(minimum) / scale)
+            panel.line(&drawing, [(left, row), (max(left, p99), row)], color)
+            if let median = sample.compute(.median) {
+                panel.dot(&drawing, (max(range.lowerBound, Double(median) / scale), row), color)
             }
         }
         drawing.height += panel.height + 70
@@ -140,21 +140,21 @@ package struct Figure {
     /// Answers a second around the fault, reads and writes apart.
     private mutating func drawTimeline() {
         for isWrite in [true, false] {
-            let rates = places.map { place in timelines[place].map { rate($0, isWrite) } ?? [] }
-            let most = rates.flatMap { $0.map { $0.1 } }.max() ?? 0
+            let rates = seriesWithTrials.map { seriesIndex in timelines[seriesIndex].map { rate($0, isWrite) } ?? [] }
+            let maximum = rates.flatMap { $0.map { $0.1 } }.max() ?? 0
             let last = rates.flatMap { $0.map { $0.0 } }.max() ?? 1
             let first = rates.flatMap { $0.map { $0.0 } }.min() ?? 0
-            guard most > 0 else { continue }
+            guard maximum > 0 else { continue }
             var panel = Panel(
                 top: drawing.height, height: 200, horizontal: .linear(first...last),
-                vertical: .linear(0...most * 1.05))
+                vertical: .linear(0...maximum * 1.05))
             panel.frame(
                 &drawing, "ms since the fault", isWrite ? "writes per second" : "reads per second")
             for (number, points) in rates.enumerated() {
-                let colour = Self.colours[number % Self.colours.count]
-                panel.line(&drawing, points, colour)
+                let color = Self.colors[number % Self.colors.count]
+                panel.line(&drawing, points, color)
                 if number < Self.curvesMax {
-                    panel.legend(&drawing, experiment.series[places[number]].name, colour)
+                    panel.legend(&drawing, experiment.series[seriesWithTrials[number]].name, color)
                 }
             }
             drawing.height += panel.height + 70
@@ -163,8 +163,8 @@ package struct Figure {
 
     private func rate(_ timeline: Timeline, _ isWrite: Bool) -> [(Double, Double)] {
         let seconds = Double(timeline.slice.microseconds * max(1, timeline.trials)) / 1e6
-        return (isWrite ? timeline.writes : timeline.reads).enumerated().map { place, count in
-            let time = place * timeline.slice.microseconds - timeline.before.microseconds
+        return (isWrite ? timeline.writes : timeline.reads).enumerated().map { index, count in
+            let time = index * timeline.slice.microseconds - timeline.before.microseconds
             return (Double(time) / 1000, Double(count) / seconds)
         }
     }

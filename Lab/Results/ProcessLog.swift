@@ -1,5 +1,5 @@
 // ProcessLog.swift: what Lab/Processes/trials.py tells of trials with real members.
-// Belongs here: how its lines become rows. Never here: starting it (LabRun+Others.swift).
+// Belongs here: how its lines become rows. Never here: starting it (LabRun+Subprocesses.swift).
 
 /// Reads the lines of world `processes`; times are microseconds of one clock.
 package struct ProcessLog {

@@ -7,23 +7,23 @@ package enum Statistic: String, Sendable, CaseIterable {
     case none
     /// Trials with a value above zero, as a share; of an outcome those that ended so.
     case share
-    case least = "min"
+    case minimum = "min"
     case mean
     case median
     case p90
     case p99
     case p999 = "p99.9"
-    case most = "max"
+    case maximum = "max"
 
     /// The part of all trials that is not above it, in thousandths; nil for those that are no quantile.
     var rank: Int? {
         switch self {
-        case .least: 0
+        case .minimum: 0
         case .median: 500
         case .p90: 900
         case .p99: 990
         case .p999: 999
-        case .most: 1000
+        case .maximum: 1000
         case .none, .share, .mean: nil
         }
     }
@@ -47,11 +47,11 @@ package struct Sample: Sendable {
     /// A mean is that of the others: `none` says how many there are.
     /// A quantile is a value that there is: the least one that so many trials do not exceed.
     /// Shares are in thousandths of a percent.
-    package func figure(_ statistic: Statistic) -> Int? {
+    package func compute(_ statistic: Statistic) -> Int? {
         guard count > 0 else { return nil }
         if let rank = statistic.rank {
-            let place = max(1, (count * rank + 999) / 1000) - 1
-            return place < values.count ? values[place] : nil
+            let index = max(1, (count * rank + 999) / 1000) - 1
+            return index < values.count ? values[index] : nil
         }
         switch statistic {
         case .none: return (count - values.count) * 100_000 / count

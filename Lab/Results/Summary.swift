@@ -11,13 +11,13 @@ package struct Summary: Sendable {
     private let experiment: Experiment
     private let trials: [[Trial]]
 
-    private static let figures: [Statistic] = [.least, .mean, .median, .p90, .p99, .most]
+    private static let statistics: [Statistic] = [.minimum, .mean, .median, .p90, .p99, .maximum]
 
     /// Makes it.
     package init(_ experiment: Experiment, _ trials: [[Trial]]) {
         self.experiment = experiment
         self.trials = trials
-        for column in experiment.shown { add(column) }
+        for column in experiment.shownColumns { add(column) }
         for group in CurvePoint.groups(experiment, trials) {
             text += Self.table(CurvePoint.rows(group)) + "\n"
         }
@@ -27,19 +27,19 @@ package struct Summary: Sendable {
 
     /// The table of one column.
     private mutating func add(_ column: Column) {
-        let unit = column.unit.sign.isEmpty ? "" : " (\(column.unit.sign.drop { $0 == " " }))"
-        var rows = [["\(column)\(unit)", "trials", "none"] + Self.figures.map(\.rawValue)]
+        let unit = column.unit.suffix.isEmpty ? "" : " (\(column.unit.suffix.drop { $0 == " " }))"
+        var rows = [["\(column)\(unit)", "trials", "none"] + Self.statistics.map(\.rawValue)]
         if column.unit == .time { rows[0].append("split") }
-        for (place, series) in experiment.series.enumerated() where !trials[place].isEmpty {
-            let sample = Sample(trials[place], column)
+        for (seriesIndex, series) in experiment.series.enumerated() where !trials[seriesIndex].isEmpty {
+            let sample = Sample(trials[seriesIndex], column)
             var row = [
                 series.name, String(sample.count), String(sample.count - sample.values.count),
             ]
-            row += Self.figures.map { figure in
-                sample.figure(figure).map { column.unit.text($0, digits: 1) } ?? "-"
+            row += Self.statistics.map { statistic in
+                sample.compute(statistic).map { column.unit.text($0, digits: 1) } ?? "-"
             }
             if column.unit == .time {
-                let split = Sample(trials[place], .splits).figure(.share)
+                let split = Sample(trials[seriesIndex], .splits).compute(.share)
                 row.append(split.map { Decimal.text(thousandths: $0, digits: 1) + "%" } ?? "-")
             }
             rows.append(row)
@@ -49,15 +49,15 @@ package struct Summary: Sendable {
 
     /// How trials ended, where they did not all end alike or not well.
     private mutating func addOutcomes() {
-        let ends = Outcome.allCases.filter { outcome in
+        let outcomes = Outcome.allCases.filter { outcome in
             trials.contains { $0.contains { $0.outcome == outcome } }
         }
-        guard ends != [.moved] else { return }
-        var rows = [["outcome"] + ends.map(\.rawValue)]
-        for (place, series) in experiment.series.enumerated() where !trials[place].isEmpty {
+        guard outcomes != [.moved] else { return }
+        var rows = [["outcome"] + outcomes.map(\.rawValue)]
+        for (seriesIndex, series) in experiment.series.enumerated() where !trials[seriesIndex].isEmpty {
             rows.append(
                 [series.name]
-                    + ends.map { end in String(trials[place].count { $0.outcome == end }) })
+                    + outcomes.map { kind in String(trials[seriesIndex].count { $0.outcome == kind }) })
         }
         text += Self.table(rows) + "\n"
     }
@@ -65,10 +65,10 @@ package struct Summary: Sendable {
     private mutating func addExpectations() {
         var rows: [[String]] = []
         for expectation in experiment.expectations {
-            let places = experiment.series(with: expectation.labels).filter { !trials[$0].isEmpty }
-            let judged = places.compactMap { judge(expectation, $0) }
-            rows += judged
-            if case .formula = expectation.value, judged.isEmpty, !places.isEmpty {
+            let matches = experiment.series(with: expectation.labels).filter { !trials[$0].isEmpty }
+            let checked = matches.compactMap { check(expectation, $0) }
+            rows += checked
+            if case .formula = expectation.value, checked.isEmpty, !matches.isEmpty {
                 text += "\"as formula\" was not checked: the model does not fit these settings\n"
             }
         }
@@ -77,26 +77,26 @@ package struct Summary: Sendable {
         if missed > 0 { text += "\(missed) of \(rows.count) missed\n" }
     }
 
-    private mutating func judge(_ expectation: Expectation, _ place: Int) -> [String]? {
-        guard !trials[place].isEmpty else { return nil }
-        let wanted: Int?
+    private mutating func check(_ expectation: Expectation, _ seriesIndex: Int) -> [String]? {
+        guard !trials[seriesIndex].isEmpty else { return nil }
+        let expected: Int?
         switch expectation.value {
-        case .number(let number): wanted = number
+        case .number(let number): expected = number
         case .series(let labels):
             // A series is not compared with itself, nor with one that was left out.
-            guard let other = experiment.counterpart(of: place, with: labels), other != place,
+            guard let other = experiment.counterpart(of: seriesIndex, with: labels), other != seriesIndex,
                 !trials[other].isEmpty
             else { return nil }
-            wanted = expectation.figure(trials[other])
+            expected = expectation.measure(trials[other])
         case .formula:
             guard case .column(let column) = expectation.subject,
-                let formula = ClosedForm(experiment.series[place].settings),
-                let value = formula.figure(column, expectation.statistic)
+                let formula = ClosedForm(experiment.series[seriesIndex].settings),
+                let value = formula.predict(column, expectation.statistic)
             else { return nil }
-            wanted = value
+            expected = value
         }
-        let figure = expectation.figure(trials[place])
-        let verdict = verdict(on: expectation, expectation.isMet(figure, by: wanted), place)
+        let measured = expectation.measure(trials[seriesIndex])
+        let verdict = verdict(on: expectation, expectation.isMet(measured, by: expected), seriesIndex)
         let subject =
             switch expectation.subject {
             case .column(let column): column.rawValue
@@ -104,15 +104,15 @@ package struct Summary: Sendable {
             }
         let rule =
             switch expectation.rule {
-            case .shown: ""
+            case .informational: ""
             case .under: "under "
             case .over: "over "
             case .within(let percent):
                 "within \(Decimal.text(thousandths: Int(percent * 1000), digits: 0))% of "
             }
         return [
-            "\(subject) \(expectation.statistic.rawValue)", experiment.series[place].name,
-            Self.text(figure, expectation.unit), rule + Self.text(wanted, expectation.unit),
+            "\(subject) \(expectation.statistic.rawValue)", experiment.series[seriesIndex].name,
+            Self.text(measured, expectation.unit), rule + Self.text(expected, expectation.unit),
             verdict,
         ]
     }
@@ -121,13 +121,13 @@ package struct Summary: Sendable {
     ///
     /// Few trials scatter: in a quick look nobody can expect to come near a value.
     private mutating func verdict(
-        on expectation: Expectation, _ isMet: Bool, _ place: Int
+        on expectation: Expectation, _ isMet: Bool, _ seriesIndex: Int
     ) -> String {
         switch expectation.rule {
-        case .shown: return "published"
+        case .informational: return "published"
         case _ where isMet: return "yes"
-        case .within where trials[place].count < experiment.trials:
-            return "inconclusive: \(trials[place].count) of \(experiment.trials) trials"
+        case .within where trials[seriesIndex].count < experiment.trials:
+            return "inconclusive: \(trials[seriesIndex].count) of \(experiment.trials) trials"
         case .within, .under, .over:
             missed += 1
             return "MISSED"
@@ -135,7 +135,7 @@ package struct Summary: Sendable {
     }
 
     private static func text(_ value: Int?, _ unit: Column.Unit) -> String {
-        value.map { unit.text($0, digits: unit == .share ? 2 : 1) + unit.sign } ?? "infinite"
+        value.map { unit.text($0, digits: unit == .share ? 2 : 1) + unit.suffix } ?? "infinite"
     }
 
     /// Columns side by side: the first one begins left, numbers end right.

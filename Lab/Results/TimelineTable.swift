@@ -10,11 +10,11 @@ package enum TimelineTable {
         for (series, timeline) in zip(experiment.series, timelines) {
             guard let timeline, timeline.trials > 0 else { continue }
             let labels = series.labels.map { $0.value + "," }.joined()
-            for place in timeline.writes.indices {
-                let time = place * timeline.slice.microseconds - timeline.before.microseconds
+            for index in timeline.writes.indices {
+                let time = index * timeline.slice.microseconds - timeline.before.microseconds
                 text +=
                     "\(labels)\(Decimal.text(thousandths: time)),\(timeline.trials),"
-                    + "\(timeline.writes[place]),\(timeline.reads[place])\n"
+                    + "\(timeline.writes[index]),\(timeline.reads[index])\n"
             }
         }
         return text

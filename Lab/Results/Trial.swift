@@ -19,11 +19,11 @@ package struct Trial: Sendable, Equatable {
 
     /// What a column has: in the smallest parts of its unit.
     package subscript(column: Column) -> Int? {
-        get { values[Self.place(column)] }
-        set { values[Self.place(column)] = newValue }
+        get { values[Self.columnIndex(column)] }
+        set { values[Self.columnIndex(column)] = newValue }
     }
 
-    private static func place(_ column: Column) -> Int {
+    private static func columnIndex(_ column: Column) -> Int {
         Column.allCases.firstIndex(of: column) ?? 0
     }
 }
@@ -55,12 +55,12 @@ package struct Timeline: Sendable, Equatable {
 
     /// Counts an answer so many microseconds after the fault, or before it.
     package mutating func note(at time: Int, isWrite: Bool) {
-        let place = time + before.microseconds
-        guard place >= 0, place / slice.microseconds < writes.count else { return }
+        let offset = time + before.microseconds
+        guard offset >= 0, offset / slice.microseconds < writes.count else { return }
         if isWrite {
-            writes[place / slice.microseconds] += 1
+            writes[offset / slice.microseconds] += 1
         } else {
-            reads[place / slice.microseconds] += 1
+            reads[offset / slice.microseconds] += 1
         }
     }
 
@@ -75,11 +75,11 @@ package struct Timeline: Sendable, Equatable {
 
     /// Takes a slice as a file has it.
     mutating func set(at time: Int, trials: Int, writes: Int, reads: Int) {
-        let place = (time + before.microseconds) / slice.microseconds
-        guard self.writes.indices.contains(place) else { return }
+        let index = (time + before.microseconds) / slice.microseconds
+        guard self.writes.indices.contains(index) else { return }
         self.trials = trials
-        self.writes[place] = writes
-        self.reads[place] = reads
+        self.writes[index] = writes
+        self.reads[index] = reads
     }
 
     /// Counts a trial as done.
@@ -88,9 +88,9 @@ package struct Timeline: Sendable, Equatable {
     /// Adds what other trials of the same series gave.
     package mutating func add(_ other: Timeline) {
         guard other.writes.count == writes.count else { return }
-        for place in writes.indices {
-            writes[place] += other.writes[place]
-            reads[place] += other.reads[place]
+        for index in writes.indices {
+            writes[index] += other.writes[index]
+            reads[index] += other.reads[index]
         }
         trials += other.trials
     }

@@ -23,12 +23,12 @@ package struct TrialTable: Sendable {
 
     /// The first line.
     package var header: String {
-        (["experiment", "world", "commit"] + ownSweeps.map(\.name) + ["seed", "fault", "outcome"]
+        (["experiment", "world", "commit"] + extraSweeps.map(\.name) + ["seed", "fault", "outcome"]
             + columns.map(\.rawValue)).joined(separator: ",")
     }
 
     /// World and fault have a column of their own, swept or not.
-    private var ownSweeps: [(place: Int, name: String)] {
+    private var extraSweeps: [(index: Int, name: String)] {
         experiment.sweeps.enumerated().map { ($0.offset, $0.element) }.filter {
             $0.name != "world" && $0.name != "fault"
         }
@@ -36,10 +36,10 @@ package struct TrialTable: Sendable {
 
     /// The row of a trial.
     package func row(_ trial: Trial, series: Int) -> String {
-        let one = experiment.series[series]
-        var cells = [experiment.name, one.settings.world.rawValue, commit]
-        cells += ownSweeps.map { one.labels[$0.place].value }
-        cells += [String(trial.seed), one.settings.fault.text, trial.outcome.rawValue]
+        let current = experiment.series[series]
+        var cells = [experiment.name, current.settings.world.rawValue, commit]
+        cells += extraSweeps.map { current.labels[$0.index].value }
+        cells += [String(trial.seed), current.settings.fault.text, trial.outcome.rawValue]
         cells += columns.map { column in
             trial[column].map { column.unit.text($0) } ?? ""
         }

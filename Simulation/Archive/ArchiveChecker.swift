@@ -11,26 +11,26 @@ final class ArchiveChecker: SimulatedClient {
     let settings: ArchiverSettings
     let isBusy = false
     private unowned(unsafe) let world: World
-    private let every: UInt64
-    private var dice: RandomStream
+    private let interval: UInt64
+    private var random: RandomStream
     private var isStopped = false
 
     init(world: World, number: Int, workload: Workload) {
-        (self.world, every) = (world, workload["every"])
-        dice = world.clients.dice(of: number)
-        bucket = SimulatedBucket(world: world, dice: RandomStream(seed: dice.next(), .clients))
+        (self.world, interval) = (world, workload["every"])
+        random = world.clients.random(of: number)
+        bucket = SimulatedBucket(world: world, random: RandomStream(seed: random.next(), .clients))
         // Small, so that a short run has many bases and removals, and batches span files.
         var settings = ArchiverSettings(
             rpoMilliseconds: max(10, workload["rpo"] / 1000),
-            retentionSeconds: Int64(dice.within(2...12)))
-        settings.segmentBytes = 1 << Int(dice.within(9...16))
-        settings.partPages = Int(dice.within(2...16))
+            retentionSeconds: Int64(random.within(2...12)))
+        settings.segmentBytes = 1 << Int(random.within(9...16))
+        settings.partPages = Int(random.within(2...16))
         settings.logBytesPerBaseMin = 0
         self.settings = settings
     }
 
     func start() {
-        world.schedule(after: dice.heavyTail(mean: every)) { [self] in
+        world.schedule(after: random.heavyTail(mean: interval)) { [self] in
             guard !isStopped else { return }
             bucket.hasFaults = false
             _ = replayAll()
@@ -42,7 +42,7 @@ final class ArchiveChecker: SimulatedClient {
     func stop() { (isStopped, bucket.hasFaults) = (true, false) }
 
     /// Wants the archive of a healed, idle cluster to reach its last revision.
-    func judge() {
+    func checkFinalRevision() {
         let limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
         while world.failure == nil, case let reached = replayAll(), reached != world.finalRevision {
             guard world.now < limit else {
@@ -83,8 +83,8 @@ final class ArchiveChecker: SimulatedClient {
         try replay.loadBase()
         while !(next.map(replay.hasPassed) ?? false), try replay.peek() != nil {
             try replay.applyNext()
-            guard let agreed = world.invariants.hash(at: replay.applied),
-                try replay.flush() != agreed
+            guard let committedHash = world.invariants.hash(at: replay.applied),
+                try replay.flush() != committedHash
             else { continue }
             throw .corrupt(
                 file: chain.name.path,
@@ -96,7 +96,7 @@ final class ArchiveChecker: SimulatedClient {
 
     /// A file on a disk of its own, which has no faults.
     private func scratchFile() throws(ArchiveError) -> any DiskFile {
-        let disk = SimulatedDisk(dice: RandomStream(seed: 0, .disk), counter: world.faults)
+        let disk = SimulatedDisk(random: RandomStream(seed: 0, .disk), counter: world.faults)
         do throws(DiskError) {
             try disk.createDirectory("scratch")
             return try disk.open("scratch/db", create: true)

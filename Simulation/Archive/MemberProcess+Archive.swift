@@ -29,11 +29,11 @@ extension MemberProcess {
         if status.leader == node.identity.memberID, status.incarnation != 0 {
             do throws(ArchiveError) {
                 hasMore = try archiver.step(
-                    at: Archiver.Moment(
+                    at: Archiver.StepContext(
                         now: tick, clocks: node.clocks(at: world.now), status: status)
                 )
             } catch {
-                if error.isOfFile {
+                if error.isFileError {
                     world.fail("archive", "\(node.name) cannot write the archive: \(error)")
                 }
             }
@@ -52,7 +52,7 @@ extension SimulatedNode {
     /// The machine's clocks: the wall clocks of the machines are seconds apart, so the time jumps with leader changes.
     func clocks(at moment: Moment) -> ClockReading {
         let milliseconds = Int64(moment.microseconds / 1000)
-        let start = RevisionClock.plausibleSeconds.lowerBound + Int64(place * 2 % 5)
+        let start = RevisionClock.plausibleSeconds.lowerBound + Int64(machine * 2 % 5)
         return ClockReading(wall: 1000 * start + milliseconds, monotonic: milliseconds)
     }
 }

@@ -9,17 +9,17 @@ final class SimulatedBucket: ArchiveStore {
     /// Whether requests may fail; not those of the checker, nor any once the world is healed.
     var hasFaults = true
     private unowned(unsafe) let world: World
-    private var dice: RandomStream
+    private var random: RandomStream
     /// By folder and name; only ever iterated in sorted order.
     private var folders: [String: [String: [UInt8]]] = [:]
-    private var outageEnd = Moment.beginning
+    private var outageEnd = Moment.zero
 
-    init(world: World, dice: RandomStream) { (self.world, self.dice) = (world, dice) }
+    init(world: World, random: RandomStream) { (self.world, self.random) = (world, random) }
 
-    private func admit() throws(ArchiveError) {
+    private func checkAvailable() throws(ArchiveError) {
         guard hasFaults else { return }
-        if world.now >= outageEnd, dice.chance(percent: 1) {
-            outageEnd = world.now.after(microseconds: dice.within(1...UInt64.seconds(3)))
+        if world.now >= outageEnd, random.chance(percent: 1) {
+            outageEnd = world.now.after(microseconds: random.within(1...UInt64.seconds(3)))
         }
         if world.now < outageEnd { throw .unavailable("outage") }
     }
@@ -30,7 +30,7 @@ final class SimulatedBucket: ArchiveStore {
     }
 
     func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String] {
-        try admit()
+        try checkAvailable()
         let chains = folders.filter { !$0.value.isEmpty }.keys.map {
             String($0.prefix { $0 != "/" })
         }
@@ -39,7 +39,7 @@ final class SimulatedBucket: ArchiveStore {
     }
 
     func read(_ path: String) throws(ArchiveError) -> [UInt8] {
-        try admit()
+        try checkAvailable()
         let (folder, name) = Self.split(path)
         guard let bytes = folders[folder]?[name] else { throw .missing(file: path) }
         return bytes
@@ -48,19 +48,19 @@ final class SimulatedBucket: ArchiveStore {
     func createFolder(_ path: String) {}
 
     func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
-        try admit()
+        try checkAvailable()
         let (folder, name) = Self.split(path)
-        guard hasFaults, dice.chance(percent: 5) else {
+        guard hasFaults, random.chance(percent: 5) else {
             return folders[folder, default: [:]][name] = bytes
         }
-        world.schedule(after: dice.within(1...UInt64.milliseconds(500))) { [self] in
+        world.schedule(after: random.within(1...UInt64.milliseconds(500))) { [self] in
             folders[folder, default: [:]][name] = bytes
         }
         throw .unavailable("timeout")
     }
 
     func remove(_ path: String) throws(ArchiveError) {
-        try admit()
+        try checkAvailable()
         let (folder, name) = Self.split(path)
         folders[folder]?[name] = nil
     }

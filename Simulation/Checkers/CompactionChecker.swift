@@ -20,14 +20,14 @@ package struct CompactionTimes: Sendable {
             if case .refused = operation.outcome { continue }
             begun.append((operation.invoked, revision))
             first[revision] = min(first[revision] ?? .max, operation.invoked)
-            if let answer = operation.answer { done.append((answer.at, revision)) }
+            if let completion = operation.completion { done.append((completion.at, revision)) }
         }
-        self.done = Self.rising(done)
-        self.begun = Self.rising(begun)
+        self.done = Self.runningMaximum(done)
+        self.begun = Self.runningMaximum(begun)
         firstBegun = first
     }
 
-    private static func rising(
+    private static func runningMaximum(
         _ all: [(at: UInt64, revision: Int64)]
     ) -> [(at: UInt64, revision: Int64)] {
         var kept: [(at: UInt64, revision: Int64)] = []
@@ -84,14 +84,14 @@ package struct CompactionChecker {
     package func check() -> [Violation] {
         history.operations.compactMap { operation in
             switch operation.outcome {
-            case .answered(_, let response): checkAnswer(operation, response)
+            case .answered(_, let response): checkResponse(operation, response)
             case .refused(let time, let refusal): checkRefusal(operation, refusal, at: time)
             case .unknown: nil
             }
         }
     }
 
-    private func checkAnswer(_ operation: Operation, _ response: Response) -> Violation? {
+    private func checkResponse(_ operation: Operation, _ response: Response) -> Violation? {
         switch operation.request {
         case .compact(let revision):
             if revision > response.revision {
@@ -106,7 +106,7 @@ package struct CompactionChecker {
             return violation(operation, "succeeded, but \(done) was already compacted")
         case .range, .txn:
             guard operation.isLinearizable, let done = times.done(before: operation.invoked),
-                let old = Self.oldReads(operation.request, response.body).first(where: { $0 < done }
+                let old = Self.historicalReads(operation.request, response.body).first(where: { $0 < done }
                 )
             else { return nil }
             return violation(operation, "read revision \(old), but \(done) was already compacted")
@@ -118,13 +118,13 @@ package struct CompactionChecker {
     private func checkRefusal(
         _ operation: Operation, _ refusal: Refusal, at time: UInt64
     ) -> Violation? {
-        let asked = Self.oldReads(operation.request, nil)
+        let requestedRevisions = Self.historicalReads(operation.request, nil)
         switch refusal {
         case .compacted:
             let begun = times.begun(by: time)
             if case .compact(let revision) = operation.request {
                 if let begun, revision <= begun { return nil }
-            } else if let begun, asked.contains(where: { $0 < begun }) {
+            } else if let begun, requestedRevisions.contains(where: { $0 < begun }) {
                 return nil
             }
             return violation(
@@ -136,7 +136,7 @@ package struct CompactionChecker {
             let known = knowledge.newest(before: operation.invoked)?.revision ?? 1
             // A transaction reads before its own change: one above the present is future.
             if case .compact(let revision) = operation.request, revision > known { return nil }
-            if asked.contains(where: { $0 > known }) { return nil }
+            if requestedRevisions.contains(where: { $0 > known }) { return nil }
             return violation(
                 operation, "was rejected as a future revision, but \(known) was reached")
         case .leaseNotFound, .leaseExists, .keyNotFound, .other: return nil
@@ -144,21 +144,21 @@ package struct CompactionChecker {
     }
 
     /// The revisions of all reads; with an answer, of those on the path that was taken.
-    private static func oldReads(_ request: Request, _ body: ResponseBody?) -> [Int64] {
+    private static func historicalReads(_ request: Request, _ body: ResponseBody?) -> [Int64] {
         switch request {
         case .range(let read): read.revision > 0 ? [read.revision] : []
-        case .txn(let txn): oldReads(txn, body)
+        case .txn(let txn): historicalReads(txn, body)
         default: []
         }
     }
 
-    private static func oldReads(_ txn: Txn, _ body: ResponseBody?) -> [Int64] {
+    private static func historicalReads(_ txn: Txn, _ body: ResponseBody?) -> [Int64] {
         var steps = txn.success + txn.failure
         if case .txn(let succeeded, _)? = body { steps = succeeded ? txn.success : txn.failure }
         return steps.flatMap { step -> [Int64] in
             switch step {
             case .range(let read): read.revision > 0 ? [read.revision] : []
-            case .txn(let inner): body == nil ? oldReads(inner, nil) : []
+            case .txn(let inner): body == nil ? historicalReads(inner, nil) : []
             case .put, .deleteRange: []
             }
         }

@@ -69,11 +69,11 @@ enum Describe {
     }
 
     /// What an answer has, and what the store then gives; of two lists of keys only where they differ.
-    static func difference(_ given: ResponseBody?, _ expected: ResponseBody?) -> String {
-        guard case .range(let one)? = given, case .range(let other)? = expected,
+    static func difference(_ actual: ResponseBody?, _ expected: ResponseBody?) -> String {
+        guard case .range(let one)? = actual, case .range(let other)? = expected,
             one.keyValues != other.keyValues
         else {
-            return "\(given.map(body) ?? "nothing"), but the model returns"
+            return "\(actual.map(body) ?? "nothing"), but the model returns"
                 + " \(expected.map(body) ?? "an error")"
         }
         let more = one.keyValues.filter { !other.keyValues.contains($0) }
@@ -85,13 +85,13 @@ enum Describe {
     static func body(_ body: ResponseBody) -> String {
         switch body {
         case .put(let previous): return "put, previous \(previous.map(keyValue) ?? "none")"
-        case .range(let answer):
-            return "\(list(answer.keyValues.map(keyValue))) count \(answer.count)"
-                + (answer.more ? " and more" : "")
+        case .range(let result):
+            return "\(list(result.keyValues.map(keyValue))) count \(result.count)"
+                + (result.more ? " and more" : "")
         case .deleteRange(let deleted, let previous):
             return "deleted \(deleted), previous \(list(previous.map(keyValue)))"
-        case .txn(let succeeded, let answers):
-            return "\(succeeded ? "succeeded" : "failed") \(list(answers.map(Self.body)))"
+        case .txn(let succeeded, let responses):
+            return "\(succeeded ? "succeeded" : "failed") \(list(responses.map(Self.body)))"
         case .compact: return "compacted"
         case .leaseGrant(let id, let ttl): return "granted lease \(id) for \(ttl) s"
         case .leaseRevoke: return "revoked"

@@ -5,7 +5,7 @@
 /// Compares final contents with what was acknowledged.
 package struct DurabilityChecker {
     /// The last acknowledged change of a key.
-    private struct Last {
+    private struct LastWrite {
         let revision: Int64
         let operation: Int
         /// Nil where the key was deleted, or the value cannot be told.
@@ -15,15 +15,15 @@ package struct DurabilityChecker {
     }
 
     private let keys: KeyTable
-    private var last: [Last?]
+    private var last: [LastWrite?]
     /// By key, whether a call of unknown outcome, or a transaction, may have changed it.
-    private var isOpen: [Bool]
+    private var isUncertain: [Bool]
     private var newest: Int64 = 1
 
     package init(history: History) {
         keys = KeyTable(history: history)
         last = Array(repeating: nil, count: keys.keys.count)
-        isOpen = Array(repeating: false, count: keys.keys.count)
+        isUncertain = Array(repeating: false, count: keys.keys.count)
         for operation in history.operations {
             switch operation.outcome {
             case .answered(_, let response):
@@ -31,7 +31,7 @@ package struct DurabilityChecker {
                 note(operation.request, response.body, response.revision, operation.number)
             case .unknown:
                 for range in Footprint(operation.request, keys: keys).ranges {
-                    for key in range { isOpen[key] = true }
+                    for key in range { isUncertain[key] = true }
                 }
             case .refused: continue
             }
@@ -49,7 +49,7 @@ package struct DurabilityChecker {
             let lease = put.ignoreLease ? -1 : put.lease
             set(
                 key,
-                Last(
+                LastWrite(
                     revision: revision, operation: operation, value: value, isDelete: false,
                     lease: lease))
         case (.deleteRange(let delete), .deleteRange(let deleted, _)):
@@ -57,17 +57,17 @@ package struct DurabilityChecker {
             for key in keys.numbers(in: delete.span) {
                 set(
                     key,
-                    Last(
+                    LastWrite(
                         revision: revision, operation: operation, value: nil, isDelete: true,
                         lease: 0))
             }
-        case (.txn(let txn), .txn(let succeeded, let answers)):
-            for (step, answer) in zip(succeeded ? txn.success : txn.failure, answers) {
+        case (.txn(let txn), .txn(let succeeded, let responses)):
+            for (step, response) in zip(succeeded ? txn.success : txn.failure, responses) {
                 switch step {
-                case .put(let put): note(.put(put), answer, revision, operation)
+                case .put(let put): note(.put(put), response, revision, operation)
                 case .deleteRange(let delete):
-                    note(.deleteRange(delete), answer, revision, operation)
-                case .txn(let inner): note(.txn(inner), answer, revision, operation)
+                    note(.deleteRange(delete), response, revision, operation)
+                case .txn(let inner): note(.txn(inner), response, revision, operation)
                 case .range: continue
                 }
             }
@@ -75,7 +75,7 @@ package struct DurabilityChecker {
         }
     }
 
-    private mutating func set(_ key: Int, _ change: Last) {
+    private mutating func set(_ key: Int, _ change: LastWrite) {
         if let old = last[key], old.revision > change.revision { return }
         last[key] = change
     }
@@ -115,23 +115,23 @@ package struct DurabilityChecker {
 
     private func problem(_ key: Int, _ found: KeyValue?) -> String? {
         guard let last = last[key] else {
-            return found != nil && !isOpen[key] ? "exists, but no put was acknowledged" : nil
+            return found != nil && !isUncertain[key] ? "exists, but no put was acknowledged" : nil
         }
-        let who = "call \(last.operation) at revision \(last.revision)"
+        let writer = "call \(last.operation) at revision \(last.revision)"
         guard let found else {
-            if last.isDelete || isOpen[key] || last.lease != 0 { return nil }
-            return "is missing, but was written by \(who)"
+            if last.isDelete || isUncertain[key] || last.lease != 0 { return nil }
+            return "is missing, but was written by \(writer)"
         }
         if found.modRevision < last.revision {
-            return "has revision \(found.modRevision), but was changed by \(who)"
+            return "has revision \(found.modRevision), but was changed by \(writer)"
         }
         if found.modRevision == last.revision {
-            if last.isDelete { return "exists, but was deleted by \(who)" }
+            if last.isDelete { return "exists, but was deleted by \(writer)" }
             if let value = last.value, value != found.value {
-                return "is \(Describe.bytes(found.value)), but \(who) put \(Describe.bytes(value))"
+                return "is \(Describe.bytes(found.value)), but \(writer) put \(Describe.bytes(value))"
             }
             return nil
         }
-        return isOpen[key] ? nil : "has revision \(found.modRevision), later than \(who)"
+        return isUncertain[key] ? nil : "has revision \(found.modRevision), later than \(writer)"
     }
 }

@@ -13,13 +13,13 @@ struct GapEvidence {
     }
 
     /// Up to this revision a key still had what `since` gave it.
-    private struct Rest {
+    private struct RevisionSpan {
         let since: Int64
         var through: Int64
     }
 
     /// A key's counters as somebody saw them.
-    private struct Link: Hashable {
+    private struct KeyCounters: Hashable {
         let create: Int64
         let mod: Int64
         let version: Int64
@@ -28,31 +28,31 @@ struct GapEvidence {
     /// By revision, for gaps only, what happened to which key.
     private var traces: [Int64: [Int: Trace]] = [:]
     /// By key in order of `since`: spans in which the key did not change.
-    private var rests: [[Rest]] = []
+    private var unchangedSpans: [[RevisionSpan]] = []
     /// By key in order of `since`: spans in which somebody unknown changed the key.
-    private var stirs: [[Rest]] = []
-    private var links: [[Link]] = []
+    private var changedSpans: [[RevisionSpan]] = []
+    private var observedCounters: [[KeyCounters]] = []
     /// Calls whose values nobody else puts, by their places: the revision at which they were seen.
-    private(set) var pins: [Int: Int64] = [:]
+    private(set) var pinnedRevisions: [Int: Int64] = [:]
     /// Who alone puts a value that tells of its call.
-    private let authors: Authors
+    private let writerIndex: WriterIndex
     private let isGap: [Bool]
     private let keys: KeyTable
 
-    init(history: History, keys: KeyTable, isGap: [Bool], believesWatches: Bool) {
+    init(history: History, keys: KeyTable, isGap: [Bool], trustsWatches: Bool) {
         self.isGap = isGap
         self.keys = keys
-        let isOpen = isGap.contains(true)
-        authors = isOpen ? Authors(history: history, keys: keys) : Authors()
-        guard isOpen else { return }
-        rests = Array(repeating: [], count: keys.keys.count)
-        stirs = rests
-        links = Array(repeating: [], count: keys.keys.count)
+        let hasGaps = isGap.contains(true)
+        writerIndex = hasGaps ? WriterIndex(history: history, keys: keys) : WriterIndex()
+        guard hasGaps else { return }
+        unchangedSpans = Array(repeating: [], count: keys.keys.count)
+        changedSpans = unchangedSpans
+        observedCounters = Array(repeating: [], count: keys.keys.count)
         for operation in history.operations {
-            guard let answer = operation.answer else { continue }
-            read(operation.request, answer.response.body, revision: answer.response.revision)
+            guard let completion = operation.completion else { continue }
+            read(operation.request, completion.response.body, revision: completion.response.revision)
         }
-        for watch in history.watches where believesWatches {
+        for watch in history.watches where trustsWatches {
             for attempt in watch.attempts {
                 for receipt in attempt.receipts {
                     guard case .events(let events, _) = receipt.content else { continue }
@@ -60,20 +60,20 @@ struct GapEvidence {
                 }
             }
         }
-        for key in rests.indices {
-            chain(key)
-            rests[key].sort { $0.since < $1.since }
-            stirs[key].sort { $0.since < $1.since }
+        for key in unchangedSpans.indices {
+            inferSpans(key)
+            unchangedSpans[key].sort { $0.since < $1.since }
+            changedSpans[key].sort { $0.since < $1.since }
         }
-        links = []
+        observedCounters = []
     }
 
     /// What is known to have happened at a revision, by key.
     func traces(at revision: Int64) -> [Int: Trace] { traces[revision] ?? [:] }
 
     /// Whether somebody saw that a key did not change at a revision.
-    func rested(_ key: Int, at revision: Int64) -> Bool {
-        let spans = rests[key]
+    func isUnchanged(_ key: Int, at revision: Int64) -> Bool {
+        let spans = unchangedSpans[key]
         var low = 0
         var high = spans.count
         while low < high {
@@ -90,8 +90,8 @@ struct GapEvidence {
     }
 
     /// Whether the counters of a key want another change about a revision.
-    func isStirred(_ key: Int, at revision: Int64) -> Bool {
-        let spans = stirs[key]
+    func hasUnknownWrite(_ key: Int, at revision: Int64) -> Bool {
+        let spans = changedSpans[key]
         var low = 0
         var high = spans.count
         while low < high {
@@ -105,15 +105,15 @@ struct GapEvidence {
         switch (request, body) {
         case (.put(let put), .put(let previous?)):
             guard put.previous else { return }
-            read(previous, through: revision - 1, whole: true)
-        case (.range(let range), .range(let answer)):
-            for item in answer.keyValues {
+            read(previous, through: revision - 1, hasValue: true)
+        case (.range(let range), .range(let result)):
+            for item in result.keyValues {
                 let through = range.revision > 0 ? range.revision : revision
-                read(item, through: through, whole: !range.keysOnly)
+                read(item, through: through, hasValue: !range.keysOnly)
             }
         case (.deleteRange(let delete), .deleteRange(_, let previous)):
             guard delete.previous else { return }
-            for item in previous { read(item, through: revision - 1, whole: true) }
+            for item in previous { read(item, through: revision - 1, hasValue: true) }
         default:
             // Inside a transaction an item may be of the revision under way: only traces count.
             readTraces(body)
@@ -121,13 +121,13 @@ struct GapEvidence {
     }
 
     private mutating func readTraces(_ body: ResponseBody) {
-        guard case .txn(_, let answers) = body else { return }
-        for answer in answers {
-            switch answer {
-            case .put(let previous?): trace(previous, whole: true)
-            case .range(let found): for item in found.keyValues { trace(item, whole: false) }
-            case .deleteRange(_, let previous): for item in previous { trace(item, whole: true) }
-            case .txn: readTraces(answer)
+        guard case .txn(_, let responses) = body else { return }
+        for response in responses {
+            switch response {
+            case .put(let previous?): trace(previous, hasValue: true)
+            case .range(let found): for item in found.keyValues { trace(item, hasValue: false) }
+            case .deleteRange(_, let previous): for item in previous { trace(item, hasValue: true) }
+            case .txn: readTraces(response)
             default: continue
             }
         }
@@ -136,23 +136,23 @@ struct GapEvidence {
     private mutating func read(_ event: WatchEvent) {
         guard let key = keys.number(of: event.key) else { return }
         switch event.change {
-        case .put(let item): trace(item, of: key, whole: true)
+        case .put(let item): trace(item, of: key, hasValue: true)
         case .delete(_, let revision):
             if isGap(revision) { note(.deleted, of: key, at: revision) }
         }
         if let previous = event.previous {
-            read(previous, through: event.revision - 1, whole: true)
+            read(previous, through: event.revision - 1, hasValue: true)
         }
     }
 
-    private mutating func read(_ item: KeyValue, through revision: Int64, whole: Bool) {
+    private mutating func read(_ item: KeyValue, through revision: Int64, hasValue: Bool) {
         guard let key = keys.number(of: item.key) else { return }
-        trace(item, of: key, whole: whole)
+        trace(item, of: key, hasValue: hasValue)
         guard item.modRevision <= revision else { return }
-        if let last = rests[key].last, last.since == item.modRevision {
-            rests[key][rests[key].count - 1].through = max(last.through, revision)
+        if let last = unchangedSpans[key].last, last.since == item.modRevision {
+            unchangedSpans[key][unchangedSpans[key].count - 1].through = max(last.through, revision)
         } else {
-            rests[key].append(Rest(since: item.modRevision, through: revision))
+            unchangedSpans[key].append(RevisionSpan(since: item.modRevision, through: revision))
         }
     }
 
@@ -160,35 +160,35 @@ struct GapEvidence {
     ///
     /// Versions count changes: if as many calls are known to have put the key between two sights of
     /// it as its version rose, nobody else did.
-    private mutating func chain(_ key: Int) {
-        let births = links[key].map { Link(create: $0.create, mod: $0.create, version: 1) }
-        let all = Set(links[key] + births).sorted {
+    private mutating func inferSpans(_ key: Int) {
+        let creations = observedCounters[key].map { KeyCounters(create: $0.create, mod: $0.create, version: 1) }
+        let all = Set(observedCounters[key] + creations).sorted {
             ($0.create, $0.mod, $0.version) < ($1.create, $1.mod, $1.version)
         }
         for (one, two) in zip(all, all.dropFirst()) where one.create == two.create {
-            let known = authors.puts(of: key, after: one.mod, before: two.mod) + 1
-            let span = Rest(since: one.mod, through: two.mod - 1)
+            let known = writerIndex.puts(of: key, after: one.mod, before: two.mod) + 1
+            let span = RevisionSpan(since: one.mod, through: two.mod - 1)
             if two.version - one.version == Int64(known) {
-                rests[key].append(span)
+                unchangedSpans[key].append(span)
             } else {
-                stirs[key].append(span)
+                changedSpans[key].append(span)
             }
         }
     }
 
-    private mutating func trace(_ item: KeyValue, whole: Bool) {
-        if let key = keys.number(of: item.key) { trace(item, of: key, whole: whole) }
+    private mutating func trace(_ item: KeyValue, hasValue: Bool) {
+        if let key = keys.number(of: item.key) { trace(item, of: key, hasValue: hasValue) }
     }
 
-    private mutating func trace(_ item: KeyValue, of key: Int, whole: Bool) {
+    private mutating func trace(_ item: KeyValue, of key: Int, hasValue: Bool) {
         if isGap(item.modRevision) {
-            note(whole ? .put(item) : .touched, of: key, at: item.modRevision)
+            note(hasValue ? .put(item) : .touched, of: key, at: item.modRevision)
         }
-        let link = Link(
+        let counters = KeyCounters(
             create: item.createRevision, mod: item.modRevision, version: item.version)
-        if links[key].last != link { links[key].append(link) }
-        if whole, let place = authors.author(of: item, at: key) {
-            pins[place] = item.modRevision
+        if observedCounters[key].last != counters { observedCounters[key].append(counters) }
+        if hasValue, let position = writerIndex.writer(of: item, at: key) {
+            pinnedRevisions[position] = item.modRevision
         }
         if isGap(item.createRevision) { note(.touched, of: key, at: item.createRevision) }
     }

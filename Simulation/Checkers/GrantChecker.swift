@@ -13,32 +13,32 @@ package struct GrantChecker {
     package static func check(_ history: GrantHistory) -> [Violation] {
         let checker = GrantChecker(history: history)
         return history.uses.compactMap { checker.check($0) }
-            + history.doubtfulLogins.compactMap { checker.check($0) }
+            + history.suspectLogins.compactMap { checker.check($0) }
     }
 
     /// Half of the time that a login lives at least: clocks may be wrong.
     private static let loginMicroseconds: UInt64 = 150_000_000
 
-    private func check(_ login: GrantHistory.DoubtfulLogin) -> Violation? {
-        guard !login.isForged else {
+    private func check(_ login: GrantHistory.SuspectLogin) -> Violation? {
+        guard !login.hasWrongPassword else {
             return Violation(
                 .access, "user u\(login.user) logged in at \(login.ended) us with a wrong password")
         }
         // Whoever switches checking off ends all logins.
-        let wasOff = history.openings.contains {
-            $0.from <= login.ended && login.asked <= $0.to ?? .max
+        let wasOff = history.authDisabledPeriods.contains {
+            $0.from <= login.ended && login.requestedAt <= $0.to ?? .max
         }
-        guard !wasOff, login.ended - login.asked < Self.loginMicroseconds else { return nil }
+        guard !wasOff, login.ended - login.requestedAt < Self.loginMicroseconds else { return nil }
         return Violation(
             .access,
-            "the token of user u\(login.user), who logged in at \(login.asked) us, was rejected at "
+            "the token of user u\(login.user), who logged in at \(login.requestedAt) us, was rejected at "
                 + "\(login.ended) us, although it was still valid")
     }
 
     private func check(_ use: GrantHistory.Use) -> Violation? {
         guard !mayBeUnchecked(use) else { return nil }
         let grant = history.grants[use.grant]
-        let isCovered = grant.user == use.user && grant.kind.covers(use.need) && !use.isBeyond
+        let isCovered = grant.user == use.user && grant.kind.covers(use.need) && !use.exceedsGrant
         guard let revision = use.revision else {
             guard isCovered, isHeld(grant, throughout: use) else { return nil }
             return Violation(
@@ -48,14 +48,14 @@ package struct GrantChecker {
         guard isCovered else {
             return Violation(.access, "\(describe(use)) was served without any permission")
         }
-        guard !grant.isDoubtful else { return nil }
-        if let taken = grant.takenRevision, revision > taken {
+        guard !grant.isUncertain else { return nil }
+        if let revoked = grant.revokedRevision, revision > revoked {
             return Violation(
                 .access,
                 "\(describe(use)) was served at revision \(revision), but the permission was revoked "
-                    + "at \(taken)")
+                    + "at \(revoked)")
         }
-        if let taken = grant.taken, use.invoked > taken, !use.isLocal {
+        if let revoked = grant.revokedAt, use.invoked > revoked, !use.isLocal {
             return Violation(
                 .access, "\(describe(use)) was served after the permission was revoked")
         }
@@ -63,21 +63,21 @@ package struct GrantChecker {
     }
 
     private func mayBeUnchecked(_ use: GrantHistory.Use) -> Bool {
-        history.openings.contains { opening in
-            guard opening.from <= use.ended else { return false }
-            return use.invoked <= opening.to ?? .max
-                || use.isLocal && use.revision ?? use.refusedRevision ?? 0 <= opening.revision
+        history.authDisabledPeriods.contains { period in
+            guard period.from <= use.ended else { return false }
+            return use.invoked <= period.to ?? .max
+                || use.isLocal && use.revision ?? use.refusedRevision ?? 0 <= period.revision
         }
     }
 
     private func isHeld(
         _ grant: GrantHistory.Grant, throughout use: GrantHistory.Use
     ) -> Bool {
-        if let began = grant.takingBegan, began <= use.ended { return false }
-        guard use.isLocal else { return grant.given.map { $0 < use.invoked } ?? false }
+        if let began = grant.revokeBegan, began <= use.ended { return false }
+        guard use.isLocal else { return grant.grantedAt.map { $0 < use.invoked } ?? false }
         // A member that lags may not have heard of it, unless it shows what came later.
-        guard let given = grant.givenRevision, let shown = use.refusedRevision else { return false }
-        return shown > given
+        guard let grantedRevision = grant.grantedRevision, let shown = use.refusedRevision else { return false }
+        return shown > grantedRevision
     }
 
     private func describe(_ use: GrantHistory.Use) -> String {

@@ -17,11 +17,11 @@ package enum HistoryChecker {
     ) -> [Violation] {
         let verdict = LinearizabilityChecker(history: history, terms: terms).check()
         var violations = verdict.violations
-        if let truth = verdict.linearization {
-            violations += CompactionChecker(truth).check()
-            violations += RefusalChecker(truth, shortage: shortage).check()
-            violations += WatchChecker(truth).check()
-            violations += LeaseChecker(truth, terms: terms).check()
+        if let linearization = verdict.linearization {
+            violations += CompactionChecker(linearization).check()
+            violations += RefusalChecker(linearization, shortage: shortage).check()
+            violations += WatchChecker(linearization).check()
+            violations += LeaseChecker(linearization, terms: terms).check()
         }
         let durability = DurabilityChecker(history: history)
         for content in contents { violations += durability.check(content) }

@@ -6,8 +6,8 @@
 
 /// Judges all leases of a history.
 package struct LeaseChecker {
-    private let truth: Linearization
-    private let lives: LeaseTimeline
+    private let linearization: Linearization
+    private let leaseTimeline: LeaseTimeline
     /// Seconds by which more may be left of a lease than it was granted for: what a new leader adds.
     private let graceSeconds: Int64
     /// By lease, the earliest time by which it was certainly gone.
@@ -16,29 +16,29 @@ package struct LeaseChecker {
     private var revokeBegun: [Int64: UInt64] = [:]
 
     package init(_ linearization: Linearization, terms: LeaseTerms) {
-        truth = linearization
-        lives = LeaseTimeline(history: linearization.history, terms: terms)
+        self.linearization = linearization
+        leaseTimeline = LeaseTimeline(history: linearization.history, terms: terms)
         graceSeconds = Int64((terms.lateMax + 999_999) / 1_000_000)
-        for operation in truth.history.operations {
+        for operation in self.linearization.history.operations {
             guard case .leaseRevoke(let id) = operation.request else { continue }
             if case .refused = operation.outcome { continue }
             revokeBegun[id] = min(revokeBegun[id] ?? .max, operation.invoked)
-            if let answer = operation.answer { goneBy[id] = min(goneBy[id] ?? .max, answer.at) }
+            if let completion = operation.completion { goneBy[id] = min(goneBy[id] ?? .max, completion.at) }
         }
-        for (place, writer) in truth.writers.enumerated() {
+        for (position, writer) in self.linearization.writers.enumerated() {
             guard case .expiry(let id, true) = writer else { continue }
-            goneBy[id] = min(goneBy[id] ?? .max, truth.knowledge.firstSeen(Int64(place) + 2))
+            goneBy[id] = min(goneBy[id] ?? .max, self.linearization.knowledge.firstSeen(Int64(position) + 2))
         }
     }
 
     /// All violations: ends first, then calls in the order of the history.
     package func check() -> [Violation] {
-        var violations = checkEnds()
+        var violations = checkExpiries()
         var late: Set<Int64> = []
-        for operation in truth.history.operations {
+        for operation in linearization.history.operations {
             switch operation.outcome {
             case .answered(let time, let response):
-                violations += checkAnswer(operation, response.body, at: time)
+                violations += checkResponse(operation, response.body, at: time)
                 violations += checkLate(operation, response.body, &late)
             case .refused(let time, let refusal):
                 violations += checkRefusal(operation, refusal, at: time)
@@ -48,13 +48,13 @@ package struct LeaseChecker {
         return violations
     }
 
-    private func checkEnds() -> [Violation] {
+    private func checkExpiries() -> [Violation] {
         var violations: [Violation] = []
-        for (place, writer) in truth.writers.enumerated() {
+        for (position, writer) in linearization.writers.enumerated() {
             guard case .expiry(let lease, let whole) = writer else { continue }
-            let revision = Int64(place) + 2
-            let seen = truth.knowledge.firstSeen(revision)
-            let must = lives.mustLive(lease, by: seen)
+            let revision = Int64(position) + 2
+            let seen = linearization.knowledge.firstSeen(revision)
+            let must = leaseTimeline.mustLive(lease, by: seen)
             if must > seen {
                 violations.append(
                     Violation(
@@ -72,14 +72,14 @@ package struct LeaseChecker {
         return violations
     }
 
-    private func checkAnswer(
+    private func checkResponse(
         _ operation: Operation, _ body: ResponseBody, at time: UInt64
     ) -> [Violation] {
         switch (operation.request, body) {
-        case (.leaseGrant(let asked, let seconds), .leaseGrant(let id, let ttl)):
-            let isAsked =
-                (asked == 0 || id == asked) && ttl == max(seconds, Self.grantedSecondsMin)
-            return isAsked
+        case (.leaseGrant(let requestedID, let seconds), .leaseGrant(let id, let ttl)):
+            let matchesRequest =
+                (requestedID == 0 || id == requestedID) && ttl == max(seconds, Self.grantedSecondsMin)
+            return matchesRequest
                 ? [] : [violation(.leaseTime, operation, "got lease \(id) for \(ttl) s")]
         case (.leaseKeepAlive(let id), .leaseKeepAlive(let ttl)):
             guard ttl > 0 else { return checkGone([id], operation, time) }
@@ -104,7 +104,7 @@ package struct LeaseChecker {
     private func checkGranted(
         _ lease: Int64, _ seconds: Int64, _ operation: Operation
     ) -> [Violation] {
-        guard let granted = lives.timeToLive(of: lease), granted != seconds else { return [] }
+        guard let granted = leaseTimeline.timeToLive(of: lease), granted != seconds else { return [] }
         return [
             violation(
                 .leaseTime, operation,
@@ -122,14 +122,14 @@ package struct LeaseChecker {
                     .leaseTime, operation, "reported \(seconds) s of \(granted) s remaining")
             ]
         }
-        let asked = operation.invoked
-        guard let end = lives.mustBeGone(lease, seenAt: asked),
-            end < asked || UInt64(seconds) > (end - asked) / 1_000_000
+        let requestedAt = operation.invoked
+        guard let end = leaseTimeline.mustBeGone(lease, seenAt: requestedAt),
+            end < requestedAt || UInt64(seconds) > (end - requestedAt) / 1_000_000
         else { return [] }
         return [
             violation(
                 .leaseLate, operation,
-                "reported \(seconds) s remaining at \(asked), but the lease must expire by \(end)")
+                "reported \(seconds) s remaining at \(requestedAt), but the lease must expire by \(end)")
         ]
     }
 
@@ -139,19 +139,19 @@ package struct LeaseChecker {
     private func checkAlive(
         _ lease: Int64, _ operation: Operation, _ time: UInt64
     ) -> [Violation] {
-        guard lives.mayExist(lease, by: time) else {
+        guard leaseTimeline.mayExist(lease, by: time) else {
             return [
                 violation(.leaseDead, operation, "used lease \(lease), which was never granted")
             ]
         }
-        let answered = lives.earliestAnswer(to: operation)
-        guard let gone = goneBy[lease], gone < answered, !lives.isRenumbered(lease) else {
+        let respondedAt = leaseTimeline.earliestResponseTime(to: operation)
+        guard let gone = goneBy[lease], gone < respondedAt, !leaseTimeline.mayBeReused(lease) else {
             return []
         }
         return [
             violation(
                 .leaseDead, operation,
-                "used lease \(lease) at \(answered) or later, which had ended by \(gone)")
+                "used lease \(lease) at \(respondedAt) or later, which had ended by \(gone)")
         ]
     }
 
@@ -160,8 +160,8 @@ package struct LeaseChecker {
         _ leases: [Int64], _ operation: Operation, _ time: UInt64
     ) -> [Violation] {
         let mayBeGone = leases.contains { lease in
-            !lives.wasGranted(lease, before: operation.invoked)
-                || revokeBegun[lease] ?? .max <= time || lives.mustLive(lease, by: time) <= time
+            !leaseTimeline.wasGranted(lease, before: operation.invoked)
+                || revokeBegun[lease] ?? .max <= time || leaseTimeline.mustLive(lease, by: time) <= time
         }
         guard !mayBeGone, !leases.isEmpty else { return [] }
         return [
@@ -177,7 +177,7 @@ package struct LeaseChecker {
     ) -> [Violation] {
         switch (refusal, operation.request) {
         case (.leaseExists, .leaseGrant(let id, _)):
-            let others = lives.mayExist(id, by: time)
+            let others = leaseTimeline.mayExist(id, by: time)
             return others
                 ? []
                 : [violation(.refusal, operation, "was rejected, but lease \(id) does not exist")]
@@ -193,12 +193,12 @@ package struct LeaseChecker {
     private func checkLate(
         _ operation: Operation, _ body: ResponseBody, _ late: inout Set<Int64>
     ) -> [Violation] {
-        guard case .range(let read) = operation.request, case .range(let answer) = body,
+        guard case .range(let read) = operation.request, case .range(let result) = body,
             operation.isLinearizable, read.revision == 0
         else { return [] }
         var violations: [Violation] = []
-        for item in answer.keyValues where item.lease != 0 && !late.contains(item.lease) {
-            guard let end = lives.mustBeGone(item.lease, seenAt: operation.invoked),
+        for item in result.keyValues where item.lease != 0 && !late.contains(item.lease) {
+            guard let end = leaseTimeline.mustBeGone(item.lease, seenAt: operation.invoked),
                 end < operation.invoked
             else { continue }
             late.insert(item.lease)
@@ -217,15 +217,15 @@ package struct LeaseChecker {
         case .put(let put): return put.lease == 0 ? [] : [put.lease]
         case .txn(let txn):
             var steps = txn.success + txn.failure
-            var answers: [ResponseBody?] = steps.map { _ in nil }
-            if case .txn(let succeeded, let given)? = body {
+            var responses: [ResponseBody?] = steps.map { _ in nil }
+            if case .txn(let succeeded, let nested)? = body {
                 steps = succeeded ? txn.success : txn.failure
-                answers = given
+                responses = nested
             }
-            return zip(steps, answers).flatMap { step, answer -> [Int64] in
+            return zip(steps, responses).flatMap { step, response -> [Int64] in
                 switch step {
                 case .put(let put): leases(of: .put(put), nil)
-                case .txn(let inner): leases(of: .txn(inner), answer)
+                case .txn(let inner): leases(of: .txn(inner), response)
                 case .range, .deleteRange: []
                 }
             }

@@ -16,7 +16,7 @@ package struct LinearizabilityChecker {
     }
 
     private let history: History
-    private let lives: LeaseTimeline
+    private let leaseTimeline: LeaseTimeline
     private let keys: KeyTable
     private let revisionLimit: Int64
     private let knowledge: RevisionKnowledge
@@ -24,7 +24,7 @@ package struct LinearizabilityChecker {
     /// Numbers of operations must differ; `terms` decides when a lease may have ended.
     package init(history: History, terms: LeaseTerms = LeaseTerms()) {
         self.history = history
-        lives = LeaseTimeline(history: history, terms: terms)
+        leaseTimeline = LeaseTimeline(history: history, terms: terms)
         keys = KeyTable(history: history)
         var limit: Int64 = 1
         for operation in history.operations {
@@ -55,12 +55,12 @@ package struct LinearizabilityChecker {
     /// Where only causes against them are found, the checkers of watches and leases will tell.
     private func explain(_ owners: [Int?]) -> Verdict {
         var reasons: [Violation] = []
-        for (believesWatches, allowsEarlyEnds) in [
+        for (trustsWatches, allowsEarlyExpiry) in [
             (true, false), (false, false), (true, true), (false, true),
         ] {
             var replay = RevisionReplay(
-                history: history, keys: keys, knowledge: knowledge, owners: owners, lives: lives,
-                believesWatches: believesWatches, allowsEarlyEnds: allowsEarlyEnds)
+                history: history, keys: keys, knowledge: knowledge, owners: owners, leaseTimeline: leaseTimeline,
+                trustsWatches: trustsWatches, allowsEarlyExpiry: allowsEarlyExpiry)
             if let reason = replay.run() {
                 // A search that gave up proves nothing: what comes after could blame wrongly.
                 if reasons.isEmpty, reason.rule == .undecided {
@@ -79,8 +79,8 @@ package struct LinearizabilityChecker {
         }
         // The reason that calls alone give says most, unless it is that the search gave up: the
         // first, of calls and watches together, is proven.
-        let place = reasons.count > 1 && reasons[1].rule != .undecided ? 1 : 0
-        return Verdict(violations: [reasons[place]], linearization: nil)
+        let position = reasons.count > 1 && reasons[1].rule != .undecided ? 1 : 0
+        return Verdict(violations: [reasons[position]], linearization: nil)
     }
 
     /// Headers that cannot be: they would make nonsense of all that follows.
@@ -91,8 +91,8 @@ package struct LinearizabilityChecker {
             precondition(
                 numbers.insert(operation.number).inserted,
                 "two operations with the number \(operation.number)")
-            guard let answer = operation.answer else { continue }
-            let revision = answer.response.revision
+            guard let completion = operation.completion else { continue }
+            let revision = completion.response.revision
             guard revision < 1 || revision > revisionLimit else { continue }
             violations.append(
                 Violation(
@@ -106,14 +106,14 @@ package struct LinearizabilityChecker {
     /// Gives each revision to the write that was answered with it.
     private func claim(_ owners: inout [Int?]) -> [Violation] {
         var violations: [Violation] = []
-        for (place, operation) in history.operations.enumerated() {
-            guard let answer = operation.answer,
-                Self.changed(operation.request, answer.response.body)
+        for (position, operation) in history.operations.enumerated() {
+            guard let completion = operation.completion,
+                Self.changed(operation.request, completion.response.body)
             else { continue }
-            let revision = Int(answer.response.revision)
+            let revision = Int(completion.response.revision)
             guard revision > 1, revision < owners.count else { continue }
             guard let other = owners[revision] else {
-                owners[revision] = place
+                owners[revision] = position
                 continue
             }
             let first = history.operations[other]
@@ -137,12 +137,12 @@ package struct LinearizabilityChecker {
     }
 
     private static func changed(_ txn: Txn, _ body: ResponseBody) -> Bool {
-        guard case .txn(let succeeded, let answers) = body else { return false }
-        for (step, answer) in zip(succeeded ? txn.success : txn.failure, answers) {
-            switch (step, answer) {
+        guard case .txn(let succeeded, let responses) = body else { return false }
+        for (step, response) in zip(succeeded ? txn.success : txn.failure, responses) {
+            switch (step, response) {
             case (.put, _): return true
             case (.deleteRange, .deleteRange(let deleted, _)) where deleted > 0: return true
-            case (.txn(let inner), _) where changed(inner, answer): return true
+            case (.txn(let inner), _) where changed(inner, response): return true
             default: continue
             }
         }
@@ -152,13 +152,13 @@ package struct LinearizabilityChecker {
     /// No call may stand before one that had ended when it began.
     private func checkRealTime(_ owners: [Int?]) -> [Violation] {
         var violations: [Violation] = []
-        for (place, operation) in history.operations.enumerated() {
-            guard let answer = operation.answer,
+        for (position, operation) in history.operations.enumerated() {
+            guard let completion = operation.completion,
                 let seen = knowledge.newest(before: operation.invoked)
             else { continue }
-            let revision = answer.response.revision
+            let revision = completion.response.revision
             let isWriter =
-                revision > 0 && revision < Int64(owners.count) && owners[Int(revision)] == place
+                revision > 0 && revision < Int64(owners.count) && owners[Int(revision)] == position
             guard isWriter || operation.isLinearizable else { continue }
             guard isWriter ? seen.revision >= revision : seen.revision > revision else { continue }
             let witness = seen.operation.map { "call \($0)" } ?? "a watch"

@@ -19,7 +19,7 @@ package struct Linearization: Sendable {
 
     /// What made a revision; nil for the empty store's, and beyond the last.
     package func writer(of revision: Int64) -> Writer? {
-        let place = Int(revision) - 2
-        return place >= 0 && place < writers.count ? writers[place] : nil
+        let position = Int(revision) - 2
+        return position >= 0 && position < writers.count ? writers[position] : nil
     }
 }

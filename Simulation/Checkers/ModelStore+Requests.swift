@@ -25,9 +25,9 @@ extension ModelStore {
     }
 
     /// Removes keys of a lease as the next revision; false if there are none.
-    mutating func expire(_ doomed: [Int]) -> Bool {
+    mutating func expire(_ deletedKeys: [Int]) -> Bool {
         let start = mark
-        for key in doomed { remove(key) }
+        for key in deletedKeys { remove(key) }
         return finish(from: start)
     }
 
@@ -47,12 +47,12 @@ extension ModelStore {
 
     private mutating func run(_ txn: Txn) -> ResponseBody? {
         let succeeded = txn.compares.allSatisfy(holds)
-        var answers: [ResponseBody] = []
+        var responses: [ResponseBody] = []
         for step in succeeded ? txn.success : txn.failure {
-            guard let answer = apply(step) else { return nil }
-            answers.append(answer)
+            guard let response = apply(step) else { return nil }
+            responses.append(response)
         }
-        return .txn(succeeded: succeeded, answers: answers)
+        return .txn(succeeded: succeeded, answers: responses)
     }
 
     private mutating func write(_ put: Put) -> ResponseBody? {
@@ -102,7 +102,7 @@ extension ModelStore {
             found.append(item)
         }
         let more = !read.countOnly && read.limit > 0 && count > read.limit
-        return .range(RangeAnswer(found, count: count, more: more))
+        return .range(RangeResult(found, count: count, more: more))
     }
 
     /// Whether a condition holds before the transaction (T8, T10).
@@ -117,27 +117,27 @@ extension ModelStore {
     }
 
     private static func holds(_ compare: Compare, _ found: Version?) -> Bool {
-        func relate<Value: Comparable>(_ stored: Value, _ given: Value) -> Bool {
+        func relate<Value: Comparable>(_ stored: Value, _ operand: Value) -> Bool {
             switch compare.relation {
-            case .equal: stored == given
-            case .greater: stored > given
-            case .less: stored < given
-            case .notEqual: stored != given
+            case .equal: stored == operand
+            case .greater: stored > operand
+            case .less: stored < operand
+            case .notEqual: stored != operand
             }
         }
         switch compare.operand {
-        case .version(let given): return relate(found?.version ?? 0, given)
-        case .createRevision(let given): return relate(found?.createRevision ?? 0, given)
-        case .modRevision(let given): return relate(found?.modRevision ?? 0, given)
-        case .lease(let given): return relate(found?.lease ?? 0, given)
-        case .value(let given):
+        case .version(let operand): return relate(found?.version ?? 0, operand)
+        case .createRevision(let operand): return relate(found?.createRevision ?? 0, operand)
+        case .modRevision(let operand): return relate(found?.modRevision ?? 0, operand)
+        case .lease(let operand): return relate(found?.lease ?? 0, operand)
+        case .value(let operand):
             // On a missing key no comparison of values holds, not even "not equal".
             guard let found else { return false }
             switch compare.relation {
-            case .equal: return found.value == given
-            case .notEqual: return found.value != given
-            case .less: return found.value.lexicographicallyPrecedes(given)
-            case .greater: return given.lexicographicallyPrecedes(found.value)
+            case .equal: return found.value == operand
+            case .notEqual: return found.value != operand
+            case .less: return found.value.lexicographicallyPrecedes(operand)
+            case .greater: return operand.lexicographicallyPrecedes(found.value)
             }
         }
     }

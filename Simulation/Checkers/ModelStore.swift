@@ -41,10 +41,10 @@ package struct ModelStore: Sendable {
 
     /// The changes of a finished revision, in the order in which they were made.
     package func changes(of revision: Int64) -> ArraySlice<Change> {
-        let place = Int(revision - 2)
-        guard place >= 0, place < starts.count else { return [] }
+        let position = Int(revision - 2)
+        guard position >= 0, position < starts.count else { return [] }
         return journal[
-            starts[place]..<(place + 1 < starts.count ? starts[place + 1] : journal.count)]
+            starts[position]..<(position + 1 < starts.count ? starts[position + 1] : journal.count)]
     }
 
     /// The newest version of a key, also of a revision under way; nil if it is not there.

@@ -22,15 +22,15 @@ package struct Shortage: Hashable, Sendable {
 
 /// Judges refusals.
 package struct RefusalChecker {
-    private let truth: Linearization
+    private let linearization: Linearization
     private let shortage: Shortage
     /// Keys that calls of unknown outcome or leases may have changed: their absence proves nothing.
-    private let doubtful: Footprint
+    private let uncertainKeys: Footprint
     /// For each revision the earliest start of a call that made it or a later one.
     private var earliest: [UInt64] = []
 
     package init(_ linearization: Linearization, shortage: Shortage = Shortage()) {
-        truth = linearization
+        self.linearization = linearization
         self.shortage = shortage
         let keys = linearization.store.keys
         var ranges: [Range<Int>] = []
@@ -40,22 +40,22 @@ package struct RefusalChecker {
             }
             ranges += Footprint(leased: operation.request, keys: keys).ranges
         }
-        doubtful = Footprint(ranges)
-        var least = UInt64.max
-        for writer in truth.writers.reversed() {
+        uncertainKeys = Footprint(ranges)
+        var minimum = UInt64.max
+        for writer in self.linearization.writers.reversed() {
             switch writer {
-            case .operation(let place):
-                least = min(least, truth.history.operations[place].invoked)
-            case .expiry: least = 0
+            case .operation(let position):
+                minimum = min(minimum, self.linearization.history.operations[position].invoked)
+            case .expiry: minimum = 0
             }
-            earliest.append(least)
+            earliest.append(minimum)
         }
         earliest.reverse()
     }
 
     /// All violations, in the order of the history.
     package func check() -> [Violation] {
-        truth.history.operations.compactMap { operation in
+        linearization.history.operations.compactMap { operation in
             switch operation.outcome {
             case .refused(let time, .keyNotFound): checkAbsence(operation, at: time)
             case .refused(let time, .other(let text)): checkReason(operation, text, at: time)
@@ -65,10 +65,10 @@ package struct RefusalChecker {
     }
 
     private func checkAbsence(_ operation: Operation, at time: UInt64) -> Violation? {
-        let from = truth.knowledge.newest(before: operation.invoked)?.revision ?? 1
+        let from = linearization.knowledge.newest(before: operation.invoked)?.revision ?? 1
         let through = newest(begunBy: time)
-        let kept = Self.kept(operation.request)
-        let isJustified = kept.contains { wasAbsent($0, from: from, through: through) }
+        let preservedKeys = Self.preservedKeys(operation.request)
+        let isJustified = preservedKeys.contains { wasAbsent($0, from: from, through: through) }
         guard !isJustified else { return nil }
         return Violation(
             .refusal, operations: [operation.number],
@@ -97,7 +97,7 @@ package struct RefusalChecker {
             return since.map { $0 <= time } ?? false
         // The logs of worlds have so small segments that one change of many pages may not fit.
         case .requestTooLarge: return request.isLogged
-        case .answerTooLarge: return shortage.ofMemory
+        case .responseTooLarge: return shortage.ofMemory
         case .emptyKey, .valueProvided, .leaseProvided, .duplicateKey, .tooManyOperations,
             .leaseTTLTooLarge:
             return request.isMalformed
@@ -121,22 +121,22 @@ package struct RefusalChecker {
     }
 
     private func wasAbsent(_ key: [UInt8], from: Int64, through: Int64) -> Bool {
-        guard let number = truth.store.keys.number(of: key) else { return true }
-        if doubtful.overlaps(Footprint([number..<number + 1])) { return true }
-        if truth.store.version(number, at: from) == nil { return true }
-        return truth.store.versions[number].contains {
+        guard let number = linearization.store.keys.number(of: key) else { return true }
+        if uncertainKeys.overlaps(Footprint([number..<number + 1])) { return true }
+        if linearization.store.version(number, at: from) == nil { return true }
+        return linearization.store.versions[number].contains {
             !$0.isLive && $0.modRevision > from && $0.modRevision <= through
         }
     }
 
-    private static func kept(_ request: Request) -> [[UInt8]] {
+    private static func preservedKeys(_ request: Request) -> [[UInt8]] {
         switch request {
         case .put(let put): put.ignoreValue || put.ignoreLease ? [put.key] : []
         case .txn(let txn):
             (txn.success + txn.failure).flatMap { step -> [[UInt8]] in
                 switch step {
-                case .put(let put): kept(.put(put))
-                case .txn(let inner): kept(.txn(inner))
+                case .put(let put): preservedKeys(.put(put))
+                case .txn(let inner): preservedKeys(.txn(inner))
                 case .range, .deleteRange: []
                 }
             }

@@ -5,7 +5,7 @@
 /// What all headers of a history say of revisions and times.
 package struct RevisionKnowledge: Sendable {
     /// Who saw a revision first at or before a time.
-    package struct Sighting: Sendable {
+    package struct Observation: Sendable {
         package let at: UInt64
         package let revision: Int64
         /// The operation's number; nil if a watch saw it.
@@ -13,7 +13,7 @@ package struct RevisionKnowledge: Sendable {
     }
 
     /// In order of time, each with the greatest revision seen until then.
-    private let rising: [Sighting]
+    private let runningMaximum: [Observation]
     /// For each revision from 0 on when it, or a later one, was first seen.
     private let firstSeen: [UInt64]
 
@@ -22,45 +22,45 @@ package struct RevisionKnowledge: Sendable {
 
     /// Reads all headers; those above the limit, which cannot be right, count for nothing.
     package init(history: History, limit: Int64) {
-        var sightings: [Sighting] = []
+        var observations: [Observation] = []
         for operation in history.operations {
-            guard let answer = operation.answer else { continue }
-            sightings.append(
-                Sighting(
-                    at: answer.at, revision: answer.response.revision, operation: operation.number))
+            guard let completion = operation.completion else { continue }
+            observations.append(
+                Observation(
+                    at: completion.at, revision: completion.response.revision, operation: operation.number))
         }
         for watch in history.watches {
             for attempt in watch.attempts {
                 for receipt in attempt.receipts {
-                    sightings.append(
-                        Sighting(at: receipt.at, revision: receipt.revision, operation: nil))
+                    observations.append(
+                        Observation(at: receipt.at, revision: receipt.revision, operation: nil))
                 }
             }
         }
-        sightings.removeAll { $0.revision > limit || $0.revision < 1 }
-        sightings.sort { ($0.at, $0.revision) < ($1.at, $1.revision) }
-        var rising: [Sighting] = []
-        for sighting in sightings where sighting.revision > rising.last?.revision ?? 0 {
-            rising.append(sighting)
+        observations.removeAll { $0.revision > limit || $0.revision < 1 }
+        observations.sort { ($0.at, $0.revision) < ($1.at, $1.revision) }
+        var runningMaximum: [Observation] = []
+        for observation in observations where observation.revision > runningMaximum.last?.revision ?? 0 {
+            runningMaximum.append(observation)
         }
-        self.rising = rising
-        maxRevision = max(1, rising.last?.revision ?? 1)
+        self.runningMaximum = runningMaximum
+        maxRevision = max(1, runningMaximum.last?.revision ?? 1)
         var firstSeen: [UInt64] = []
-        for sighting in rising {
-            while firstSeen.count <= Int(sighting.revision) { firstSeen.append(sighting.at) }
+        for observation in runningMaximum {
+            while firstSeen.count <= Int(observation.revision) { firstSeen.append(observation.at) }
         }
         self.firstSeen = firstSeen
     }
 
     /// The newest revision that was known before a time; nil if none was.
-    package func newest(before time: UInt64) -> Sighting? {
+    package func newest(before time: UInt64) -> Observation? {
         var low = 0
-        var high = rising.count
+        var high = runningMaximum.count
         while low < high {
             let middle = (low + high) / 2
-            if rising[middle].at < time { low = middle + 1 } else { high = middle }
+            if runningMaximum[middle].at < time { low = middle + 1 } else { high = middle }
         }
-        return low > 0 ? rising[low - 1] : nil
+        return low > 0 ? runningMaximum[low - 1] : nil
     }
 
     /// When a revision, or a later one, was first seen: it existed by then.

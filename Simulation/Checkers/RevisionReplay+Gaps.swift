@@ -14,7 +14,7 @@ extension RevisionReplay {
         let revision: Int64
         var candidates: ArraySlice<Candidate>
         /// The keys that any candidate reads or writes.
-        var reach: Footprint
+        var footprint: Footprint
         /// The keys of all contradictions met above this guess.
         var conflict = Footprint()
         /// The call in use.
@@ -23,36 +23,36 @@ extension RevisionReplay {
 
     /// Opens a guess at a revision.
     mutating func guess(at revision: Int64) -> Contradiction? {
-        var reach = Footprint()
-        let found = candidates(at: revision, reach: &reach)
-        guesses.append(Guess(revision: revision, candidates: found[...], reach: reach))
+        var footprint = Footprint()
+        let found = candidates(at: revision, footprint: &footprint)
+        guesses.append(Guess(revision: revision, candidates: found[...], footprint: footprint))
         if tryNext() { return nil }
         let guess = guesses.removeLast()
-        var keys = guess.reach
+        var keys = guess.footprint
         keys.formUnion(leasedKeys)
         return Contradiction(
-            revision: revision, violation: unexplained(revision), keys: keys, isLack: true)
+            revision: revision, violation: unexplained(revision), keys: keys, isUnexplained: true)
     }
 
     /// Goes back to the newest guess that has to do with some keys and has another candidate;
     /// returns its revision, or nil if there is none.
-    mutating func goBack(from keys: Footprint, isLack: Bool) -> Int64? {
+    mutating func backjump(from keys: Footprint, isUnexplained: Bool) -> Int64? {
         var keys = keys
-        var isLack = isLack
+        var isUnexplained = isUnexplained
         while var guess = guesses.popLast() {
             undo(to: guess.revision - 1)
-            if let call = guess.call { isUsed.remove(call) }
+            if let call = guess.call { usedCalls.remove(call) }
             guess.call = nil
-            guard guess.reach.overlaps(keys) else { continue }
+            guard guess.footprint.overlaps(keys) else { continue }
             // Where the watches show all, another cause does the same, and only frees a call.
-            if !isLack, watches?.determines(guess.revision) == true { continue }
+            if !isUnexplained, watches?.determines(guess.revision) == true { continue }
             guess.conflict.formUnion(keys)
             guesses.append(guess)
             if tryNext() { return guess.revision }
             guesses.removeLast()
-            isLack = true
+            isUnexplained = true
             keys = guess.conflict
-            keys.formUnion(guess.reach)
+            keys.formUnion(guess.footprint)
             keys.formUnion(leasedKeys)
         }
         return nil
@@ -65,17 +65,17 @@ extension RevisionReplay {
         while let candidate = guess.candidates.popFirst() {
             trials += 1
             switch candidate {
-            case .call(let place):
-                _ = store.perform(history.operations[place].request)
+            case .call(let position):
+                _ = store.perform(history.operations[position].request)
                 if fits(guess.revision) {
-                    guess.call = place
-                    isUsed.insert(place)
-                    note(.operation(place))
+                    guess.call = position
+                    usedCalls.insert(position)
+                    note(.operation(position))
                     return true
                 }
-            case .expiry(let lease, let doomed):
-                let whole = store.keys(ofLease: lease).count == doomed.count
-                if store.expire(doomed), fits(guess.revision) {
+            case .expiry(let lease, let deletedKeys):
+                let whole = store.keys(ofLease: lease).count == deletedKeys.count
+                if store.expire(deletedKeys), fits(guess.revision) {
                     note(.expiry(lease: lease, whole: whole))
                     return true
                 }
@@ -92,7 +92,7 @@ extension RevisionReplay {
         }
         var left = evidence.traces(at: revision)
         for change in store.changes(of: revision) {
-            if evidence.rested(change.key, at: revision) { return false }
+            if evidence.isUnchanged(change.key, at: revision) { return false }
             // A key deleted and put again in one revision shows only its last state.
             guard change.slot == store.versions[change.key].count - 1 else { continue }
             let version = store.versions[change.key][change.slot]
@@ -109,38 +109,38 @@ extension RevisionReplay {
         return left.isEmpty
     }
 
-    private func candidates(at revision: Int64, reach: inout Footprint) -> [Candidate] {
+    private func candidates(at revision: Int64, footprint: inout Footprint) -> [Candidate] {
         let deadline = knowledge.firstSeen(revision)
         let traces = evidence.traces(at: revision)
-        let revokes = suspects.revokes[revision] ?? []
+        let revokes = candidateCalls.revokes[revision] ?? []
         var wanted: [Int] = []
         // Newest first, for a lost call is mostly applied soon or never.
         var calls: [Int] = []
         var ranges: [Range<Int>] = []
-        let possible = suspects.calls(touching: traces.keys.sorted())
-        for place in possible where history.operations[place].invoked <= deadline {
-            let request = history.operations[place].request
-            guard evidence.pins[place] ?? revision == revision,
+        let possible = candidateCalls.calls(touching: traces.keys.sorted())
+        for position in possible where history.operations[position].invoked <= deadline {
+            let request = history.operations[position].request
+            guard evidence.pinnedRevisions[position] ?? revision == revision,
                 mayFit(request, revision, traces)
             else { continue }
             ranges += Footprint(request, keys: keys).ranges
             if case .leaseRevoke = request { ranges += leasedKeys.ranges }
-            if isUsed.contains(place) { continue }
+            if usedCalls.contains(position) { continue }
             if case .put(let put) = request, let key = keys.number(of: put.key),
-                evidence.isStirred(key, at: revision)
+                evidence.hasUnknownWrite(key, at: revision)
             {
-                wanted.append(place)
+                wanted.append(position)
             } else {
-                calls.append(place)
+                calls.append(position)
             }
         }
-        let ends = expiries(at: revision, deadline, traces)
-        if !ends.isEmpty || !revokes.isEmpty { ranges += leasedKeys.ranges }
-        reach = Footprint(ranges)
+        let expiryCandidates = expiries(at: revision, deadline, traces)
+        if !expiryCandidates.isEmpty || !revokes.isEmpty { ranges += leasedKeys.ranges }
+        footprint = Footprint(ranges)
         // Of what nobody saw a lease that may end is the likeliest maker: else each of its keys would be missed only at
         // the next read, behind as many guesses as there are lost calls.
-        guard traces.isEmpty else { return (revokes + wanted + calls).map { .call($0) } + ends }
-        return (revokes + wanted).map { .call($0) } + ends + calls.map { .call($0) }
+        guard traces.isEmpty else { return (revokes + wanted + calls).map { .call($0) } + expiryCandidates }
+        return (revokes + wanted).map { .call($0) } + expiryCandidates + calls.map { .call($0) }
     }
 
     /// What can be told of a plain put without trying it.
@@ -148,7 +148,7 @@ extension RevisionReplay {
         _ request: Request, _ revision: Int64, _ traces: [Int: GapEvidence.Trace]
     ) -> Bool {
         guard case .put(let put) = request, let key = keys.number(of: put.key) else { return true }
-        if traces.count > 1 || evidence.rested(key, at: revision) { return false }
+        if traces.count > 1 || evidence.isUnchanged(key, at: revision) { return false }
         if traces.isEmpty { return true }
         switch traces[key] {
         case .put(let item): return put.ignoreValue || item.value == put.value
@@ -168,11 +168,11 @@ extension RevisionReplay {
             leases = [lease]
         }
         var found: [Candidate] = []
-        for lease in leases where allowsEarlyEnds || lives.mustLive(lease, by: deadline) <= deadline
+        for lease in leases where allowsEarlyExpiry || leaseTimeline.mustLive(lease, by: deadline) <= deadline
         {
             let all = store.keys(ofLease: lease)
             found.append(.expiry(lease: lease, keys: all))
-            if allowsEarlyEnds, !seen.isEmpty, seen.count < all.count {
+            if allowsEarlyExpiry, !seen.isEmpty, seen.count < all.count {
                 found.append(.expiry(lease: lease, keys: seen))
             }
         }

@@ -11,7 +11,7 @@ struct RevisionReplay {
         let violation: Violation
         let keys: Footprint
         /// Whether it is that no call is left for a revision, not that an answer is wrong.
-        var isLack = false
+        var isUnexplained = false
     }
 
     let history: History
@@ -19,63 +19,63 @@ struct RevisionReplay {
     let knowledge: RevisionKnowledge
     /// By revision the place of the operation whose answer names it.
     let owners: [Int?]
-    let lives: LeaseTimeline
+    let leaseTimeline: LeaseTimeline
     let evidence: GapEvidence
     /// What watches tell; nil where they are not believed, or nothing is to be guessed.
     let watches: WatchEvidence?
     /// Whether a lease may be taken to have ended before its time.
-    let allowsEarlyEnds: Bool
+    let allowsEarlyExpiry: Bool
     /// Places of answered calls that made no revision, in order of theirs.
     private let readers: [Int]
     /// For each revision the first of its readers.
     private let readerStarts: [Int]
-    let suspects: Suspects
+    let candidateCalls: CandidateCalls
     /// Keys that ever hung on some lease.
     let leasedKeys: Footprint
 
     var store: ModelStore
     private(set) var writers: [Linearization.Writer] = []
     var guesses: [Guess] = []
-    var isUsed: Set<Int> = []
+    var usedCalls: Set<Int> = []
     /// Calls tried so far; a bound keeps hopeless searches finite.
     var trials = 0
 
     init(
         history: History, keys: KeyTable, knowledge: RevisionKnowledge, owners: [Int?],
-        lives: LeaseTimeline, believesWatches: Bool, allowsEarlyEnds: Bool
+        leaseTimeline: LeaseTimeline, trustsWatches: Bool, allowsEarlyExpiry: Bool
     ) {
         self.history = history
         self.keys = keys
         self.knowledge = knowledge
         self.owners = owners
-        self.lives = lives
+        self.leaseTimeline = leaseTimeline
         let isGap = owners.enumerated().map { $0.offset > 1 && $0.element == nil }
         evidence = GapEvidence(
-            history: history, keys: keys, isGap: isGap, believesWatches: believesWatches)
-        let isOpen = isGap.contains(true)
-        watches = isOpen && believesWatches ? WatchEvidence(history: history, keys: keys) : nil
-        self.allowsEarlyEnds = allowsEarlyEnds
+            history: history, keys: keys, isGap: isGap, trustsWatches: trustsWatches)
+        let hasGaps = isGap.contains(true)
+        watches = hasGaps && trustsWatches ? WatchEvidence(history: history, keys: keys) : nil
+        self.allowsEarlyExpiry = allowsEarlyExpiry
         store = ModelStore(keys: keys)
         var readers: [Int] = []
         var leased: [Range<Int>] = []
-        for (place, operation) in history.operations.enumerated() {
-            if let answer = operation.answer {
-                let revision = Int(answer.response.revision)
-                if owners[revision] != place { readers.append(place) }
+        for (position, operation) in history.operations.enumerated() {
+            if let completion = operation.completion {
+                let revision = Int(completion.response.revision)
+                if owners[revision] != position { readers.append(position) }
             }
             leased += Footprint(leased: operation.request, keys: keys).ranges
         }
         let operations = history.operations
-        func revision(_ place: Int) -> Int64 { operations[place].answer?.response.revision ?? 0 }
+        func revision(_ position: Int) -> Int64 { operations[position].completion?.response.revision ?? 0 }
         readers.sort { (revision($0), $0) < (revision($1), $1) }
         var starts: [Int] = []
-        for (index, place) in readers.enumerated() {
-            while starts.count <= Int(revision(place)) { starts.append(index) }
+        for (index, position) in readers.enumerated() {
+            while starts.count <= Int(revision(position)) { starts.append(index) }
         }
         while starts.count <= owners.count { starts.append(readers.count) }
         self.readers = readers
         readerStarts = starts
-        suspects = Suspects(history: history, keys: keys)
+        candidateCalls = CandidateCalls(history: history, keys: keys)
         leasedKeys = Footprint(leased)
     }
 
@@ -88,7 +88,7 @@ struct RevisionReplay {
         while true {
             if let met = contradiction {
                 if met.revision > furthest?.revision ?? 0 { furthest = met }
-                guard let resumed = goBack(from: met.keys, isLack: met.isLack) else { break }
+                guard let resumed = backjump(from: met.keys, isUnexplained: met.isUnexplained) else { break }
                 if trials > trialsMax {
                     return Violation(
                         .undecided,
@@ -108,12 +108,12 @@ struct RevisionReplay {
     }
 
     private mutating func step(to revision: Int64) -> Contradiction? {
-        guard let place = owners[Int(revision)] else { return guess(at: revision) }
+        guard let position = owners[Int(revision)] else { return guess(at: revision) }
         trials += 1
-        let operation = history.operations[place]
+        let operation = history.operations[position]
         let body = store.perform(operation.request)
-        if let body, store.revision == revision, body == operation.answer?.response.body {
-            writers.append(.operation(place))
+        if let body, store.revision == revision, body == operation.completion?.response.body {
+            writers.append(.operation(position))
             return nil
         }
         store.undo(to: revision - 1)
@@ -133,7 +133,7 @@ struct RevisionReplay {
         }
         for index in readerStarts[Int(revision)]..<readerStarts[Int(revision) + 1] {
             let operation = history.operations[readers[index]]
-            guard let body = operation.answer?.response.body else { continue }
+            guard let body = operation.completion?.response.body else { continue }
             switch operation.request {
             case .range, .deleteRange, .txn, .put:
                 let expected = store.perform(operation.request)
@@ -161,21 +161,21 @@ struct RevisionReplay {
     private func contradiction(
         _ operation: Operation, expected: ResponseBody?, at revision: Int64
     ) -> Contradiction {
-        let given = operation.answer?.response.body
+        let actual = operation.completion?.response.body
         return Contradiction(
             revision: revision,
             violation: Violation(
                 .answer, operations: [operation.number],
                 "\(Describe.operation(operation)) completed at revision \(revision) with"
-                    + " \(Describe.difference(given, expected))"),
-            keys: cause(operation.request, expected, given))
+                    + " \(Describe.difference(actual, expected))"),
+            keys: cause(operation.request, expected, actual))
     }
 
     /// The keys that a difference comes from: one, if an item of a read shows it.
     private func cause(
-        _ request: Request, _ expected: ResponseBody?, _ given: ResponseBody?
+        _ request: Request, _ expected: ResponseBody?, _ actual: ResponseBody?
     ) -> Footprint {
-        if case .range(let one)? = expected, case .range(let other)? = given {
+        if case .range(let one)? = expected, case .range(let other)? = actual {
             for (left, right) in zip(one.keyValues, other.keyValues) where left != right {
                 let isLeft = left.key.lexicographicallyPrecedes(right.key)
                 return Footprint([keys.numbers(in: KeySpan(isLeft ? left.key : right.key))])

@@ -27,7 +27,7 @@ package struct TreeChecker {
         _ history: TreeHistory, driftPerMillion: UInt64 = 0
     ) -> [Violation] {
         // Without all changes nothing is certain.
-        guard !history.isCut else { return [] }
+        guard !history.isIncomplete else { return [] }
         var checker = TreeChecker(history: history, driftPerMillion: driftPerMillion)
         checker.run()
         return checker.violations
@@ -49,7 +49,7 @@ package struct TreeChecker {
     }
 
     private mutating func run() {
-        var questions = history.calls.compactMap {
+        var reads = history.calls.compactMap {
             call -> (index: Int64, call: TreeHistory.Call)? in
             switch call.outcome {
             case .answered(let index, _) where !call.changes: (index, call)
@@ -58,7 +58,7 @@ package struct TreeChecker {
             }
         }.sorted { ($0.index, $0.call.invoked) < ($1.index, $1.call.invoked) }[...]
         var last = history.events.first.map { $0.index - 1 } ?? .max
-        answer(&questions, through: last)
+        checkReads(&reads, through: last)
         for event in history.events {
             guard event.index == last + 1 else {
                 return report("change \(event.index) follows \(last)")
@@ -71,9 +71,9 @@ package struct TreeChecker {
             } catch {
                 return report("change \(event.index) cannot be read: \(error)")
             }
-            answer(&questions, through: last)
+            checkReads(&reads, through: last)
         }
-        if let beyond = questions.first {
+        if let beyond = reads.first {
             report("\(Self.text(beyond.call)) completed at \(beyond.index), after all changes")
         }
         checkOrder()
@@ -87,25 +87,25 @@ package struct TreeChecker {
         guard let node = text.node, node.modified == event.index else {
             return report("change \(event.index) reports a different index")
         }
-        let former = model.keys[node.key]
-        let isThere = former != nil || model.directories.contains(node.key)
+        let existing = model.keys[node.key]
+        let exists = existing != nil || model.directories.contains(node.key)
         if let previous = text.previous, !previous.isDirectory {
             let shown = [previous.value ?? "", "\(previous.created)", "\(previous.modified)"]
-            let kept = former.map { [$0.value, "\($0.created)", "\($0.modified)"] }
+            let kept = existing.map { [$0.value, "\($0.created)", "\($0.modified)"] }
             if kept != shown {
                 report(
                     "change \(event.index) of \(node.key) shows \(shown) instead of \(kept ?? [])"
                 )
             }
-        } else if text.previous == nil, isThere {
+        } else if text.previous == nil, exists {
             report("change \(event.index) of \(node.key) has the wrong previous value")
         }
         guard !["delete", "expire", "compareAndDelete"].contains(text.action) else {
-            if !isThere {
+            if !exists {
                 report("change \(event.index) removes \(node.key), which does not exist")
             }
             if text.action == "expire" {
-                checkTime(event, node.key, former)
+                checkTime(event, node.key, existing)
             } else if !removers[node.key, default: []].contains(where: {
                 $0.mayHaveRemoved(node.key, by: event)
             }) {
@@ -124,33 +124,33 @@ package struct TreeChecker {
         if case .answered(let index, _) = call.outcome, index != event.index {
             report("\(Self.text(call)) returned index \(index), but was applied at \(event.index)")
         }
-        if case .swap(_, let expected) = call.request, former?.value != expected {
+        if case .swap(_, let expected) = call.request, existing?.value != expected {
             report(
                 "change \(event.index) of \(node.key) was applied although its comparison failed")
         }
-        if text.action == "create", isThere {
+        if text.action == "create", exists {
             report("change \(event.index) created \(node.key), which already existed")
         }
-        var livesUntil: UInt64?
+        var expiresAt: UInt64?
         if case .set(_, let seconds?) = call.request {
             let time = seconds * 1_000_000
-            livesUntil = call.invoked + time - time * driftPerMillion / 1_000_000
+            expiresAt = call.invoked + time - time * driftPerMillion / 1_000_000
         }
         let keeps = text.action == "update" || text.action == "compareAndSwap"
-        let created = keeps ? former?.created ?? 0 : event.index
+        let created = keeps ? existing?.created ?? 0 : event.index
         if node.created != created {
             report("change \(event.index) of \(node.key) has the wrong creation index")
         }
         model.store(
             TreeModel.Key(
-                value: value, created: created, modified: event.index, livesUntil: livesUntil),
+                value: value, created: created, modified: event.index, expiresAt: expiresAt),
             at: node.key)
     }
 
     private mutating func checkTime(
         _ event: TreeHistory.Event, _ path: String, _ key: TreeModel.Key?
     ) {
-        guard let end = key?.livesUntil else {
+        guard let end = key?.expiresAt else {
             return report("change \(event.index) expired \(path), which has no TTL")
         }
         guard event.seen < end else { return }
@@ -159,13 +159,13 @@ package struct TreeChecker {
 
     // MARK: questions and refusals
 
-    private mutating func answer(
-        _ questions: inout ArraySlice<(index: Int64, call: TreeHistory.Call)>, through index: Int64
+    private mutating func checkReads(
+        _ reads: inout ArraySlice<(index: Int64, call: TreeHistory.Call)>, through index: Int64
     ) {
-        while let next = questions.first, next.index <= index {
-            questions.removeFirst()
+        while let next = reads.first, next.index <= index {
+            reads.removeFirst()
             do throws(JSONError) {
-                guard try !isRight(next.call) else { continue }
+                guard try !matchesModel(next.call) else { continue }
                 report("\(Self.text(next.call)) got a wrong response at \(next.index)")
             } catch {
                 report("the response to \(Self.text(next.call)) cannot be read: \(error)")
@@ -174,16 +174,16 @@ package struct TreeChecker {
     }
 
     /// Whether the state as it is explains the answer to a call that changed nothing.
-    private func isRight(_ call: TreeHistory.Call) throws(JSONError) -> Bool {
+    private func matchesModel(_ call: TreeHistory.Call) throws(JSONError) -> Bool {
         let key = model.keys[call.path]
         let isDirectory = model.directories.contains(call.path)
         switch call.outcome {
         case .refused(_, 100): return key == nil && !isDirectory
         case .refused(_, 105): return key != nil || isDirectory
         case .refused(_, 101):
-            guard case .swap(_, let former) = call.request else { return false }
-            return key.map { $0.value != former } ?? false
-        case .refused, .unknown, .unheard: return false
+            guard case .swap(_, let expected) = call.request else { return false }
+            return key.map { $0.value != expected } ?? false
+        case .refused, .unknown, .undelivered: return false
         case .answered(_, let body):
             guard let node = try TreeEventText(body).node else { return false }
             guard node.isDirectory else { return key.map { node.shows($0) } ?? false }
@@ -198,20 +198,20 @@ package struct TreeChecker {
     /// What began after the end of another call comes after it.
     private mutating func checkOrder() {
         // Questions stand behind the change whose index they show.
-        let known = history.calls.compactMap { call -> (place: Int64, call: TreeHistory.Call)? in
+        let known = history.calls.compactMap { call -> (position: Int64, call: TreeHistory.Call)? in
             if case .read(isLocal: true) = call.request { return nil }
             switch call.outcome {
             case .answered(let index, _): return (2 * index + (call.changes ? 0 : 1), call)
             case .refused(let index, _): return (2 * index + 1, call)
-            case .unknown, .unheard: return nil
+            case .unknown, .undelivered: return nil
             }
-        }.sorted { ($0.place, $0.call.invoked) < ($1.place, $1.call.invoked) }
+        }.sorted { ($0.position, $0.call.invoked) < ($1.position, $1.call.invoked) }
         var lastBegun: UInt64 = 0
-        var begunHere: (place: Int64, latest: UInt64) = (0, 0)
-        for (place, call) in known {
-            if place != begunHere.place {
+        var begunHere: (position: Int64, latest: UInt64) = (0, 0)
+        for (position, call) in known {
+            if position != begunHere.position {
                 lastBegun = max(lastBegun, begunHere.latest)
-                begunHere = (place, 0)
+                begunHere = (position, 0)
             }
             begunHere.latest = max(begunHere.latest, call.invoked)
             if let ended = call.ended, ended < lastBegun {
@@ -222,8 +222,8 @@ package struct TreeChecker {
         for call in history.calls where call.changes {
             guard case .answered(let index, let body) = call.outcome else { continue }
             let first = history.events.first?.index ?? 0
-            let place = Int(index - first)
-            guard history.events.indices.contains(place), history.events[place].body == body else {
+            let position = Int(index - first)
+            guard history.events.indices.contains(position), history.events[position].body == body else {
                 return report(
                     "\(Self.text(call)) returned index \(index), but that change is missing")
             }
@@ -235,8 +235,8 @@ package struct TreeChecker {
         guard let first = history.events.first?.index else { return }
         for wait in history.waits {
             let begin = min(texts.count, max(0, Int(wait.from - first)))
-            let place = texts[begin...].firstIndex { wait.concerns($0) }
-            let expected = place.map { history.events[$0] }
+            let position = texts[begin...].firstIndex { wait.concerns($0) }
+            let expected = position.map { history.events[$0] }
             guard expected?.body != wait.body else { continue }
             report(
                 "client \(wait.client) waited for \(wait.path) from index \(wait.from) and received "
@@ -263,14 +263,14 @@ extension TreeHistory.Call {
         switch outcome {
         case .answered(let index, _): return index == event.index
         case .unknown: return true
-        case .refused, .unheard: return false
+        case .refused, .undelivered: return false
         }
     }
 
     /// Whether it explains a change.
     fileprivate func mayHaveStored(_ value: String, at path: String, as action: String) -> Bool {
         switch outcome {
-        case .refused, .unheard: return false
+        case .refused, .undelivered: return false
         case .answered, .unknown: break
         }
         switch request {
@@ -278,7 +278,7 @@ extension TreeHistory.Call {
         case .create: return action == "create" && path == self.path
         case .update: return action == "update" && path == self.path
         case .swap: return action == "compareAndSwap" && path == self.path
-        case .append: return action == "create" && TreeModel.lies(path, in: self.path)
+        case .append: return action == "create" && TreeModel.isDescendant(path, in: self.path)
         case .delete, .clear, .read: return false
         }
     }
@@ -289,10 +289,10 @@ extension TreeHistory.Wait {
     fileprivate func concerns(_ event: TreeEventText) -> Bool {
         guard let node = event.node else { return false }
         if node.key == path { return true }
-        if node.isDirectory, event.action == "delete", TreeModel.lies(path, in: node.key) {
+        if node.isDirectory, event.action == "delete", TreeModel.isDescendant(path, in: node.key) {
             return true
         }
-        return isRecursive && TreeModel.lies(node.key, in: path)
+        return isRecursive && TreeModel.isDescendant(node.key, in: path)
     }
 }
 

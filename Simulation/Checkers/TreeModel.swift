@@ -9,7 +9,7 @@ struct TreeModel {
         var created: Int64
         var modified: Int64
         /// Before this its time can't be over, in microseconds of virtual time; nil: it lives for ever.
-        var livesUntil: UInt64?
+        var expiresAt: UInt64?
     }
 
     // Looked up by path, sorted where they are listed.
@@ -17,34 +17,34 @@ struct TreeModel {
     private(set) var directories: Set<String> = [""]
 
     /// The directories above a path, but for the root.
-    private static func above(_ path: String) -> [String] {
+    private static func ancestors(_ path: String) -> [String] {
         var found: [String] = []
-        for place in path.indices.dropFirst() where path[place] == "/" {
-            found.append(String(path[..<place]))
+        for position in path.indices.dropFirst() where path[position] == "/" {
+            found.append(String(path[..<position]))
         }
         return found
     }
 
     /// Whether a path lies in a directory.
-    static func lies(_ path: String, in directory: String) -> Bool {
+    static func isDescendant(_ path: String, in directory: String) -> Bool {
         path.hasPrefix(directory + "/")
     }
 
     mutating func store(_ key: Key, at path: String) {
         keys[path] = key
-        directories.formUnion(Self.above(path))
+        directories.formUnion(Self.ancestors(path))
     }
 
     mutating func remove(_ path: String) {
         keys[path] = nil
         guard directories.remove(path) != nil else { return }
-        keys = keys.filter { !Self.lies($0.key, in: path) }
-        directories = directories.filter { !Self.lies($0, in: path) }
+        keys = keys.filter { !Self.isDescendant($0.key, in: path) }
+        directories = directories.filter { !Self.isDescendant($0, in: path) }
     }
 
     /// The keys in a directory, by name.
     func keys(in directory: String) -> [(path: String, key: Key)] {
-        keys.filter { Self.lies($0.key, in: directory) }.sorted { $0.key < $1.key }
+        keys.filter { Self.isDescendant($0.key, in: directory) }.sorted { $0.key < $1.key }
             .map { (path: $0.key, key: $0.value) }
     }
 }

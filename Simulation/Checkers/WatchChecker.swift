@@ -5,18 +5,18 @@
 
 /// Judges all watches of a history.
 package struct WatchChecker {
-    private let truth: Linearization
+    private let linearization: Linearization
     private let compactions: CompactionTimes
 
     package init(_ linearization: Linearization) {
-        truth = linearization
+        self.linearization = linearization
         compactions = CompactionTimes(history: linearization.history)
     }
 
     /// All violations, by watch.
     package func check() -> [Violation] {
-        truth.history.watches.flatMap { watch -> [Violation] in
-            var walk = Walk(watch: watch, truth: truth, compactions: compactions)
+        linearization.history.watches.flatMap { watch -> [Violation] in
+            var walk = Walk(watch: watch, linearization: linearization, compactions: compactions)
             walk.run()
             return walk.violations
         }
@@ -25,7 +25,7 @@ package struct WatchChecker {
     /// One watch, from its first attempt to its last.
     private struct Walk {
         let watch: Watch
-        let truth: Linearization
+        let linearization: Linearization
         let compactions: CompactionTimes
         let comparison: WatchComparison
         var violations: [Violation] = []
@@ -40,24 +40,24 @@ package struct WatchChecker {
         var isCreated = false
         var isCanceled = false
         /// The client has asked for the end of this attempt.
-        var isCancelAsked = false
+        var isCancelRequested = false
         /// The first revision that a client may resume from after compaction overtook it.
         var resumeFrom: Int64 = 0
         /// Events of a revision of which more may come in the next fragment.
         var held: [WatchEvent] = []
 
-        init(watch: Watch, truth: Linearization, compactions: CompactionTimes) {
+        init(watch: Watch, linearization: Linearization, compactions: CompactionTimes) {
             self.watch = watch
-            self.truth = truth
+            self.linearization = linearization
             self.compactions = compactions
-            comparison = WatchComparison(watch: watch, truth: truth, compactions: compactions)
+            comparison = WatchComparison(watch: watch, linearization: linearization, compactions: compactions)
         }
 
         mutating func run() {
             for (number, attempt) in watch.attempts.enumerated() {
                 begin(attempt, isFirst: number == 0)
-                for receipt in attempt.receipts { take(receipt) }
-                if let part = held.first { takePart(of: part.revision) }
+                for receipt in attempt.receipts { process(receipt) }
+                if let part = held.first { processPartial(of: part.revision) }
                 resumeFrom = max(resumeFrom, next)
             }
             guard let goal = watch.mustReach, !isCanceled, !watch.attempts.isEmpty else { return }
@@ -65,7 +65,7 @@ package struct WatchChecker {
                 report(.watchMissing, "was never created, but must have reached \(goal)")
                 return
             }
-            requireNothing(through: goal, .watchMissing, "by the end of the run")
+            checkNoneMissing(through: goal, .watchMissing, "by the end of the run")
         }
 
         mutating func begin(_ attempt: WatchAttempt, isFirst: Bool) {
@@ -79,7 +79,7 @@ package struct WatchChecker {
             }
             isCreated = false
             isCanceled = false
-            isCancelAsked = attempt.isCancelAsked
+            isCancelRequested = attempt.isCancelRequested
             lastRevision = 0
             progressed = 0
             held = []
@@ -87,16 +87,16 @@ package struct WatchChecker {
             next = start
             floor = nil
             if next == 0 {
-                floor = (truth.knowledge.newest(before: attempt.started)?.revision ?? 1) + 1
+                floor = (linearization.knowledge.newest(before: attempt.started)?.revision ?? 1) + 1
             }
         }
 
-        mutating func take(_ receipt: WatchReceipt) {
+        mutating func process(_ receipt: WatchReceipt) {
             if isCanceled {
                 report(.watchCancel, "got a response at \(receipt.at), after its end")
                 return
             }
-            if receipt.revision > truth.store.revision {
+            if receipt.revision > linearization.store.revision {
                 report(
                     .watchHeader,
                     "got header revision \(receipt.revision), beyond the last write, at"
@@ -107,13 +107,13 @@ package struct WatchChecker {
                 if isCreated { report(.watchOrder, "was created twice, at \(receipt.at)") }
                 isCreated = true
                 if floor != nil { next = receipt.revision + 1 }
-            case .events(let events, let fragment): take(events, fragment, receipt)
-            case .progress: takeProgress(receipt)
-            case .canceled(let compacted): takeCancel(compacted, receipt)
+            case .events(let events, let fragment): process(events, fragment, receipt)
+            case .progress: processProgress(receipt)
+            case .canceled(let compacted): processCancel(compacted, receipt)
             }
         }
 
-        mutating func take(_ events: [WatchEvent], _ fragment: Bool, _ receipt: WatchReceipt) {
+        mutating func process(_ events: [WatchEvent], _ fragment: Bool, _ receipt: WatchReceipt) {
             if !isCreated {
                 report(.watchOrder, "got events at \(receipt.at), before its creation")
             }
@@ -128,35 +128,35 @@ package struct WatchChecker {
                 // More of the newest revision may follow.
                 guard !fragment || group.count < held.count else { return }
                 held.removeFirst(group.count)
-                take(group, of: first.revision, at: receipt.at)
+                process(group, of: first.revision, at: receipt.at)
             }
         }
 
         /// The stream broke between two fragments of a revision: it is wanted again as a whole, and all before it came.
-        mutating func takePart(of revision: Int64) {
+        mutating func processPartial(of revision: Int64) {
             guard revision > next else { return }
-            requireNothing(through: revision - 1, .watchMissing, "before a part of \(revision)")
+            checkNoneMissing(through: revision - 1, .watchMissing, "before a part of \(revision)")
             next = revision
         }
 
         /// Takes all events of a revision that came in one response.
-        mutating func take(_ group: [WatchEvent], of revision: Int64, at time: UInt64) {
+        mutating func process(_ group: [WatchEvent], of revision: Int64, at time: UInt64) {
             if let low = floor {
                 // The first event shows where a watch "from now" began.
                 if revision >= low, revision < next { next = revision }
                 floor = nil
             }
             guard revision >= next else {
-                reportBehind(group, revision)
+                reportOutOfOrder(group, revision)
                 return
             }
-            requireNothing(through: revision - 1, .watchMissing, "before \(revision)")
+            checkNoneMissing(through: revision - 1, .watchMissing, "before \(revision)")
             violations += comparison.compare(group, revision: revision, at: time)
             lastRevision = revision
             next = revision + 1
         }
 
-        mutating func reportBehind(_ group: [WatchEvent], _ revision: Int64) {
+        mutating func reportOutOfOrder(_ group: [WatchEvent], _ revision: Int64) {
             let keys = Describe.list(group.map { Describe.bytes($0.key) })
             let what = "got \(keys) of revision \(revision)"
             if revision <= progressed, revision > lastRevision {
@@ -174,7 +174,7 @@ package struct WatchChecker {
             }
         }
 
-        mutating func takeProgress(_ receipt: WatchReceipt) {
+        mutating func processProgress(_ receipt: WatchReceipt) {
             if !isCreated {
                 report(.watchOrder, "got progress at \(receipt.at), before its creation")
             }
@@ -189,16 +189,16 @@ package struct WatchChecker {
                     "got a progress notification for \(receipt.revision), but begins only at \(start)"
                 )
             }
-            requireNothing(through: receipt.revision, .watchProgress, "yet progress was reported")
+            checkNoneMissing(through: receipt.revision, .watchProgress, "yet progress was reported")
             progressed = max(progressed, receipt.revision)
             next = max(next, receipt.revision + 1)
             floor = nil
         }
 
-        mutating func takeCancel(_ compacted: Int64, _ receipt: WatchReceipt) {
+        mutating func processCancel(_ compacted: Int64, _ receipt: WatchReceipt) {
             isCanceled = true
             guard compacted != 0 else {
-                if !isCancelAsked {
+                if !isCancelRequested {
                     report(.watchCancel, "was canceled at \(receipt.at) without a cancel request")
                 }
                 return
@@ -217,10 +217,10 @@ package struct WatchChecker {
         }
 
         /// Reports the first wanted change that has not arrived.
-        mutating func requireNothing(
+        mutating func checkNoneMissing(
             through revision: Int64, _ rule: Violation.Rule, _ when: String
         ) {
-            let last = min(revision, truth.store.revision)
+            let last = min(revision, linearization.store.revision)
             guard next >= 1, next <= last else { return }
             for missing in next...last {
                 guard let event = comparison.expected(at: missing).first else { continue }

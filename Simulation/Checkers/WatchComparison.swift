@@ -5,21 +5,21 @@
 /// Compares events of one watch with the truth.
 struct WatchComparison {
     let watch: Watch
-    let truth: Linearization
+    let linearization: Linearization
     let compactions: CompactionTimes
     private let wanted: Range<Int>
 
-    init(watch: Watch, truth: Linearization, compactions: CompactionTimes) {
+    init(watch: Watch, linearization: Linearization, compactions: CompactionTimes) {
         self.watch = watch
-        self.truth = truth
+        self.linearization = linearization
         self.compactions = compactions
-        wanted = truth.store.keys.numbers(in: watch.span)
+        wanted = linearization.store.keys.numbers(in: watch.span)
     }
 
     /// The events that the watch wants of a revision, in order, without what was there before.
     func expected(at revision: Int64) -> [WatchEvent] {
         var events: [WatchEvent] = []
-        for change in truth.store.changes(of: revision) where wanted.contains(change.key) {
+        for change in linearization.store.changes(of: revision) where wanted.contains(change.key) {
             let event = event(change)
             if !isFiltered(event) { events.append(event) }
         }
@@ -33,7 +33,7 @@ struct WatchComparison {
     }
 
     private func event(_ change: ModelStore.Change) -> WatchEvent {
-        let store = truth.store
+        let store = linearization.store
         let version = store.versions[change.key][change.slot]
         if version.isLive { return WatchEvent(.put(store.keyValue(change.key, version))) }
         return WatchEvent(
@@ -84,7 +84,7 @@ struct WatchComparison {
 
     /// Whether an event did happen, but outside the span or against a filter.
     private func isUnwanted(_ event: WatchEvent, _ revision: Int64) -> Bool {
-        let changes = truth.store.changes(of: revision)
+        let changes = linearization.store.changes(of: revision)
         guard changes.contains(where: { self.event($0).change == event.change }) else {
             return false
         }
@@ -99,10 +99,10 @@ struct WatchComparison {
             return violation(.watchPrevious, "an unrequested previous value: \(describe(event))")
         }
         var before: KeyValue?
-        if let key = truth.store.keys.number(of: event.key),
-            let version = truth.store.version(key, at: revision - 1)
+        if let key = linearization.store.keys.number(of: event.key),
+            let version = linearization.store.version(key, at: revision - 1)
         {
-            before = truth.store.keyValue(key, version)
+            before = linearization.store.keyValue(key, version)
         }
         guard event.previous != before else { return nil }
         // Compaction may have eaten it before the event was sent.

@@ -6,7 +6,7 @@
 /// Changes by revision as watches report them.
 struct WatchEvidence {
     /// All changes of these keys from one revision to another were shown.
-    private struct Cover {
+    private struct Coverage {
         let keys: Range<Int>
         let noPut: Bool
         let noDelete: Bool
@@ -15,14 +15,14 @@ struct WatchEvidence {
     }
 
     /// What became of a key.
-    enum Sight: Equatable {
+    enum Observation: Equatable {
         case item(KeyValue)
         case deleted
     }
 
     /// By revision, what was seen of which key.
-    private var sights: [Int64: [Int: Sight]] = [:]
-    private var covers: [Cover] = []
+    private var observations: [Int64: [Int: Observation]] = [:]
+    private var coverages: [Coverage] = []
     private let keyCount: Int
 
     init(history: History, keys: KeyTable) {
@@ -35,8 +35,8 @@ struct WatchEvidence {
                     for event in events { note(event, keys) }
                 }
                 guard let (from, through) = Self.covered(attempt) else { continue }
-                covers.append(
-                    Cover(
+                coverages.append(
+                    Coverage(
                         keys: range, noPut: watch.noPut, noDelete: watch.noDelete, from: from,
                         through: through))
             }
@@ -47,10 +47,10 @@ struct WatchEvidence {
     private mutating func note(_ event: WatchEvent, _ keys: KeyTable) {
         guard let key = keys.number(of: event.key) else { return }
         switch event.change {
-        case .put(let item): sights[item.modRevision, default: [:]][key] = .item(item)
-        case .delete(_, let revision): sights[revision, default: [:]][key] = .deleted
+        case .put(let item): observations[item.modRevision, default: [:]][key] = .item(item)
+        case .delete(_, let revision): observations[revision, default: [:]][key] = .deleted
         }
-        if let item = event.previous { sights[item.modRevision, default: [:]][key] = .item(item) }
+        if let item = event.previous { observations[item.modRevision, default: [:]][key] = .item(item) }
     }
 
     /// The revisions of which an attempt shows everything, if it is right.
@@ -73,26 +73,26 @@ struct WatchEvidence {
 
     /// Joins covers of the same keys that meet: most watches watch one of few spans for long.
     private mutating func merge() {
-        func order(_ cover: Cover) -> (Int, Int, Int, Int64) {
-            let filters = (cover.noPut ? 1 : 0) + (cover.noDelete ? 2 : 0)
-            return (cover.keys.lowerBound, cover.keys.upperBound, filters, cover.from)
+        func order(_ coverage: Coverage) -> (Int, Int, Int, Int64) {
+            let filters = (coverage.noPut ? 1 : 0) + (coverage.noDelete ? 2 : 0)
+            return (coverage.keys.lowerBound, coverage.keys.upperBound, filters, coverage.from)
         }
-        var merged: [Cover] = []
-        for cover in covers.sorted(by: { order($0) < order($1) }) {
-            if let last = merged.last, last.keys == cover.keys, last.noPut == cover.noPut,
-                last.noDelete == cover.noDelete, cover.from <= last.through + 1
+        var merged: [Coverage] = []
+        for coverage in coverages.sorted(by: { order($0) < order($1) }) {
+            if let last = merged.last, last.keys == coverage.keys, last.noPut == coverage.noPut,
+                last.noDelete == coverage.noDelete, coverage.from <= last.through + 1
             {
-                merged[merged.count - 1].through = max(last.through, cover.through)
+                merged[merged.count - 1].through = max(last.through, coverage.through)
             } else {
-                merged.append(cover)
+                merged.append(coverage)
             }
         }
-        covers = merged
+        coverages = merged
     }
 
     /// Whether all changes of a revision are known: then every cause that fits does the same.
     func determines(_ revision: Int64) -> Bool {
-        covers.contains {
+        coverages.contains {
             $0.keys == 0..<keyCount && !$0.noPut && !$0.noDelete && $0.from <= revision
                 && revision <= $0.through
         }
@@ -101,7 +101,7 @@ struct WatchEvidence {
     /// A key whose change at the newest revision contradicts the watches; nil if none does.
     func contradiction(_ store: ModelStore) -> Int? {
         let revision = store.revision
-        let seen = sights[revision] ?? [:]
+        let seen = observations[revision] ?? [:]
         for key in seen.keys.sorted() {
             let version = store.versions[key].last
             guard version?.modRevision == revision, let version else { return key }
@@ -113,7 +113,7 @@ struct WatchEvidence {
         }
         for change in store.changes(of: revision) where seen[change.key] == nil {
             let isPut = store.versions[change.key][change.slot].isLive
-            let isCovered = covers.contains {
+            let isCovered = coverages.contains {
                 $0.from <= revision && revision <= $0.through && $0.keys.contains(change.key)
                     && !(isPut ? $0.noPut : $0.noDelete)
             }

@@ -47,70 +47,70 @@ final class AdminClient: SimulatedClient {
         change(method, message) { [self] _ in perform(steps.dropFirst()) }
     }
 
-    private func later() {
-        world.schedule(after: world.clientDice.heavyTail(mean: workload["every"])) { [self] in
+    private func scheduleNext() {
+        world.schedule(after: world.clientRandom.heavyTail(mean: workload["every"])) { [self] in
             if !isStopped { act() }
         }
     }
 
     private func act() {
-        if world.clientDice.chance(percent: 4) { return disable() }
+        if world.clientRandom.chance(percent: 4) { return disable() }
         let isFull = held.count >= Self.heldMax
-        if isFull || held.count > 2 && world.clientDice.chance(percent: 50) { return take() }
-        give()
+        if isFull || held.count > 2 && world.clientRandom.chance(percent: 50) { return revokePermission() }
+        grantPermission()
     }
 
     // MARK: changes
 
-    private func give() {
+    private func grantPermission() {
         let number = world.clients.grants.grants.count
-        let user = world.clientDice.below(users.count)
-        let kind = world.clientDice.pick(GrantHistory.Kind.allCases) ?? .read
+        let user = world.clientRandom.below(users.count)
+        let kind = world.clientRandom.pick(GrantHistory.Kind.allCases) ?? .read
         let span = KeySpan(Array("a\(number).".utf8), end: Array("a\(number)/".utf8))
         world.clients.grants.grants.append(.init(user: user, kind: kind, span: span))
         let permission = WirePermission(
             kind: kind.rawValue, key: Bytes(span.key), rangeEnd: Bytes(span.end))
         let request = AuthRoleGrantPermissionRequest(
             role: users[user].role, permission: permission)
-        change(.roleGrantPermission, request.encoded()) { [self] answer in
-            world.clients.grants.grants[number].given = world.now.microseconds
-            world.clients.grants.grants[number].givenRevision = answer.revision
-            world.clients.grants.grants[number].isDoubtful = answer.isRepeated
+        change(.roleGrantPermission, request.encoded()) { [self] applied in
+            world.clients.grants.grants[number].grantedAt = world.now.microseconds
+            world.clients.grants.grants[number].grantedRevision = applied.revision
+            world.clients.grants.grants[number].isUncertain = applied.isRepeated
             held.append(number)
-            later()
+            scheduleNext()
         }
     }
 
-    private func take() {
-        let number = held.remove(at: world.clientDice.below(held.count))
+    private func revokePermission() {
+        let number = held.remove(at: world.clientRandom.below(held.count))
         let grant = world.clients.grants.grants[number]
         let request = AuthRoleRevokePermissionRequest(
             role: users[grant.user].role, key: Bytes(grant.span.key),
             rangeEnd: Bytes(grant.span.end))
-        world.clients.grants.grants[number].takingBegan = world.now.microseconds
-        change(.roleRevokePermission, request.encoded()) { [self] answer in
-            world.clients.grants.grants[number].taken = world.now.microseconds
-            world.clients.grants.grants[number].takenRevision = answer.revision
-            later()
+        world.clients.grants.grants[number].revokeBegan = world.now.microseconds
+        change(.roleRevokePermission, request.encoded()) { [self] applied in
+            world.clients.grants.grants[number].revokedAt = world.now.microseconds
+            world.clients.grants.grants[number].revokedRevision = applied.revision
+            scheduleNext()
         }
         // Now of all times it is used.
-        users[grant.user].hurry(number)
+        users[grant.user].useBeforeRevoke(number)
     }
 
     private func enable() {
-        change(.authEnable, []) { [self] answer in
-            let place = world.clients.grants.openings.count - 1
-            world.clients.grants.openings[place].to = world.now.microseconds
-            world.clients.grants.openings[place].revision = answer.revision ?? .max
-            later()
+        change(.authEnable, []) { [self] applied in
+            let last = world.clients.grants.authDisabledPeriods.count - 1
+            world.clients.grants.authDisabledPeriods[last].to = world.now.microseconds
+            world.clients.grants.authDisabledPeriods[last].revision = applied.revision ?? .max
+            scheduleNext()
         }
     }
 
     private func disable() {
-        world.clients.grants.openings.append((world.now.microseconds, nil, 0))
-        change(.authDisable, []) { [self] answer in
+        world.clients.grants.authDisabledPeriods.append((world.now.microseconds, nil, 0))
+        change(.authDisable, []) { [self] applied in
             // One that was lost may arrive whenever it likes: nothing is certain from here on.
-            guard !answer.isRepeated else { return later() }
+            guard !applied.isRepeated else { return scheduleNext() }
             enable()
         }
     }
@@ -118,7 +118,7 @@ final class AdminClient: SimulatedClient {
     // MARK: asking
 
     /// How a change became known to be made.
-    private struct Made {
+    private struct AppliedChange {
         /// The revision that its answer names; nil: it had been made before.
         let revision: Int64?
         /// An earlier attempt had an unknown end.
@@ -128,20 +128,20 @@ final class AdminClient: SimulatedClient {
     /// Asks until the change is known to be made.
     private func change(
         _ method: Method, _ message: [UInt8], isRepeated: Bool = false,
-        _ done: @escaping (Made) -> Void
+        _ done: @escaping (AppliedChange) -> Void
     ) {
         isBusy = true
-        let place = world.clientDice.below(world.nodes.count)
-        world.clients.ask(place, method, message, timeout: .seconds(4)) { [self] reply in
+        let machine = world.clientRandom.below(world.nodes.count)
+        world.clients.ask(machine, method, message, timeout: .seconds(4)) { [self] reply in
             isBusy = false
             var isLost = isRepeated
             switch reply {
             case .message(let bytes):
-                return done(Made(revision: revision(bytes), isRepeated: isRepeated))
+                return done(AppliedChange(revision: revision(bytes), isRepeated: isRepeated))
             case .status(let status):
                 switch EtcdError(rawValue: status.message) {
                 case .userExists, .roleExists, .permissionNotGranted:
-                    return done(Made(revision: nil, isRepeated: isRepeated))
+                    return done(AppliedChange(revision: nil, isRepeated: isRepeated))
                 default: isLost = isLost || !status.isDefinite
                 }
             case .timeout: isLost = true
@@ -154,7 +154,7 @@ final class AdminClient: SimulatedClient {
 
     private func revision(_ bytes: [UInt8]) -> Int64? {
         do throws(WireError) {
-            return try DecodedPlain(decoding: bytes).revision
+            return try DecodedHeaderOnlyResponse(decoding: bytes).revision
         } catch {
             world.fail("codec", "the response to an auth change cannot be read: \(error)")
             return nil

@@ -25,31 +25,31 @@ public final class ClientGroup {
     private static let refusalMicroseconds: UInt64 = .milliseconds(10)
 
     unowned(unsafe) let world: World
-    let ways: ClientLinks
+    let links: ClientLinks
     private(set) var clients: [any SimulatedClient] = []
     private var calls: [SimulatedCall] = []
     private var sweepAt = 256
     /// What clients asked, were told and saw.
     public internal(set) var history = History()
     /// Since when keep-alives can have been answered, see `LeaseTerms`.
-    private(set) var answeredFrom: [Int: UInt64] = [:]
+    private(set) var earliestResponseTimes: [Int: UInt64] = [:]
     /// Permissions, and what users asked for under them.
     var grants = GrantHistory()
     /// What concerns API v2.
     var tree = TreeHistory()
     /// Revisions of compactions that leaders may have begun by themselves.
-    private var ownCompactions: [Int64] = []
+    private var autoCompactions: [Int64] = []
     /// Operations that ended with an answer.
-    private(set) var answered = 0
+    private(set) var completedCount = 0
     /// Operations that clients began, but for the prober's; those that are left out of the run, too.
-    private(set) var begun = 0
+    private(set) var startedCount = 0
     /// The newest revision that any client has heard of.
     public private(set) var newestRevision: Int64 = 0
     lazy var operators = Operators(world: world)
 
     init(world: World) {
         self.world = world
-        ways = ClientLinks(world: world)
+        links = ClientLinks(world: world)
     }
 
     /// Makes the clients of the setup's workloads.
@@ -97,7 +97,7 @@ public final class ClientGroup {
     /// Adds a client, which begins at once.
     public func add(_ client: any SimulatedClient) {
         clients.append(client)
-        ways.begin(client)
+        links.begin(client)
     }
 
     /// The owner of the continuous backup; nil if the world has none.
@@ -106,19 +106,19 @@ public final class ClientGroup {
     func stop() { clients.forEach { $0.stop() } }
 
     /// Chance that is a client's own: what it draws changes nothing for others.
-    func dice(of client: Int) -> RandomStream {
+    func random(of client: Int) -> RandomStream {
         RandomStream(seed: world.setup.seed, .clients, number: UInt64(client + 1) << 32)
     }
 
     /// Watches must have heard of everything up to a revision.
-    func settle(_ revision: Int64) {
-        for case let client as WatchClient in clients { client.settle(revision) }
+    func requireRevision(_ revision: Int64) {
+        for case let client as WatchClient in clients { client.requireRevision(revision) }
     }
 
     /// All watches ask how far they have seen everything.
-    func askForProgress(reaching revision: Int64) {
+    func requestProgress(reaching revision: Int64) {
         for case let client as WatchClient in clients {
-            client.askForProgress(reaching: revision)
+            client.requestProgress(reaching: revision)
         }
     }
 
@@ -133,13 +133,13 @@ public final class ClientGroup {
     }
 
     /// Watches that want to be told of progress from time to time wait for the next time.
-    func awaitNotice() {
-        for case let client as WatchClient in clients { client.awaitNotice() }
+    func expectProgressNotification() {
+        for case let client as WatchClient in clients { client.expectProgressNotification() }
     }
 
     /// Whether one of them still waits.
-    var awaitsNotice: Bool {
-        clients.contains { ($0 as? WatchClient)?.awaitsNotice ?? false }
+    var awaitsProgressNotification: Bool {
+        clients.contains { ($0 as? WatchClient)?.awaitsProgressNotification ?? false }
     }
 
     /// The world is over: lets go of its calls, which hold clients and processes, and of the clients.
@@ -147,7 +147,7 @@ public final class ClientGroup {
         calls.forEach { $0.abandon() }
         calls.removeAll()
         clients.removeAll()
-        ways.release()
+        links.release()
     }
 
     /// Whether any operation is under way.
@@ -159,12 +159,12 @@ public final class ClientGroup {
     ///
     /// - Parameter needsLeader: the client wants its stream to end where there is no leader.
     func call(
-        _ place: Int, _ method: Method, _ message: [UInt8], token: String? = nil,
+        _ machine: Int, _ method: Method, _ message: [UInt8], token: String? = nil,
         needsLeader: Bool = false, onMessage: @escaping ([UInt8]) -> Void,
         onEnd: @escaping (RPCStatus) -> Void
     ) -> SimulatedCall {
         let call = SimulatedCall(
-            world: world, place: place, method: method, token: token, needsLeader: needsLeader,
+            world: world, machine: machine, method: method, token: token, needsLeader: needsLeader,
             onMessage: onMessage, onEnd: onEnd)
         if calls.count >= sweepAt {
             calls.removeAll { !$0.isListening && !$0.isOpen }
@@ -177,34 +177,34 @@ public final class ClientGroup {
 
     /// Calls a unary method; the end comes once, with the message if there was one.
     func ask(
-        _ place: Int, _ method: Method, _ message: [UInt8], timeout: UInt64, token: String? = nil,
+        _ machine: Int, _ method: Method, _ message: [UInt8], timeout: UInt64, token: String? = nil,
         _ end: @escaping (Reply) -> Void
     ) {
-        var answer: [UInt8]?
+        var response: [UInt8]?
         var isOver = false
-        let start = world.nodes[place].servingProcess
-        let call = call(place, method, message, token: token) {
-            answer = $0
+        let start = world.nodes[machine].servingProcess
+        let call = call(machine, method, message, token: token) {
+            response = $0
         } onEnd: { [world] status in
             guard !isOver else { return }
             isOver = true
-            if status.code == .ok, let answer { return end(.message(answer)) }
-            world.judgeFailure(status, on: world.nodes[place], start: start)
+            if status.code == .ok, let response { return end(.message(response)) }
+            world.checkFailedRequest(status, on: world.nodes[machine], start: start)
             end(.status(status))
         }
         world.schedule(after: timeout) { [self] in
             guard !isOver else { return }
             isOver = true
-            world.note(.answer, place, 0, 2, "client gives up")
+            world.note(.answer, machine, 0, 2, "client gives up")
             call.cancel()
             end(.timeout)
         }
     }
 
     /// All that a client has under way with some machines breaks.
-    func breakConnections(of client: Int, with places: [Int]) {
-        for call in calls where call.owner == client && places.contains(call.place) {
-            call.breakOff()
+    func breakConnections(of client: Int, with machines: [Int]) {
+        for call in calls where call.owner == client && machines.contains(call.machine) {
+            call.reset()
         }
     }
 
@@ -248,10 +248,10 @@ public final class ClientGroup {
     ///
     /// - Parameter message: what is sent, where that says more than the request.
     func run(
-        _ client: Int, _ place: Int, _ request: Request, message: [UInt8]? = nil, timeout: UInt64,
+        _ client: Int, _ machine: Int, _ request: Request, message: [UInt8]? = nil, timeout: UInt64,
         token: String? = nil, _ done: @escaping (Operation.Outcome) -> Void
     ) {
-        ways.note(client)
+        links.note(client)
         guard isPartOfRun(client) else {
             // No member ever hears of it, so the history does not either.
             return world.schedule(after: Self.refusalMicroseconds) { [self] in
@@ -261,31 +261,31 @@ public final class ClientGroup {
         let number = history.operations.count
         history.operations.append(
             Operation(
-                client: client, number: number, member: world.nodes[place].identity.memberID,
+                client: client, number: number, member: world.nodes[machine].identity.memberID,
                 invoked: world.now.microseconds, request: request))
-        world.note(.call, place, UInt64(client), UInt64(number), title(of: request, by: client))
+        world.note(.call, machine, UInt64(client), UInt64(number), title(of: request, by: client))
         let end: (Reply) -> Void = { [self] reply in
             let outcome = outcome(of: reply, to: request)
             history.operations[number].outcome = outcome
-            note(outcome, place, number, reply)
+            note(outcome, machine, number, reply)
             done(outcome)
         }
         guard case .leaseKeepAlive = request else {
             return ask(
-                place, request.method, message ?? request.encoded, timeout: timeout, token: token,
+                machine, request.method, message ?? request.encoded, timeout: timeout, token: token,
                 end)
         }
-        let asked = world.now
-        keepAlive(place, request.encoded, timeout: timeout) { [self] reply in
-            answeredFrom[number] = earliestAnswer(of: place, asked: asked)
+        let requestedAt = world.now
+        keepAlive(machine, request.encoded, timeout: timeout) { [self] reply in
+            earliestResponseTimes[number] = earliestResponseTime(of: machine, requestedAt: requestedAt)
             end(reply)
         }
     }
 
     /// Notes a compaction that a leader begins by itself, before anybody can see what it does.
     func noteCompaction(at revision: Int64, on node: SimulatedNode) {
-        guard !ownCompactions.contains(revision) else { return }
-        ownCompactions.append(revision)
+        guard !autoCompactions.contains(revision) else { return }
+        autoCompactions.append(revision)
         let request = Request.compact(revision: revision)
         if !history.operations.contains(where: { $0.request == request }) {
             world.marks.reach(.compactedByItself)
@@ -301,12 +301,12 @@ public final class ClientGroup {
     ///
     /// So it is where the member had to ask another one, was paused, or was elected meanwhile: the answer may have
     /// waited on its way for as long, and the next leader counts from its election.
-    private func earliestAnswer(of place: Int, asked: Moment) -> UInt64? {
-        let node = world.nodes[place]
-        guard world.reignBegan < asked, node.pausedUntil <= asked, ways.isUndisturbed(since: asked),
+    private func earliestResponseTime(of machine: Int, requestedAt: Moment) -> UInt64? {
+        let node = world.nodes[machine]
+        guard world.lastElectionTime < requestedAt, node.pausedUntil <= requestedAt, links.isUndisturbed(since: requestedAt),
             node.process?.replica.isLeading ?? false
         else { return nil }
-        let isLate = world.setup.chancePoints.contains(.lateDelivery)
+        let isLate = world.setup.buggifyPoints.contains(.lateDelivery)
         let delay =
             SimulatedCall.latencyMax + world.setup.turnMicroseconds
             + (isLate ? MemberLoop.lateMicrosecondsMax : 0)
@@ -317,14 +317,14 @@ public final class ClientGroup {
     /// Counts an operation that a client begins; false if it is left out.
     private func isPartOfRun(_ client: Int) -> Bool {
         guard client != Self.prober else { return true }
-        defer { begun += 1 }
-        return world.change.keepsOperation(begun)
+        defer { startedCount += 1 }
+        return world.change.keepsOperation(startedCount)
     }
 
     /// What the trace calls an operation that a client has just begun: with what `--only` names it by.
     private func title(of request: Request, by client: Int) -> String {
         let text = Describe.request(request)
-        return client == Self.prober ? text : "operations=\(begun - 1) \(text)"
+        return client == Self.prober ? text : "operations=\(startedCount - 1) \(text)"
     }
 
     private func outcome(of reply: Reply, to request: Request) -> Operation.Outcome {
@@ -344,27 +344,27 @@ public final class ClientGroup {
     }
 
     private func note(
-        _ outcome: Operation.Outcome, _ place: Int, _ number: Int, _ reply: Reply
+        _ outcome: Operation.Outcome, _ machine: Int, _ number: Int, _ reply: Reply
     ) {
         switch outcome {
         case .answered(_, let response):
-            answered += 1
+            completedCount += 1
             newestRevision = max(newestRevision, response.revision)
             world.note(
-                .answer, place, UInt64(number), UInt64(bitPattern: response.revision),
+                .answer, machine, UInt64(number), UInt64(bitPattern: response.revision),
                 Describe.body(response.body))
         case .refused(_, let refusal):
             world.marks.reach(.definiteFailure)
-            world.note(.answer, place, UInt64(number), 0, "\(refusal)")
+            world.note(.answer, machine, UInt64(number), 0, "\(refusal)")
         case .unknown:
             world.marks.reach(.unknownOutcome)
-            world.note(.answer, place, UInt64(number), 1, "unknown: \(reply)")
+            world.note(.answer, machine, UInt64(number), 1, "unknown: \(reply)")
         }
     }
 
     /// Renews on a stream of its own, which the client leaves with the first answer.
     private func keepAlive(
-        _ place: Int, _ message: [UInt8], timeout: UInt64, _ end: @escaping (Reply) -> Void
+        _ machine: Int, _ message: [UInt8], timeout: UInt64, _ end: @escaping (Reply) -> Void
     ) {
         var isOver = false
         var call: SimulatedCall?
@@ -375,11 +375,11 @@ public final class ClientGroup {
             call = nil
             end(reply)
         }
-        let start = world.nodes[place].servingProcess
-        call = self.call(place, .leaseKeepAlive, message) {
+        let start = world.nodes[machine].servingProcess
+        call = self.call(machine, .leaseKeepAlive, message) {
             finish(.message($0))
         } onEnd: { [world] status in
-            world.judgeFailure(status, on: world.nodes[place], start: start)
+            world.checkFailedRequest(status, on: world.nodes[machine], start: start)
             finish(.status(status))
         }
         world.schedule(after: timeout) { finish(.timeout) }

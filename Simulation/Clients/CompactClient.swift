@@ -9,7 +9,7 @@ final class CompactClient: SimulatedClient {
     private let number: Int
     private let workload: Workload
     /// Decides which answers wait until the rows are gone.
-    private var dice: RandomStream
+    private var random: RandomStream
     private var isStopped = false
     private(set) var isBusy = false
 
@@ -17,56 +17,56 @@ final class CompactClient: SimulatedClient {
         self.world = world
         self.number = number
         self.workload = workload
-        dice = world.clients.dice(of: number)
+        random = world.clients.random(of: number)
     }
 
-    func start() { later() }
+    func start() { scheduleNext() }
 
     func stop() { isStopped = true }
 
-    private func later() {
-        world.schedule(after: world.clientDice.heavyTail(mean: workload["every"])) { [self] in
+    private func scheduleNext() {
+        world.schedule(after: world.clientRandom.heavyTail(mean: workload["every"])) { [self] in
             if !isStopped { compact() }
         }
     }
 
     /// Asks for another format, or for the defragmentation that replaces stale bases; no response is judged.
     private func rewrite() {
-        let version = dice.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
+        let version = random.pick([0, 0, 1, 2, 2] as [UInt64]) ?? 0
         let request = FormatRequest.with { $0.version = version }
         let call = world.clients.call(
-            dice.below(world.nodes.count), version == 0 ? .defragment : .format, request.encoded(),
+            random.below(world.nodes.count), version == 0 ? .defragment : .format, request.encoded(),
             onMessage: { _ in }, onEnd: { _ in })
         world.schedule(after: .seconds(1)) { call.cancel() }
     }
 
     private func compact() {
-        if workload["rewrite"] > 0, dice.chance(percent: workload["rewrite"]) { rewrite() }
+        if workload["rewrite"] > 0, random.chance(percent: workload["rewrite"]) { rewrite() }
         let newest = world.clients.newestRevision
-        let behind = Int64(world.clientDice.within(0...workload["behind"]))
-        let ahead = Int64(world.clientDice.within(0...workload["ahead"]))
+        let behind = Int64(world.clientRandom.within(0...workload["behind"]))
+        let ahead = Int64(world.clientRandom.within(0...workload["ahead"]))
         let revision = ahead > 0 ? newest + ahead : newest - behind
-        guard revision > 1 else { return later() }
+        guard revision > 1 else { return scheduleNext() }
         isBusy = true
-        ask(for: revision)
+        requestCompaction(for: revision)
     }
 
     /// Asks again at once while the revision is not there: so the request comes with the writes that make it.
-    private func ask(for revision: Int64) {
+    private func requestCompaction(for revision: Int64) {
         var message = CompactionRequest()
         message.revision = revision
-        message.physical = dice.chance(percent: workload["physical"])
+        message.physical = random.chance(percent: workload["physical"])
         let isPhysical = message.physical
         world.clients.run(
-            number, world.clientDice.below(world.nodes.count), .compact(revision: revision),
+            number, world.clientRandom.below(world.nodes.count), .compact(revision: revision),
             message: message.encoded(), timeout: .seconds(5)
         ) { [self] outcome in
             if case .refused(_, .futureRevision) = outcome, !isStopped {
-                return ask(for: revision)
+                return requestCompaction(for: revision)
             }
             if isPhysical, case .answered = outcome { world.marks.reach(.rowsAwaited) }
             isBusy = false
-            later()
+            scheduleNext()
         }
     }
 }

@@ -10,7 +10,7 @@ final class KVClient: SimulatedClient {
     private let size: UInt64
     /// Of puts, reads, transactions and deletions.
     private let weights: [UInt64]
-    private var place: Int
+    private var machine: Int
     private var count = 0
     private var isStopped = false
     private(set) var isBusy = false
@@ -22,7 +22,7 @@ final class KVClient: SimulatedClient {
         pause = workload["think"]
         size = workload["size"]
         weights = ["put", "get", "txn", "delete"].map { workload[$0] }
-        place = number % world.setup.members
+        machine = number % world.setup.members
     }
 
     func start() { think() }
@@ -30,7 +30,7 @@ final class KVClient: SimulatedClient {
     func stop() { isStopped = true }
 
     private func think() {
-        let pause = world.clientDice.heavyTail(mean: pause)
+        let pause = world.clientRandom.heavyTail(mean: pause)
         world.schedule(after: pause) { [self] in
             guard !isStopped else { return }
             act()
@@ -40,10 +40,10 @@ final class KVClient: SimulatedClient {
     private func act() {
         isBusy = true
         count += 1
-        let timeout = world.clientDice.within(UInt64.seconds(1)...UInt64.seconds(8))
-        world.clients.run(number, place, request(), timeout: timeout) { [self] outcome in
+        let timeout = world.clientRandom.within(UInt64.seconds(1)...UInt64.seconds(8))
+        world.clients.run(number, machine, request(), timeout: timeout) { [self] outcome in
             isBusy = false
-            if case .answered(_, let response) = outcome { note(response) } else { move() }
+            if case .answered(_, let response) = outcome { note(response) } else { switchMachine() }
             if !isStopped { think() }
         }
     }
@@ -53,12 +53,12 @@ final class KVClient: SimulatedClient {
         world.marks.reach(succeeded ? .txnSucceeded : .txnFailed)
     }
 
-    private func move() { place = world.clientDice.below(world.nodes.count) }
+    private func switchMachine() { machine = world.clientRandom.below(world.nodes.count) }
 
     // MARK: requests
 
     private func request() -> Request {
-        var draw = world.clientDice.within(0...max(1, weights.reduce(0, +)) - 1)
+        var draw = world.clientRandom.within(0...max(1, weights.reduce(0, +)) - 1)
         var choice = 0
         while choice < 3, draw >= weights[choice] {
             draw -= weights[choice]
@@ -72,20 +72,20 @@ final class KVClient: SimulatedClient {
         }
     }
 
-    private func key() -> [UInt8] { name(world.clientDice.below(keys)) }
+    private func key() -> [UInt8] { name(world.clientRandom.below(keys)) }
 
     private func name(_ key: Int) -> [UInt8] { Array("k\(key)".utf8) }
 
     private func put(_ key: [UInt8]) -> Put {
-        var value = Array("\(number).\(count).\(world.clientDice.below(1000))".utf8)
+        var value = Array("\(number).\(count).\(world.clientRandom.below(1000))".utf8)
         if size > 0 {
-            let size = Int(world.clientDice.within(0...size))
+            let size = Int(world.clientRandom.within(0...size))
             value += count % 4 == 0 ? Self.noise(size, count) : Self.text(size, of: key)
         }
         var put = Put(key, value)
-        put.previous = world.clientDice.chance(percent: 30)
-        put.ignoreLease = world.clientDice.chance(percent: 5)
-        if world.clientDice.chance(percent: 5) {
+        put.previous = world.clientRandom.chance(percent: 30)
+        put.ignoreLease = world.clientRandom.chance(percent: 5)
+        if world.clientRandom.chance(percent: 5) {
             put.ignoreValue = true
             put.value = []
         }
@@ -108,30 +108,30 @@ final class KVClient: SimulatedClient {
 
     private func range() -> RangeRead {
         var read = RangeRead(KeySpan(key()))
-        if world.clientDice.chance(percent: 40) {
+        if world.clientRandom.chance(percent: 40) {
             read.span = KeySpan(Array("k".utf8), end: Array("l".utf8))
-            if world.clientDice.chance(percent: 30) { read.limit = 3 }
+            if world.clientRandom.chance(percent: 30) { read.limit = 3 }
         }
-        read.serializable = world.clientDice.chance(percent: 15)
-        read.countOnly = world.clientDice.chance(percent: 5)
-        read.keysOnly = world.clientDice.chance(percent: 5)
+        read.serializable = world.clientRandom.chance(percent: 15)
+        read.countOnly = world.clientRandom.chance(percent: 5)
+        read.keysOnly = world.clientRandom.chance(percent: 5)
         let newest = world.clients.newestRevision
-        if newest > 2, world.clientDice.chance(percent: 15) {
-            read.revision = newest - Int64(world.clientDice.below(Int(min(newest - 1, 50))))
+        if newest > 2, world.clientRandom.chance(percent: 15) {
+            read.revision = newest - Int64(world.clientRandom.below(Int(min(newest - 1, 50))))
         }
         return read
     }
 
     private func removal() -> DeleteRange {
         var span = KeySpan(key())
-        if world.clientDice.chance(percent: 10) {
+        if world.clientRandom.chance(percent: 10) {
             span = KeySpan(name(0), end: name(keys / 2))
         }
-        return DeleteRange(span, previous: world.clientDice.chance(percent: 50))
+        return DeleteRange(span, previous: world.clientRandom.chance(percent: 50))
     }
 
     private func txn() -> Txn {
-        let first = world.clientDice.below(keys)
+        let first = world.clientRandom.below(keys)
         let second = (first + 1) % keys
         guard first != second else {
             return Txn(compares: [condition(first)], success: [.put(put(name(first)))])
@@ -152,9 +152,9 @@ final class KVClient: SimulatedClient {
     private func condition(_ key: Int) -> Compare {
         let span = KeySpan(name(key))
         let relations = Compare.Relation.allCases
-        let relation = relations[world.clientDice.below(relations.count)]
-        let number = Int64(world.clientDice.below(3))
-        switch world.clientDice.below(5) {
+        let relation = relations[world.clientRandom.below(relations.count)]
+        let number = Int64(world.clientRandom.below(3))
+        switch world.clientRandom.below(5) {
         case 0: return Compare(span, relation, .version(number))
         case 1:
             return Compare(

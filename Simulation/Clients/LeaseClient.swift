@@ -6,7 +6,7 @@ final class LeaseClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let number: Int
     private let workload: Workload
-    private var place: Int
+    private var machine: Int
     private var round = 0
     private var isStopped = false
     private(set) var isBusy = false
@@ -15,15 +15,15 @@ final class LeaseClient: SimulatedClient {
         self.world = world
         self.number = number
         self.workload = workload
-        place = number % world.setup.members
+        machine = number % world.setup.members
     }
 
-    func start() { later(.milliseconds(100)) { $0.grant() } }
+    func start() { schedule(.milliseconds(100)) { $0.grant() } }
 
     func stop() { isStopped = true }
 
-    private func later(_ mean: UInt64, _ step: @escaping (LeaseClient) -> Void) {
-        world.schedule(after: world.clientDice.heavyTail(mean: mean)) { [self] in
+    private func schedule(_ mean: UInt64, _ step: @escaping (LeaseClient) -> Void) {
+        world.schedule(after: world.clientRandom.heavyTail(mean: mean)) { [self] in
             if !isStopped { step(self) }
         }
     }
@@ -32,11 +32,11 @@ final class LeaseClient: SimulatedClient {
         _ request: Request, _ done: @escaping (LeaseClient, Operation.Outcome) -> Void
     ) {
         isBusy = true
-        world.clients.run(number, place, request, timeout: .seconds(5)) { [self] outcome in
+        world.clients.run(number, machine, request, timeout: .seconds(5)) { [self] outcome in
             isBusy = false
             if case .answered = outcome {
             } else {
-                place = world.clientDice.below(world.nodes.count)
+                machine = world.clientRandom.below(world.nodes.count)
             }
             done(self, outcome)
         }
@@ -49,16 +49,16 @@ final class LeaseClient: SimulatedClient {
 
     private func grant() {
         round += 1
-        let ttl = Int64(world.clientDice.within(1...max(1, workload["ttl"])))
+        let ttl = Int64(world.clientRandom.within(1...max(1, workload["ttl"])))
         // Mostly the server chooses the number.
-        let isChosen = world.clientDice.chance(percent: 30)
+        let isChosen = world.clientRandom.chance(percent: 30)
         let id = isChosen ? Int64(1_000_000 * (number + 1) + round) : 0
         ask(.leaseGrant(id: id, ttl: ttl)) { client, outcome in
             guard case .answered(_, let response) = outcome,
                 case .leaseGrant(let id, let ttl) = response.body
-            else { return client.later(.seconds(1)) { $0.grant() } }
-            let keys = 1 + client.world.clientDice.below(Self.keysMax)
-            guard isChosen, client.world.clientDice.chance(percent: 30) else {
+            else { return client.schedule(.seconds(1)) { $0.grant() } }
+            let keys = 1 + client.world.clientRandom.below(Self.keysMax)
+            guard isChosen, client.world.clientRandom.chance(percent: 30) else {
                 return client.attach(id, ttl, left: keys)
             }
             // Refused, unless its time is over already.
@@ -71,17 +71,17 @@ final class LeaseClient: SimulatedClient {
     private func attach(_ id: Int64, _ ttl: Int64, left: Int) {
         let key = Array("\(prefix)\(left)".utf8)
         ask(.put(Put(key, Array("held".utf8), lease: id))) { client, outcome in
-            guard case .answered = outcome else { return client.later(.seconds(1)) { $0.grant() } }
+            guard case .answered = outcome else { return client.schedule(.seconds(1)) { $0.grant() } }
             guard left == 1 else { return client.attach(id, ttl, left: left - 1) }
-            let renewals = client.world.clientDice.within(0...client.workload["renewals"])
+            let renewals = client.world.clientRandom.within(0...client.workload["renewals"])
             client.renew(id, ttl, left: Int(renewals))
         }
     }
 
     private func renew(_ id: Int64, _ ttl: Int64, left: Int) {
-        guard left > 0 else { return watchExpiry(id, ttl, looks: 0) }
-        later(.seconds(UInt64(max(1, ttl))) / 3) { client in
-            guard client.world.clientDice.chance(percent: 80) else {
+        guard left > 0 else { return pollForExpiry(id, ttl, polls: 0) }
+        schedule(.seconds(UInt64(max(1, ttl))) / 3) { client in
+            guard client.world.clientRandom.chance(percent: 80) else {
                 return client.ask(.leaseTimeToLive(id: id)) { client, _ in
                     client.renew(id, ttl, left: left - 1)
                 }
@@ -98,25 +98,25 @@ final class LeaseClient: SimulatedClient {
     }
 
     /// Looks until the keys are gone, or for a while.
-    private func watchExpiry(_ id: Int64, _ ttl: Int64, looks: Int) {
-        guard looks < 20 else { return later(.milliseconds(500)) { $0.grant() } }
-        if looks == 0, world.clientDice.chance(percent: 15) {
+    private func pollForExpiry(_ id: Int64, _ ttl: Int64, polls: Int) {
+        guard polls < 20 else { return schedule(.milliseconds(500)) { $0.grant() } }
+        if polls == 0, world.clientRandom.chance(percent: 15) {
             return ask(.leaseRevoke(id: id)) { client, _ in
-                client.later(.milliseconds(500)) { $0.grant() }
+                client.schedule(.milliseconds(500)) { $0.grant() }
             }
         }
-        later(.seconds(UInt64(max(1, ttl))) / 2) { client in
+        schedule(.seconds(UInt64(max(1, ttl))) / 2) { client in
             let keys = KeySpan(
                 Array(client.prefix.utf8), end: Array("lease\(client.number).\(client.round)/".utf8)
             )
             client.ask(.range(RangeRead(keys))) { client, outcome in
                 if case .answered(_, let response) = outcome,
-                    case .range(let answer) = response.body, answer.count == 0
+                    case .range(let result) = response.body, result.count == 0
                 {
                     client.world.marks.reach(.leaseExpired)
-                    return client.later(.milliseconds(500)) { $0.grant() }
+                    return client.schedule(.milliseconds(500)) { $0.grant() }
                 }
-                client.watchExpiry(id, ttl, looks: looks + 1)
+                client.pollForExpiry(id, ttl, polls: polls + 1)
             }
         }
     }

@@ -24,36 +24,36 @@ final class Operators {
     var leader: SimulatedNode? {
         var found: (node: SimulatedNode, term: UInt64)?
         for node in world.nodes {
-            guard let core = node.process?.replica.node, core.role == .leader else { continue }
-            if let found, found.term >= core.term.rawValue { continue }
-            found = (node, core.term.rawValue)
+            guard let raft = node.process?.replica.node, raft.role == .leader else { continue }
+            if let found, found.term >= raft.term.rawValue { continue }
+            found = (node, raft.term.rawValue)
         }
         return found?.node
     }
 
     /// Asks the leader to hand over to another voter.
     func moveLeader() {
-        guard let leader, let core = leader.process?.replica.node,
-            let target = world.faultDice.pick(core.membership.voters.filter { $0 != core.id })
+        guard let leader, let raft = leader.process?.replica.node,
+            let target = world.faultRandom.pick(raft.membership.voters.filter { $0 != raft.id })
         else { return }
         world.faults.count(.leaderMoved)
         let request = MoveLeaderRequest(targetID: target.rawValue)
         world.clients.ask(
-            leader.place, .moveLeader, request.encoded(), timeout: .seconds(5)
+            leader.machine, .moveLeader, request.encoded(), timeout: .seconds(5)
         ) { _ in }
     }
 
     /// A machine is gone with its disk: its member is removed, and another one added in its place.
     func loseMachine() {
-        guard let leader, let core = leader.process?.replica.node, core.membership.voters.count > 2,
-            world.nodes.count < Self.machinesMax, isWhole(core),
-            let victim = world.faultDice.pick(core.membership.voters),
-            let place = world.place(of: victim.rawValue)
+        guard let leader, let raft = leader.process?.replica.node, raft.membership.voters.count > 2,
+            world.nodes.count < Self.machinesMax, hasNoLostMember(raft),
+            let victim = world.faultRandom.pick(raft.membership.voters),
+            let machine = world.machine(of: victim.rawValue)
         else { return }
-        let node = world.nodes[place]
-        guard world.plan.isFounded(without: node) else { return }
+        let node = world.nodes[machine]
+        guard world.plan.isBootstrapped(without: node) else { return }
         world.faults.count(.diskLost)
-        world.note(.fault, place, UInt64(FaultKind.diskLost.rawValue), 0, "diskLost")
+        world.note(.fault, machine, UInt64(FaultKind.diskLost.rawValue), 0, "diskLost")
         world.end(node, .powerLost(.nothing))
         node.disk.wipe()
         node.isRetired = true
@@ -61,14 +61,14 @@ final class Operators {
     }
 
     /// Whether no machine of a member is lost already: two at a time may be more than the others can bear.
-    func isWhole(_ core: RaftNode) -> Bool {
-        lost(core) == nil && !world.nodes.contains(where: \.isEmptied)
+    func hasNoLostMember(_ raft: RaftNode) -> Bool {
+        lost(raft) == nil && !world.nodes.contains(where: \.isWiped)
     }
 
     /// A voter whose machine is gone for good.
-    private func lost(_ core: RaftNode) -> MemberID? {
-        core.membership.members.first { member in
-            world.place(of: member.rawValue).map { world.nodes[$0].isRetired } ?? false
+    private func lost(_ raft: RaftNode) -> MemberID? {
+        raft.membership.members.first { member in
+            world.machine(of: member.rawValue).map { world.nodes[$0].isRetired } ?? false
         }
     }
 
@@ -79,8 +79,8 @@ final class Operators {
     func replaceLost() {
         world.schedule(after: stepMicroseconds) { [self] in
             guard !world.plan.isOver else { return }
-            guard let core = leader?.process?.replica.node else { return replaceLost() }
-            if lost(core) == nil, core.membership.voters.count >= world.setup.members { return }
+            guard let raft = leader?.process?.replica.node else { return replaceLost() }
+            if lost(raft) == nil, raft.membership.voters.count >= world.setup.members { return }
             changeMembers()
             replaceLost()
         }
@@ -88,30 +88,30 @@ final class Operators {
 
     /// Adds a member, or removes one, if the last change is over.
     func changeMembers() {
-        guard !isChanging, let leader, let core = leader.process?.replica.node else { return }
-        if let gone = lost(core) { return remove(gone.rawValue, on: leader.place) }
-        let voters = core.membership.voters.count
-        let learners = core.membership.learners
-        if let learner = learners.first { return promote(learner.rawValue, on: leader.place) }
-        let grows = voters <= 3 || voters < 5 && world.faultDice.chance(percent: 50)
-        if grows, world.nodes.count < Self.machinesMax { return add(on: leader.place) }
-        guard voters > 3, let victim = world.faultDice.pick(core.membership.voters) else { return }
-        remove(victim.rawValue, on: leader.place)
+        guard !isChanging, let leader, let raft = leader.process?.replica.node else { return }
+        if let gone = lost(raft) { return remove(gone.rawValue, on: leader.machine) }
+        let voters = raft.membership.voters.count
+        let learners = raft.membership.learners
+        if let learner = learners.first { return promote(learner.rawValue, on: leader.machine) }
+        let grows = voters <= 3 || voters < 5 && world.faultRandom.chance(percent: 50)
+        if grows, world.nodes.count < Self.machinesMax { return add(on: leader.machine) }
+        guard voters > 3, let victim = world.faultRandom.pick(raft.membership.voters) else { return }
+        remove(victim.rawValue, on: leader.machine)
     }
 
     /// Several people ask for changes of the members at the same time, each without waiting for the others.
-    func rush() {
-        guard let leader, let core = leader.process?.replica.node, lost(core) == nil,
+    func changeMembersConcurrently() {
+        guard let leader, let raft = leader.process?.replica.node, lost(raft) == nil,
             world.nodes.count + 1 < Self.machinesMax
         else { return }
         world.faults.count(.changesAtOnce)
-        for learner in core.membership.learners { promote(learner.rawValue, on: leader.place) }
-        if core.membership.voters.count > 3,
-            let victim = world.faultDice.pick(core.membership.voters.filter { $0 != core.id })
+        for learner in raft.membership.learners { promote(learner.rawValue, on: leader.machine) }
+        if raft.membership.voters.count > 3,
+            let victim = world.faultRandom.pick(raft.membership.voters.filter { $0 != raft.id })
         {
-            remove(victim.rawValue, on: leader.place)
+            remove(victim.rawValue, on: leader.machine)
         }
-        add(on: leader.place)
+        add(on: leader.machine)
     }
 
     /// Starts every process again, with a greater quota or without any: so an alarm that it raised has lost its cause.
@@ -125,38 +125,38 @@ final class Operators {
     }
 
     private func ask(
-        _ place: Int, _ method: Method, _ message: [UInt8], _ end: @escaping (Reply) -> Void
+        _ machine: Int, _ method: Method, _ message: [UInt8], _ end: @escaping (Reply) -> Void
     ) {
         isChanging = true
-        world.clients.ask(place, method, message, timeout: .seconds(5)) { [self] reply in
+        world.clients.ask(machine, method, message, timeout: .seconds(5)) { [self] reply in
             isChanging = false
             end(reply)
         }
     }
 
-    private func add(on place: Int) {
-        let machine = world.nodes.count
-        let url = SimulatedNode.peerURL(machine)
+    private func add(on leaderMachine: Int) {
+        let newMachine = world.nodes.count
+        let url = SimulatedNode.peerURL(newMachine)
         let request = MemberAddRequest(
-            peerURLs: [url], isLearner: world.faultDice.chance(percent: 50))
-        ask(place, .memberAdd, request.encoded()) { [self] reply in
+            peerURLs: [url], isLearner: world.faultRandom.chance(percent: 50))
+        ask(leaderMachine, .memberAdd, request.encoded()) { [self] reply in
             guard case .message(let bytes) = reply else { return }
             do throws(WireError) {
-                let answer = try MemberAddResponse(decoding: bytes)
-                join(answer, cluster: world.nodes[place].identity.clusterID, url: url)
+                let response = try MemberAddResponse(decoding: bytes)
+                join(response, cluster: world.nodes[leaderMachine].identity.clusterID, url: url)
             } catch {
                 world.fail("codec", "the response to MemberAdd cannot be read: \(error)")
             }
         }
     }
 
-    private func join(_ answer: MemberAddResponse, cluster: UInt64, url: String) {
-        guard SimulatedNode.place(ofURL: url) == world.nodes.count else { return }
+    private func join(_ response: MemberAddResponse, cluster: UInt64, url: String) {
+        guard SimulatedNode.machine(ofURL: url) == world.nodes.count else { return }
         world.faults.count(.memberAdded)
         let node = world.addNode(
-            identity: Identity(clusterID: cluster, memberID: answer.added.id), initialMembers: [],
-            peers: answer.members.map(MemberRow.init))
-        world.note(.member, node.place, answer.added.id, 0, "added")
+            identity: Identity(clusterID: cluster, memberID: response.added.id), initialMembers: [],
+            peers: response.members.map(MemberRow.init))
+        world.note(.member, node.machine, response.added.id, 0, "added")
         if world.nodes.contains(where: \.isRetired) { world.marks.reach(.memberReplaced) }
         // Those that heard of it before its machine was there dial it now.
         for other in world.nodes {
@@ -166,17 +166,17 @@ final class Operators {
         world.start(node)
     }
 
-    private func promote(_ member: UInt64, on place: Int) {
-        ask(place, .memberPromote, MemberPromoteRequest(id: member).encoded()) { [self] reply in
+    private func promote(_ member: UInt64, on machine: Int) {
+        ask(machine, .memberPromote, MemberPromoteRequest(id: member).encoded()) { [self] reply in
             guard case .message = reply else { return }
             world.faults.count(.memberPromoted)
             world.marks.reach(.learnerPromoted)
         }
     }
 
-    private func remove(_ member: UInt64, on place: Int) {
-        ask(place, .memberRemove, MemberRemoveRequest(id: member).encoded()) { [self] reply in
-            guard case .message = reply, let gone = world.place(of: member) else { return }
+    private func remove(_ member: UInt64, on machine: Int) {
+        ask(machine, .memberRemove, MemberRemoveRequest(id: member).encoded()) { [self] reply in
+            guard case .message = reply, let gone = world.machine(of: member) else { return }
             world.faults.count(.memberRemoved)
             world.note(.member, gone, member, 1, "removed")
             // Nobody runs it for long: the members that are left may be its only word of the removal.

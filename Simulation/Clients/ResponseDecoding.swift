@@ -10,31 +10,31 @@ extension Response {
     init(to request: Request, _ bytes: [UInt8]) throws(WireError) {
         switch request {
         case .put:
-            let read = try DecodedPut(decoding: bytes)
+            let read = try DecodedPutResponse(decoding: bytes)
             self.init(revision: read.revision, read.body)
         case .range:
-            let read = try DecodedRange(decoding: bytes)
+            let read = try DecodedRangeResponse(decoding: bytes)
             self.init(revision: read.revision, read.body)
         case .deleteRange:
-            let read = try DecodedDeleteRange(decoding: bytes)
+            let read = try DecodedDeleteRangeResponse(decoding: bytes)
             self.init(revision: read.revision, read.body)
         case .txn:
-            let read = try DecodedTxn(decoding: bytes)
+            let read = try DecodedTxnResponse(decoding: bytes)
             self.init(
                 revision: read.revision,
                 .txn(succeeded: read.succeeded, answers: read.responses.compactMap(\.body)))
         case .compact:
-            self.init(revision: try DecodedPlain(decoding: bytes).revision, .compact)
+            self.init(revision: try DecodedHeaderOnlyResponse(decoding: bytes).revision, .compact)
         case .leaseGrant:
-            let read = try DecodedLease(decoding: bytes)
+            let read = try DecodedLeaseResponse(decoding: bytes)
             self.init(revision: read.revision, .leaseGrant(id: read.id, ttl: read.ttl))
         case .leaseRevoke:
-            self.init(revision: try DecodedPlain(decoding: bytes).revision, .leaseRevoke)
+            self.init(revision: try DecodedHeaderOnlyResponse(decoding: bytes).revision, .leaseRevoke)
         case .leaseKeepAlive:
-            let read = try DecodedLease(decoding: bytes)
+            let read = try DecodedLeaseResponse(decoding: bytes)
             self.init(revision: read.revision, .leaseKeepAlive(ttl: read.ttl))
         case .leaseTimeToLive:
-            let read = try DecodedTimeToLive(decoding: bytes)
+            let read = try DecodedTimeToLiveResponse(decoding: bytes)
             self.init(
                 revision: read.revision,
                 .leaseTimeToLive(ttl: read.ttl, granted: read.granted))
@@ -51,17 +51,17 @@ extension WireKeyValue {
     }
 }
 
-extension DecodedPut {
+extension DecodedPutResponse {
     fileprivate var body: ResponseBody { .put(previous: prevKV?.plain) }
 }
 
-extension DecodedRange {
+extension DecodedRangeResponse {
     fileprivate var body: ResponseBody {
-        .range(RangeAnswer(kvs.map(\.plain), count: Int(count), more: more))
+        .range(RangeResult(kvs.map(\.plain), count: Int(count), more: more))
     }
 }
 
-extension DecodedDeleteRange {
+extension DecodedDeleteRangeResponse {
     fileprivate var body: ResponseBody {
         .deleteRange(deleted: Int(deleted), previous: prevKVs.map(\.plain))
     }

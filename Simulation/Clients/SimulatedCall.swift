@@ -10,7 +10,7 @@
 /// One call; the server's end and the client's end in one.
 final class SimulatedCall: ServiceCall {
     unowned(unsafe) let world: World
-    let place: Int
+    let machine: Int
     let method: Method
     /// The number of the process that took it.
     private var processNumber: Int?
@@ -42,8 +42,8 @@ final class SimulatedCall: ServiceCall {
     private var partsExpected = 0
     /// Bytes of it that the member has not sent yet.
     private var partBytesLeft = 0
-    private var lastArrival = Moment.beginning
-    private var lastSending = Moment.beginning
+    private var lastArrival = Moment.zero
+    private var lastRequestArrival = Moment.zero
     /// The client's end, which holds the client; nil from the moment it hears of nothing more.
     private var client: (onMessage: ([UInt8]) -> Void, onEnd: (RPCStatus) -> Void)?
     private var loop: MemberLoop?
@@ -53,15 +53,15 @@ final class SimulatedCall: ServiceCall {
     private var wasHeldBack = false
 
     init(
-        world: World, place: Int, method: Method, token: String? = nil, needsLeader: Bool = false,
+        world: World, machine: Int, method: Method, token: String? = nil, needsLeader: Bool = false,
         onMessage: @escaping ([UInt8]) -> Void,
         onEnd: @escaping (RPCStatus) -> Void
     ) {
         self.world = world
-        self.place = place
+        self.machine = machine
         self.method = method
         self.needsLeader = needsLeader
-        owner = world.clients.ways.current
+        owner = world.clients.links.current
         credentials = Credentials(token: token, commonName: Self.administrator)
         client = (onMessage, onEnd)
     }
@@ -74,12 +74,12 @@ final class SimulatedCall: ServiceCall {
 
     /// The process that took it; nil before, and once it has ended.
     private var process: MemberProcess? {
-        processNumber.flatMap { world.nodes[place].running($0) }
+        processNumber.flatMap { world.nodes[machine].running($0) }
     }
 
     /// Whether a process has taken the call.
     func isTaken(by process: MemberProcess) -> Bool {
-        process.node.place == place && process.number == processNumber
+        process.node.machine == machine && process.number == processNumber
     }
 
     // MARK: the client's side
@@ -87,19 +87,19 @@ final class SimulatedCall: ServiceCall {
     /// Sends a message to the member; the first one opens the call.
     func request(_ message: [UInt8]) {
         world.trace.mix(message)
-        wasHeldBack = wasHeldBack || world.clients.ways.isCut(owner, place)
-        lastSending = max(lastSending.after(microseconds: 1), arrivalOfNow())
-        world.schedule(at: lastSending) { [self] in deliver(message) }
+        wasHeldBack = wasHeldBack || world.clients.links.isCut(owner, machine)
+        lastRequestArrival = max(lastRequestArrival.after(microseconds: 1), nextArrival())
+        world.schedule(at: lastRequestArrival) { [self] in deliver(message) }
     }
 
     /// The client hangs up: it learns nothing more.
     func cancel() {
         guard isListening else { return }
         client = nil
-        lastSending = max(lastSending, arrivalOfNow())
-        world.schedule(at: lastSending) { [self] in
+        lastRequestArrival = max(lastRequestArrival, nextArrival())
+        world.schedule(at: lastRequestArrival) { [self] in
             isOpen = false
-            if process != nil { loop?.front.cancel(work) }
+            if process != nil { loop?.router.cancel(work) }
             work = .none
             loop = nil
         }
@@ -113,18 +113,18 @@ final class SimulatedCall: ServiceCall {
         loop = nil
     }
 
-    private func latency() -> UInt64 { 50 + world.clientDice.heavyTail(mean: 100) }
+    private func latency() -> UInt64 { 50 + world.clientRandom.heavyTail(mean: 100) }
 
     /// When the member gets what the client sends now.
-    private func arrivalOfNow() -> Moment {
-        world.clients.ways.arrival(owner, place, after: latency())
+    private func nextArrival() -> Moment {
+        world.clients.links.arrival(owner, machine, after: latency())
     }
 
     /// More microseconds than any way takes: `heavyTail` ends at 80 times its mean.
     static let latencyMax: UInt64 = 10_000
 
     private func deliver(_ message: [UInt8]) {
-        let node = world.nodes[place]
+        let node = world.nodes[machine]
         guard !world.isPaused(node) else {
             return node.parked.append { [self] in deliver(message, to: node) }
         }
@@ -137,31 +137,31 @@ final class SimulatedCall: ServiceCall {
             guard !isDelivered, let running = node.process, running.servesClients
             else { return end(RPCStatus(.unavailable, Self.refused)) }
             processNumber = running.number
-            loop = running.loops[world.clientDice.below(running.loops.count)]
+            loop = running.loops[world.clientRandom.below(running.loops.count)]
             isDelivered = true
-            attend { $0.start(self, method, needsLeader: needsLeader) }
+            withRouter { $0.start(self, method, needsLeader: needsLeader) }
         }
-        attend { $0.receive(self, method, message) }
+        withRouter { $0.receive(self, method, message) }
     }
 
     /// Lets the services work on the call.
-    private func attend(_ body: (RequestRouter) -> Void) {
+    private func withRouter(_ body: (RequestRouter) -> Void) {
         guard isOpen, process != nil, let loop else { return }
-        body(loop.front)
+        body(loop.router)
     }
 
     /// The member stops: a call that never ends by itself is ended.
     func endStream() {
         guard isOpen, method.kind != .unary else { return }
-        loop?.front.cancel(work)
+        loop?.router.cancel(work)
         finish(RPCStatus(.unavailable, "etcdserver: server stopped"))
     }
 
     /// The connection breaks between client and member: the client learns of it at once, the member a little later.
-    func breakOff() {
-        guard let heard = client else { return }
+    func reset() {
+        guard let listener = client else { return }
         cancel()
-        world.clients.ways.run(owner) { heard.onEnd(RPCStatus(.unavailable, "connection lost")) }
+        world.clients.links.run(owner) { listener.onEnd(RPCStatus(.unavailable, "connection lost")) }
     }
 
     /// The connection is gone.
@@ -175,18 +175,18 @@ final class SimulatedCall: ServiceCall {
 
     private func end(_ status: RPCStatus) {
         arrive(after: latency()) { [self] in
-            guard let heard = client else { return }
+            guard let listener = client else { return }
             client = nil
-            heard.onEnd(status)
+            listener.onEnd(status)
         }
     }
 
     private func arrive(after delay: UInt64, _ body: @escaping () -> Void) {
         lastArrival = max(
             lastArrival.after(microseconds: 1),
-            world.clients.ways.arrival(owner, place, after: delay))
+            world.clients.links.arrival(owner, machine, after: delay))
         guard let owner else { return world.schedule(at: lastArrival, body) }
-        world.schedule(at: lastArrival) { [self] in world.clients.ways.run(owner, body) }
+        world.schedule(at: lastArrival) { [self] in world.clients.links.run(owner, body) }
     }
 
     // MARK: ServiceCall, the server's side
@@ -194,13 +194,13 @@ final class SimulatedCall: ServiceCall {
     func send(_ message: consuming [UInt8]) {
         if partBytesLeft != 0 {
             world.fail(
-                "whole message", "n\(place) sent a response to \(method) in the middle of another")
+                "whole message", "n\(machine) sent a response to \(method) in the middle of another")
         }
         let bytes = message
-        carry(bytes, isPart: false)
+        transmit(bytes, isPart: false)
     }
 
-    private func carry(_ bytes: [UInt8], isPart: Bool) {
+    private func transmit(_ bytes: [UInt8], isPart: Bool) {
         world.trace.mix(bytes)
         sentBytes += bytes.count
         let memory = loop?.memory
@@ -208,19 +208,19 @@ final class SimulatedCall: ServiceCall {
         if let process { world.invariants.checkMemory(process) }
         let length = partsExpected
         var delay = latency()
-        if method == .watch, world.chances.strikes(.idleWatcher) {
-            delay += world.chances.draw(0...UInt64.seconds(4))
+        if method == .watch, world.buggify.fires(.idleWatcher) {
+            delay += world.buggify.draw(0...UInt64.seconds(4))
         }
-        let isSlowReader = (owner ?? 0) % 2 == 1 && !world.chances.isOver
+        let isSlowReader = (owner ?? 0) % 2 == 1 && !world.buggify.isOver
         if world.setup.unreadMicroseconds > 0, method == .watch || isPart, isSlowReader {
-            delay += world.clientDice.within(0...world.setup.unreadMicroseconds)
+            delay += world.clientRandom.within(0...world.setup.unreadMicroseconds)
         }
         arrive(after: delay) { [self] in
             sentBytes -= bytes.count
             memory?.charge(-bytes.count)
-            if isPart { take(part: bytes, of: length) } else { client?.onMessage(bytes) }
+            if isPart { receive(part: bytes, of: length) } else { client?.onMessage(bytes) }
             if sentBytes == 0, isOpen, process != nil {
-                loop?.front.drained(work)
+                loop?.router.drained(work)
             }
         }
     }
@@ -233,10 +233,10 @@ final class SimulatedCall: ServiceCall {
     func sendPart(_ bytes: consuming [UInt8]) {
         let part = bytes
         partBytesLeft -= part.count
-        carry(part, isPart: true)
+        transmit(part, isPart: true)
     }
 
-    private func take(part: [UInt8], of length: Int) {
+    private func receive(part: [UInt8], of length: Int) {
         guard isListening else { return }
         parts += part
         guard parts.count == length else { return }
@@ -250,7 +250,7 @@ final class SimulatedCall: ServiceCall {
         guard isOpen else { return }
         // What becomes of users' streams depends on their tokens, too.
         if method == .watch, credentials.token == nil, let process {
-            world.judgeEnd(ofStreamOn: process, needsLeader: needsLeader, status)
+            world.checkEnd(ofStreamOn: process, needsLeader: needsLeader, status)
         }
         isOpen = false
         work = .none
@@ -258,7 +258,7 @@ final class SimulatedCall: ServiceCall {
         if status.code == .ok {
             world.fail(
                 "whole message",
-                "n\(place) truncated its response to \(method) by \(partBytesLeft) bytes")
+                "n\(machine) truncated its response to \(method) by \(partBytesLeft) bytes")
         }
         // Of a message that breaks off a client learns no more than that.
         end(RPCStatus(.internal, "stream reset"))

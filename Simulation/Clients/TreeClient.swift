@@ -11,7 +11,7 @@ final class TreeClient: SimulatedClient {
     private unowned(unsafe) let world: World
     private let number: Int
     private let workload: Workload
-    private var place: Int
+    private var machine: Int
     private var count = 0
     private var isStopped = false
     private(set) var isBusy = false
@@ -19,7 +19,7 @@ final class TreeClient: SimulatedClient {
     private var index: Int64 = 0
 
     /// How long it waits for an answer.
-    private static let patience: UInt64 = .seconds(5)
+    private static let timeout: UInt64 = .seconds(5)
     private static let queue = "/queue"
     private static let client = V2Client(
         credentials: Credentials(token: nil, commonName: "root"), load: nil)
@@ -28,7 +28,7 @@ final class TreeClient: SimulatedClient {
         self.world = world
         self.number = number
         self.workload = workload
-        place = number % world.setup.members
+        machine = number % world.setup.members
     }
 
     func start() { think() }
@@ -36,24 +36,24 @@ final class TreeClient: SimulatedClient {
     func stop() { isStopped = true }
 
     private func think() {
-        world.schedule(after: world.clientDice.heavyTail(mean: workload["think"])) { [self] in
+        world.schedule(after: world.clientRandom.heavyTail(mean: workload["think"])) { [self] in
             guard !isStopped else { return }
             isBusy = true
-            if world.clientDice.chance(percent: 15) { wait() } else { ask() }
+            if world.clientRandom.chance(percent: 15) { wait() } else { sendRequest() }
         }
     }
 
-    private func finish(isAnswered: Bool) {
+    private func finish(gotResponse: Bool) {
         isBusy = false
-        if !isAnswered { place = world.clientDice.below(world.nodes.count) }
+        if !gotResponse { machine = world.clientRandom.below(world.nodes.count) }
         think()
     }
 
     // MARK: requests
 
-    private var directory: String { "/d\(world.clientDice.below(2))" }
+    private var directory: String { "/d\(world.clientRandom.below(2))" }
 
-    private var key: String { "\(directory)/k\(world.clientDice.below(Int(workload["keys"])))" }
+    private var key: String { "\(directory)/k\(world.clientRandom.below(Int(workload["keys"])))" }
 
     private func freshValue() -> String {
         count += 1
@@ -63,29 +63,29 @@ final class TreeClient: SimulatedClient {
     /// A value that a key may have now.
     private var someValue: String {
         let writers = world.clients.tree.calls.suffix(8).compactMap { $0.request.value }
-        return world.clientDice.pick(writers) ?? "none"
+        return world.clientRandom.pick(writers) ?? "none"
     }
 
     private func choice() -> (path: String, request: TreeHistory.Request) {
-        switch world.clientDice.below(20) {
+        switch world.clientRandom.below(20) {
         case 0..<4: return (key, .set(value: freshValue(), timeToLive: nil))
         case 4..<7:
-            let seconds = 1 + UInt64(world.clientDice.below(Int(workload["ttl"])))
+            let seconds = 1 + UInt64(world.clientRandom.below(Int(workload["ttl"])))
             return (key, .set(value: freshValue(), timeToLive: seconds))
         case 7: return (key, .create(value: freshValue()))
         case 8: return (key, .update(value: freshValue()))
-        case 9..<11: return (key, .swap(value: freshValue(), former: someValue))
+        case 9..<11: return (key, .swap(value: freshValue(), expected: someValue))
         case 11: return (Self.queue, .append(value: freshValue()))
         case 12: return (key, .delete)
-        case 13 where world.clientDice.chance(percent: 30): return (directory, .clear)
-        case 13..<15: return (directory, .read(isLocal: world.clientDice.chance(percent: 50)))
-        default: return (key, .read(isLocal: world.clientDice.chance(percent: 50)))
+        case 13 where world.clientRandom.chance(percent: 30): return (directory, .clear)
+        case 13..<15: return (directory, .read(isLocal: world.clientRandom.chance(percent: 50)))
+        default: return (key, .read(isLocal: world.clientRandom.chance(percent: 50)))
         }
     }
 
-    private func ask() {
+    private func sendRequest() {
         let (path, request) = choice()
-        let tree = world.clients.tree.calls.count
+        let callIndex = world.clients.tree.calls.count
         world.clients.tree.calls.append(
             TreeHistory.Call(
                 client: number, path: path, request: request, invoked: world.now.microseconds))
@@ -93,76 +93,76 @@ final class TreeClient: SimulatedClient {
         let end: (TreeHistory.Outcome) -> Void = { [self] outcome in
             guard !isOver else { return }
             isOver = true
-            world.clients.tree.calls[tree].outcome = outcome
-            world.clients.tree.calls[tree].ended = world.now.microseconds
+            world.clients.tree.calls[callIndex].outcome = outcome
+            world.clients.tree.calls[callIndex].ended = world.now.microseconds
             if case .answered(let index, let body) = outcome {
                 self.index = index
                 world.trace.mix(body)
             }
-            finish(isAnswered: outcome != .unknown && outcome != .unheard)
+            finish(gotResponse: outcome != .unknown && outcome != .undelivered)
         }
-        reach { [self] front in
-            Self.send(request, path, to: front) { [self] result in
+        connect { [self] router in
+            Self.send(request, path, to: router) { [self] result in
                 let outcome = Self.outcome(of: result)
                 world.schedule(after: latency()) { end(outcome) }
             }
         } orElse: {
-            end(.unheard)
+            end(.undelivered)
         }
-        world.schedule(after: Self.patience) { end(.unknown) }
+        world.schedule(after: Self.timeout) { end(.unknown) }
     }
 
-    private static func outcome(of result: Result<V2Answer, RPCStatus>) -> TreeHistory.Outcome {
-        guard case .success(let answer) = result else { return .unknown }
-        if let error = answer.error {
+    private static func outcome(of result: Result<V2Response, RPCStatus>) -> TreeHistory.Outcome {
+        guard case .success(let response) = result else { return .unknown }
+        if let error = response.error {
             return .refused(index: error.index, code: error.code.rawValue)
         }
-        return .answered(index: answer.index, body: answer.body.array)
+        return .answered(index: response.index, body: response.body.array)
     }
 
     private static func send(
-        _ request: TreeHistory.Request, _ path: String, to front: RequestRouter,
-        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+        _ request: TreeHistory.Request, _ path: String, to router: RequestRouter,
+        _ report: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) {
-        let place = V2Path(.keys, path.utf8)
+        let v2Path = V2Path(.keys, path.utf8)
         if case .read(let isLocal) = request {
-            _ = front.readV2(
-                place, need(place), isRecursive: false, isLinearizable: !isLocal, by: client,
+            _ = router.readV2(
+                v2Path, need(v2Path), isRecursive: false, isLinearizable: !isLocal, by: client,
                 report)
             return
         }
-        var command = V2Command(.put, place)
+        var command = V2Command(.put, v2Path)
         command.value = Bytes(Array((request.value ?? "").utf8))
         switch request {
         case .set(_, let timeToLive): command.timeToLive = timeToLive
         case .create: command.previousExists = false
         case .update: command.previousExists = true
-        case .swap(_, let former): command.previousValue = Bytes(Array(former.utf8))
+        case .swap(_, let expected): command.previousValue = Bytes(Array(expected.utf8))
         case .append: command.action = .post
         case .delete: command.action = .delete
         case .clear: (command.action, command.isRecursive) = (.delete, true)
         case .read: break
         }
-        _ = front.changeV2(command, by: client, report)
+        _ = router.changeV2(command, by: client, report)
     }
 
-    private static func need(_ path: V2Path) -> V2Need {
-        V2Need(path, endsWithSlash: false, isWriting: false, isRecursive: false)
+    private static func need(_ path: V2Path) -> V2AccessRequirement {
+        V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false)
     }
 
     // MARK: waits
 
     /// Waits for a change from the last one on that it knows, which may be past by now.
     private func wait() {
-        let isRecursive = world.clientDice.chance(percent: 50)
+        let isRecursive = world.clientRandom.chance(percent: 50)
         let path = isRecursive ? directory : key
-        let from = max(1, index + 1 - Int64(world.clientDice.below(20)))
+        let from = max(1, index + 1 - Int64(world.clientRandom.below(20)))
         var isOver = false
-        var begun: (watch: V2Watch, front: RequestRouter)?
+        var begun: (watch: V2Watch, router: RequestRouter)?
         let end: ([UInt8]?) -> Void = { [self] body in
             guard !isOver else { return }
             isOver = true
-            if let begun { begun.front.v2.remove(begun.watch) }
+            if let begun { begun.router.v2.remove(begun.watch) }
             begun = nil
             if let body {
                 world.clients.tree.waits.append(
@@ -170,15 +170,15 @@ final class TreeClient: SimulatedClient {
                         client: number, path: path, isRecursive: isRecursive, from: from,
                         body: body))
             }
-            finish(isAnswered: body != nil)
+            finish(gotResponse: body != nil)
         }
-        reach { [self] front in
+        connect { [self] router in
             do throws(CallFailure) {
-                let place = V2Path(.keys, path.utf8)
-                let refusal = try front.v2.begin(
-                    V2Interest(place, isRecursive: isRecursive), Self.need(place), by: Self.client,
-                    from: from, isStream: false, begin: { _, watch in begun = (watch, front) },
-                    tell: { [self] body in
+                let v2Path = V2Path(.keys, path.utf8)
+                let refusal = try router.v2.begin(
+                    V2WatchFilter(v2Path, isRecursive: isRecursive), Self.need(v2Path), by: Self.client,
+                    from: from, isStream: false, begin: { _, watch in begun = (watch, router) },
+                    send: { [self] body in
                         world.schedule(after: latency()) { end(body) }
                         return true
                     }, end: {})
@@ -189,18 +189,18 @@ final class TreeClient: SimulatedClient {
         } orElse: {
             end(nil)
         }
-        world.schedule(after: Self.patience) { end(nil) }
+        world.schedule(after: Self.timeout) { end(nil) }
     }
 
     // MARK: the way
 
-    private func latency() -> UInt64 { 50 + world.clientDice.heavyTail(mean: 100) }
+    private func latency() -> UInt64 { 50 + world.clientRandom.heavyTail(mean: 100) }
 
     /// Comes to a member a little later, as a connection would.
-    private func reach(
+    private func connect(
         _ body: @escaping (RequestRouter) -> Void, orElse refused: @escaping () -> Void
     ) {
-        let node = world.nodes[place]
+        let node = world.nodes[machine]
         world.schedule(after: latency()) { [self] in
             guard !world.isPaused(node) else {
                 return node.parked.append { [self] in arrive(at: node, body, refused) }
@@ -213,8 +213,8 @@ final class TreeClient: SimulatedClient {
         at node: SimulatedNode, _ body: (RequestRouter) -> Void, _ refused: () -> Void
     ) {
         guard let process = node.process, process.servesClients,
-            let loop = world.clientDice.pick(process.loops)
+            let loop = world.clientRandom.pick(process.loops)
         else { return refused() }
-        body(loop.front)
+        body(loop.router)
     }
 }

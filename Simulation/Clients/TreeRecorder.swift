@@ -22,38 +22,38 @@ final class TreeRecorder: SimulatedClient {
         self.world = world
     }
 
-    func start() { look() }
+    func start() { poll() }
 
     /// Keys go on ending while nobody asks.
     func stop() {}
 
-    private func look() {
+    private func poll() {
         for node in world.nodes {
             guard let process = node.process, process.servesClients,
                 node.isRunning(at: world.now), let loop = process.loops.first
             else { continue }
-            read(loop.front)
-            guard tickers[node.place]?.process != process.number else { continue }
-            let ticker = V2Ticker(front: loop.front) { _ in }
-            tickers[node.place] = (process.number, ticker)
+            read(loop.router)
+            guard tickers[node.machine]?.process != process.number else { continue }
+            let ticker = V2Ticker(router: loop.router) { _ in }
+            tickers[node.machine] = (process.number, ticker)
             ticker.run()
         }
-        world.schedule(after: Self.interval) { [self] in look() }
+        world.schedule(after: Self.interval) { [self] in poll() }
     }
 
-    private func read(_ front: RequestRouter) {
-        guard front.context.status.totalBytes > 0 else { return }
+    private func read(_ router: RequestRouter) {
+        guard router.context.status.totalBytes > 0 else { return }
         do throws(StorageError) {
-            _ = try front.context.store.read { (keys, _) throws(StorageError) in
-                try answeringV2 { () throws(V2Failure) in
+            _ = try router.context.store.read { (keys, _) throws(StorageError) in
+                try respondingV2 { () throws(V2Failure) in
                     let reader = V2Reader(keys.tree)
-                    let answer = try reader.indexAnswer()
-                    guard answer.index >= next else { return answer }
+                    let response = try reader.indexResponse()
+                    guard response.index >= next else { return response }
                     try reader.forEachEvent(from: max(1, next)) { event in
                         note(event)
                         return true
                     }
-                    return answer
+                    return response
                 }
             }
         } catch {
@@ -62,7 +62,7 @@ final class TreeRecorder: SimulatedClient {
     }
 
     private func note(_ event: TreeEvent) {
-        if next != 0, event.index != next { world.clients.tree.isCut = true }
+        if next != 0, event.index != next { world.clients.tree.isIncomplete = true }
         next = event.index + 1
         world.clients.tree.events.append(
             TreeHistory.Event(

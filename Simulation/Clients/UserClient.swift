@@ -11,12 +11,12 @@ final class UserClient: SimulatedClient {
     private let client: Int
     private let user: Int
     private let workload: Workload
-    private var place: Int
+    private var machine: Int
     private var token: String?
     /// When it asked for that.
-    private var loginAsked: UInt64 = 0
+    private var loginRequestedAt: UInt64 = 0
     /// Decides when it tries what it must not have.
-    private var dice: RandomStream
+    private var random: RandomStream
     private var count = 0
     private var isStopped = false
     private(set) var isBusy = false
@@ -26,8 +26,8 @@ final class UserClient: SimulatedClient {
         self.client = client
         self.user = user
         self.workload = workload
-        dice = world.clients.dice(of: client)
-        place = client % world.setup.members
+        random = world.clients.random(of: client)
+        machine = client % world.setup.members
     }
 
     var name: String { "u\(user)" }
@@ -39,44 +39,44 @@ final class UserClient: SimulatedClient {
     func stop() { isStopped = true }
 
     private func think() {
-        world.schedule(after: world.clientDice.heavyTail(mean: workload["think"])) { [self] in
+        world.schedule(after: world.clientRandom.heavyTail(mean: workload["think"])) { [self] in
             guard !isStopped, !isBusy else { return }
             if token == nil { logIn() } else { act(on: choice()) }
         }
     }
 
     /// A permission is about to be taken away: it is used once more, at the same moment.
-    func hurry(_ grant: Int) {
+    func useBeforeRevoke(_ grant: Int) {
         guard !isBusy, !isStopped, token != nil else { return }
         isBusy = true
-        world.schedule(after: world.clientDice.within(0...600)) { [self] in
+        world.schedule(after: world.clientRandom.within(0...600)) { [self] in
             ask(grant, .write, .put(put(grant)))
         }
     }
 
     private func logIn() {
         isBusy = true
-        let asked = world.now.microseconds
-        let isForged = dice.chance(percent: 5)
-        let request = AuthenticateRequest(name: name, password: isForged ? "guessed" : password)
-        world.clients.ask(place, .authenticate, request.encoded(), timeout: .seconds(5)) {
+        let requestedAt = world.now.microseconds
+        let hasWrongPassword = random.chance(percent: 5)
+        let request = AuthenticateRequest(name: name, password: hasWrongPassword ? "guessed" : password)
+        world.clients.ask(machine, .authenticate, request.encoded(), timeout: .seconds(5)) {
             [self] reply in
             isBusy = false
             switch reply {
-            case .message where isForged: doubt(asked, isForged: true)
+            case .message where hasWrongPassword: recordSuspectLogin(requestedAt, hasWrongPassword: true)
             case .message(let bytes):
-                loginAsked = asked
-                take(bytes)
-            case .status, .timeout: move()
+                loginRequestedAt = requestedAt
+                storeToken(bytes)
+            case .status, .timeout: switchMachine()
             }
             world.schedule(after: .milliseconds(100)) { [self] in think() }
         }
     }
 
-    private func doubt(_ asked: UInt64, isForged: Bool) {
-        world.clients.grants.doubtfulLogins.append(
-            GrantHistory.DoubtfulLogin(
-                user: user, asked: asked, ended: world.now.microseconds, isForged: isForged))
+    private func recordSuspectLogin(_ requestedAt: UInt64, hasWrongPassword: Bool) {
+        world.clients.grants.suspectLogins.append(
+            GrantHistory.SuspectLogin(
+                user: user, requestedAt: requestedAt, ended: world.now.microseconds, hasWrongPassword: hasWrongPassword))
     }
 
     /// A call was refused for its token: the next thing is to log in.
@@ -84,19 +84,19 @@ final class UserClient: SimulatedClient {
     /// - Parameter isLocal: the member may have heard that calls are checked, and not of the login.
     private func loseToken(isLocal: Bool) {
         token = nil
-        if !isLocal { doubt(loginAsked, isForged: false) }
+        if !isLocal { recordSuspectLogin(loginRequestedAt, hasWrongPassword: false) }
     }
 
-    private func take(_ bytes: [UInt8]) {
+    private func storeToken(_ bytes: [UInt8]) {
         do throws(WireError) {
-            token = try DecodedLogin(decoding: bytes).token
+            token = try DecodedAuthenticateResponse(decoding: bytes).token
             world.marks.reach(.loggedIn)
         } catch {
             world.fail("codec", "the response to a login cannot be read: \(error)")
         }
     }
 
-    private func move() { place = world.clientDice.below(world.nodes.count) }
+    private func switchMachine() { machine = world.clientRandom.below(world.nodes.count) }
 
     // MARK: what it asks
 
@@ -105,16 +105,16 @@ final class UserClient: SimulatedClient {
         let grants = world.clients.grants.grants
         let newest = Array(grants.indices.suffix(16))
         // Mostly of those that should be good for something.
-        let own = newest.filter { grants[$0].user == user && grants[$0].taken == nil }
-        guard world.clientDice.chance(percent: 70), !own.isEmpty else {
-            return world.clientDice.pick(newest)
+        let own = newest.filter { grants[$0].user == user && grants[$0].revokedAt == nil }
+        guard world.clientRandom.chance(percent: 70), !own.isEmpty else {
+            return world.clientRandom.pick(newest)
         }
-        return world.clientDice.pick(own)
+        return world.clientRandom.pick(own)
     }
 
     private func key(_ grant: Int) -> [UInt8] {
         world.clients.grants.grants[grant].span.key
-            + Array("\(world.clientDice.below(3))".utf8)
+            + Array("\(world.clientRandom.below(3))".utf8)
     }
 
     private func put(_ grant: Int) -> Put {
@@ -125,15 +125,15 @@ final class UserClient: SimulatedClient {
     private func act(on grant: Int?) {
         guard let grant else { return think() }
         isBusy = true
-        if dice.chance(percent: 2) { return addUser(grant) }
+        if random.chance(percent: 2) { return addUser(grant) }
         let span = world.clients.grants.grants[grant].span
         // The first key behind the permission is asked for too.
         let wide = KeySpan(span.key, end: span.end + [0])
-        switch world.clientDice.below(10) {
+        switch world.clientRandom.below(10) {
         case 0: ask(grant, .read, .range(RangeRead(span)))
         case 1: ask(grant, .read, .range(RangeRead(KeySpan(key(grant)), serializable: true)))
-        case 2: ask(grant, .read, .range(RangeRead(wide)), isBeyond: true)
-        case 3: ask(grant, .write, .deleteRange(DeleteRange(wide)), isBeyond: true)
+        case 2: ask(grant, .read, .range(RangeRead(wide)), exceedsGrant: true)
+        case 3: ask(grant, .write, .deleteRange(DeleteRange(wide)), exceedsGrant: true)
         case 4: ask(grant, .write, .deleteRange(DeleteRange(span)))
         case 5:
             var put = put(grant)
@@ -159,12 +159,12 @@ final class UserClient: SimulatedClient {
     // MARK: what comes of it
 
     private func ask(
-        _ grant: Int, _ need: GrantHistory.Kind, _ request: Request, isBeyond: Bool = false
+        _ grant: Int, _ need: GrantHistory.Kind, _ request: Request, exceedsGrant: Bool = false
     ) {
         let invoked = world.now.microseconds
         var isLocal = false
         if case .range(let read) = request { isLocal = read.serializable }
-        world.clients.run(client, place, request, timeout: .seconds(5), token: token) {
+        world.clients.run(client, machine, request, timeout: .seconds(5), token: token) {
             [self] outcome in
             isBusy = false
             let revision: Int64?
@@ -175,13 +175,13 @@ final class UserClient: SimulatedClient {
                 loseToken(isLocal: isLocal)
                 return think()
             case .refused, .unknown:
-                move()
+                switchMachine()
                 return think()
             }
             note(
                 GrantHistory.Use(
                     user: user, invoked: invoked, ended: world.now.microseconds, grant: grant,
-                    need: need, isBeyond: isBeyond, isLocal: isLocal, revision: revision,
+                    need: need, exceedsGrant: exceedsGrant, isLocal: isLocal, revision: revision,
                     text: "\(request.method)"))
             think()
         }
@@ -199,7 +199,7 @@ final class UserClient: SimulatedClient {
         let options = UserAddOptions(noPassword: true)
         let request = AuthUserAddRequest(name: "\(name).\(count)", options: options)
         world.clients.ask(
-            place, .userAdd, request.encoded(), timeout: .seconds(5), token: token
+            machine, .userAdd, request.encoded(), timeout: .seconds(5), token: token
         ) { [self] reply in
             isBusy = false
             var error: EtcdError?
@@ -209,10 +209,10 @@ final class UserClient: SimulatedClient {
                 note(
                     GrantHistory.Use(
                         user: user, invoked: invoked, ended: world.now.microseconds, grant: grant,
-                        need: .write, isBeyond: true, isLocal: false,
+                        need: .write, exceedsGrant: true, isLocal: false,
                         revision: error == nil ? 0 : nil, text: "userAdd"))
             case (_, .invalidAuthToken): loseToken(isLocal: false)
-            default: move()
+            default: switchMachine()
             }
             think()
         }
@@ -225,7 +225,7 @@ final class UserClient: SimulatedClient {
         request.rangeEnd = Bytes(span.end)
         let invoked = world.now.microseconds
         var call: SimulatedCall?
-        let end: (DecodedWatch?) -> Void = { [self] response in
+        let end: (DecodedWatchResponse?) -> Void = { [self] response in
             guard let open = call else { return }
             call = nil
             open.cancel()
@@ -233,15 +233,15 @@ final class UserClient: SimulatedClient {
             if let response, response.created {
                 note(response, of: grant, invoked)
             } else {
-                move()
+                switchMachine()
             }
             think()
         }
         call = world.clients.call(
-            place, .watch, WatchRequest.create(request).encoded(), token: token
+            machine, .watch, WatchRequest.create(request).encoded(), token: token
         ) { [self] bytes in
             do throws(WireError) {
-                end(try DecodedWatch(decoding: bytes))
+                end(try DecodedWatchResponse(decoding: bytes))
             } catch {
                 world.fail("codec", "a watch response cannot be read: \(error)")
             }
@@ -252,14 +252,14 @@ final class UserClient: SimulatedClient {
     }
 
     /// Notes whether a watch was given; a refusal names the revision of the state that it goes by.
-    private func note(_ response: DecodedWatch, of grant: Int, _ invoked: UInt64) {
+    private func note(_ response: DecodedWatchResponse, of grant: Int, _ invoked: UInt64) {
         let reason = response.cancelReason
         if response.canceled, reason.hasSuffix(EtcdError.invalidAuthToken.rawValue) {
             return loseToken(isLocal: true)
         }
         var use = GrantHistory.Use(
             user: user, invoked: invoked, ended: world.now.microseconds, grant: grant, need: .read,
-            isBeyond: false, isLocal: true, revision: response.canceled ? nil : response.revision,
+            exceedsGrant: false, isLocal: true, revision: response.canceled ? nil : response.revision,
             text: "watch")
         if reason.hasSuffix(EtcdError.permissionDenied.rawValue) {
             use.refusedRevision = response.revision

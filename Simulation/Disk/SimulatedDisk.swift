@@ -37,18 +37,18 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     /// Whether it could fail at any time so far, had no space, or had its bytes changed.
     private var isSuspect = false
     /// Whether it has always done what was asked of it, and no power is about to go.
-    var isSound: Bool { !isSuspect && operationsLeft == nil }
+    var isHealthy: Bool { !isSuspect && operationsLeft == nil }
     /// Changing operations until the power is gone, with what is under way left half done; nil for never.
     var operationsLeft: Int?
     /// Called once, when something is asked of it and the power is gone.
-    var powerWent: (() -> Void)?
+    var onPowerLoss: (() -> Void)?
     /// Whether the power has ever gone.
     private(set) var hasLostPower = false
     /// Reads since the beginning.
     private(set) var reads = 0
     /// Faults that happened, by kind.
     var counter: FaultCounter
-    private var dice: RandomStream
+    private var random: RandomStream
     private var names: [String: Node] = [:]
     private var durableNames: [String: Node] = [:]
     private var unsynced: [NameChange] = []
@@ -56,8 +56,8 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     /// Which process the open files belong to.
     fileprivate private(set) var generation = 0
 
-    init(dice: RandomStream, counter: FaultCounter) {
-        self.dice = dice
+    init(random: RandomStream, counter: FaultCounter) {
+        self.random = random
         self.counter = counter
     }
 
@@ -68,7 +68,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         generation += 1
         locks.removeAll()
         operationsLeft = nil
-        powerWent = nil
+        onPowerLoss = nil
     }
 
     /// The machine is gone.
@@ -103,30 +103,30 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         switch loss {
         case .nothing: false
         case .everything: true
-        case .some: dice.chance(percent: 50)
+        case .some: random.chance(percent: 50)
         }
     }
 
     /// Turns a bit of one of these files over; false if there is none.
     func flipBit(in files: [String]) -> Bool {
-        guard let name = dice.pick(files), case .file(let inode)? = names[name], inode.size > 0
+        guard let name = random.pick(files), case .file(let inode)? = names[name], inode.size > 0
         else { return false }
-        inode.flip(dice.below(inode.size), mask: 1 << UInt8(dice.below(8)))
+        inode.flip(random.below(inode.size), mask: 1 << UInt8(random.below(8)))
         isSuspect = true
         return true
     }
 
     /// The files of which bytes are not what was written, in order.
-    var damagedFiles: [String] {
+    var corruptFiles: [String] {
         files { name in
             guard case .file(let inode)? = names[name] else { return false }
-            return !inode.scars.isEmpty
+            return !inode.corruptRanges.isEmpty
         }
     }
 
     /// Pages of the database file that are not what was written; they count from 1.
-    var rottenPages: [UInt32] {
-        (database?.scars ?? []).map { UInt32($0.lowerBound / PageLimits.pageBytes + 1) }
+    var corruptPages: [UInt32] {
+        (database?.corruptRanges ?? []).map { UInt32($0.lowerBound / PageLimits.pageBytes + 1) }
     }
 
     /// Pages of the database file.
@@ -136,8 +136,8 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     func flipBit(inPage page: UInt32) {
         let start = (Int(page) - 1) * PageLimits.pageBytes
         guard let database, start + PageLimits.pageBytes <= database.size else { return }
-        let offset = start + dice.below(PageLimits.pageBytes)
-        database.flip(offset, mask: 1 << UInt8(dice.below(8)))
+        let offset = start + random.below(PageLimits.pageBytes)
+        database.flip(offset, mask: 1 << UInt8(random.below(8)))
         isSuspect = true
     }
 
@@ -172,7 +172,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
             return SimulatedFile(path: path, disk: self, inode: inode)
         }
         guard create else { throw .notFound(path: path) }
-        try alter(path, "open", isNew: true)
+        try countMetadataMutation(path, "open", isNew: true)
         let inode = SimulatedInode()
         change(path, removed: nil, added: (path, .file(inode)))
         return SimulatedFile(path: path, disk: self, inode: inode)
@@ -190,25 +190,25 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
 
     func createDirectory(_ path: String) throws(DiskError) {
         guard names[path] == nil else { return }
-        try alter(path, "mkdir", isNew: true)
+        try countMetadataMutation(path, "mkdir", isNew: true)
         change(path, removed: nil, added: (path, .directory))
     }
 
     func remove(_ path: String) throws(DiskError) {
         guard names[path] != nil else { return }
-        try alter(path, "unlink")
+        try countMetadataMutation(path, "unlink")
         change(path, removed: path, added: nil)
     }
 
     func rename(_ from: String, to: String) throws(DiskError) {
         guard let node = names[from] else { throw .notFound(path: from) }
-        try alter(from, "rename", isNew: names[to] == nil)
+        try countMetadataMutation(from, "rename", isNew: names[to] == nil)
         change(to, removed: from, added: (to, node))
     }
 
     func syncDirectory(_ path: String) throws(DiskError) {
-        try spend(path)
-        if dice.chance(perMillion: faults.syncErrors) {
+        try countMutation(path)
+        if random.chance(perMillion: faults.syncErrors) {
             counter.count(.syncError)
             // Names are in the file system's journal: it takes them later, or a loss of power decides.
             throw .failed(path: path, operation: "fsync", code: EIO)
@@ -246,11 +246,11 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     // MARK: for files
 
     /// Counts an operation that changes something; throws once the power is gone.
-    fileprivate func spend(_ path: String) throws(DiskError) {
+    fileprivate func countMutation(_ path: String) throws(DiskError) {
         guard let left = operationsLeft else { return }
         guard left > 0 else {
-            powerWent?()
-            powerWent = nil
+            onPowerLoss?()
+            onPowerLoss = nil
             throw .failed(path: path, operation: "power", code: EIO)
         }
         operationsLeft = left - 1
@@ -260,16 +260,16 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     ///
     /// - Parameter isNew: whether it needs room for another name. A full disk may still have some in the directory's
     ///   own block.
-    fileprivate func alter(
+    fileprivate func countMetadataMutation(
         _ path: String, _ operation: String, isNew: Bool = false
     ) throws(DiskError) {
-        try spend(path)
-        if dice.chance(perMillion: faults.writeErrors) {
+        try countMutation(path)
+        if random.chance(perMillion: faults.writeErrors) {
             counter.count(.writeError)
             throw .failed(path: path, operation: operation, code: EIO)
         }
         guard isNew, faults.capacityBytes < 1 << 40, usedBytes >= faults.capacityBytes,
-            dice.chance(percent: 50)
+            random.chance(percent: 50)
         else { return }
         counter.count(.diskFull)
         throw .full(path: path)
@@ -280,7 +280,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         at offset: Int
     ) throws(DiskError) -> Int {
         reads += 1
-        if dice.chance(perMillion: faults.readErrors) {
+        if random.chance(perMillion: faults.readErrors) {
             counter.count(.readError)
             throw .failed(path: path, operation: "read", code: EIO)
         }
@@ -290,8 +290,8 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     fileprivate func write(
         _ path: String, _ inode: SimulatedInode, _ bytes: UnsafeRawBufferPointer, at offset: Int
     ) throws(DiskError) {
-        try spend(path)
-        if dice.chance(perMillion: faults.writeErrors) {
+        try countMutation(path)
+        if random.chance(perMillion: faults.writeErrors) {
             counter.count(.writeError)
             throw .failed(path: path, operation: "write", code: EIO)
         }
@@ -302,11 +302,11 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
                 throw .full(path: path)
             }
         }
-        let place = misdirected(path, inode, bytes.count, offset)
-        inode.write(bytes, at: place)
-        guard place != offset else { return }
-        inode.scar(place..<place + bytes.count)
-        inode.scar(offset..<offset + bytes.count)
+        let actualOffset = misdirected(path, inode, bytes.count, offset)
+        inode.write(bytes, at: actualOffset)
+        guard actualOffset != offset else { return }
+        inode.markCorrupt(actualOffset..<actualOffset + bytes.count)
+        inode.markCorrupt(offset..<offset + bytes.count)
     }
 
     /// Where a write lands: now and then on another page of the database file.
@@ -314,17 +314,17 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         _ path: String, _ inode: SimulatedInode, _ count: Int, _ offset: Int
     ) -> Int {
         guard faults.misdirects > 0, path.hasSuffix("/db") else { return offset }
-        let places = (inode.size - count) / PageLimits.pageBytes
-        guard places > 0, dice.chance(perMillion: faults.misdirects) else { return offset }
-        let other = dice.below(places + 1) * PageLimits.pageBytes
+        let pageCount = (inode.size - count) / PageLimits.pageBytes
+        guard pageCount > 0, random.chance(perMillion: faults.misdirects) else { return offset }
+        let other = random.below(pageCount + 1) * PageLimits.pageBytes
         guard other != offset else { return offset }
         counter.count(.misdirectedWrite)
         return other
     }
 
     fileprivate func sync(_ path: String, _ inode: SimulatedInode) throws(DiskError) {
-        try spend(path)
-        if dice.chance(perMillion: faults.syncErrors) {
+        try countMutation(path)
+        if random.chance(perMillion: faults.syncErrors) {
             counter.count(.syncError)
             inode.failSync()
             throw .failed(path: path, operation: "fdatasync", code: EIO)
@@ -364,37 +364,37 @@ private final class SimulatedFile: DiskFile, @unchecked Sendable {
         generation = disk.generation
     }
 
-    private func alive() throws(DiskError) {
+    private func checkOpen() throws(DiskError) {
         guard generation == disk.generation else {
             throw .failed(path: path, operation: "use of a dead process's file", code: EBADF)
         }
     }
 
     func size() throws(DiskError) -> UInt64 {
-        try alive()
+        try checkOpen()
         return UInt64(inode.size)
     }
 
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int {
-        try alive()
+        try checkOpen()
         return try disk.read(path, inode, buffer, at: Int(offset))
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {
-        try alive()
+        try checkOpen()
         try disk.write(path, inode, bytes, at: Int(offset))
     }
 
     func truncate(to size: UInt64) throws(DiskError) {
-        try alive()
-        try disk.alter(path, "ftruncate")
+        try checkOpen()
+        try disk.countMetadataMutation(path, "ftruncate")
         inode.truncate(to: Int(size))
     }
 
     func sync() throws(DiskError) {
-        try alive()
+        try checkOpen()
         try disk.sync(path, inode)
     }
 }

@@ -20,11 +20,11 @@ final class SimulatedInode {
     /// Sectors written since the last sync that the medium never held.
     private var freshSectors: [Int] = []
     /// Sectors that a sync failed to save, with what the medium holds of them: nothing of one that it never held.
-    private var givenUp: [(sector: Int, bytes: [UInt8])] = []
+    private var failedSectors: [(sector: Int, bytes: [UInt8])] = []
     /// Bytes that are not what was written last.
-    private(set) var scars: [Range<Int>] = []
+    private(set) var corruptRanges: [Range<Int>] = []
     /// Those that were written over since the last sync: a loss of power brings them back.
-    private var hiddenScars: [Range<Int>] = []
+    private var overwrittenCorruptRanges: [Range<Int>] = []
     /// The round of syncs in which a sector was noted last.
     private var notedIn: [UInt32] = []
     private var round: UInt32 = 1
@@ -51,7 +51,7 @@ final class SimulatedInode {
         let end = offset + source.count
         reserve(end)
         note(offset..<end)
-        hideScars(within: offset..<end)
+        hideCorruption(within: offset..<end)
         (bytes + offset).copyMemory(from: base, byteCount: source.count)
         size = max(size, end)
     }
@@ -60,7 +60,7 @@ final class SimulatedInode {
         reserve(newSize)
         if newSize < size {
             note(newSize..<size)
-            hideScars(within: newSize..<size)
+            hideCorruption(within: newSize..<size)
             (bytes + newSize).initializeMemory(
                 as: UInt8.self, repeating: 0, count: size - newSize)
         }
@@ -69,19 +69,19 @@ final class SimulatedInode {
 
     func sync() {
         forgetUndo()
-        hiddenScars.removeAll()
+        overwrittenCorruptRanges.removeAll()
         durableSize = size
     }
 
     /// A sync that fails: what was to be saved may never be, though programs go on reading it.
     func failSync() {
-        for (place, sector) in undoSectors.enumerated() {
-            let from = place * Self.sectorBytes
-            givenUp.append((sector, Array(undoBytes[from..<from + Self.sectorBytes])))
+        for (position, sector) in undoSectors.enumerated() {
+            let from = position * Self.sectorBytes
+            failedSectors.append((sector, Array(undoBytes[from..<from + Self.sectorBytes])))
         }
-        for sector in freshSectors { givenUp.append((sector, [])) }
+        for sector in freshSectors { failedSectors.append((sector, [])) }
         forgetUndo()
-        showScars()
+        restoreCorruption()
     }
 
     private func forgetUndo() {
@@ -98,10 +98,10 @@ final class SimulatedInode {
             reserve(durableSize)
             size = durableSize
         }
-        for (place, sector) in undoSectors.enumerated() {
+        for (position, sector) in undoSectors.enumerated() {
             guard sector * Self.sectorBytes < size else { continue }
             if survives(), keepsSize || sector * Self.sectorBytes < durableSize { continue }
-            restore(sector, from: place)
+            restore(sector, from: position)
         }
         for sector in freshSectors where !survives() {
             let from = sector * Self.sectorBytes
@@ -109,14 +109,14 @@ final class SimulatedInode {
             (bytes + from).initializeMemory(
                 as: UInt8.self, repeating: 0, count: min(Self.sectorBytes, capacity - from))
         }
-        for (sector, former) in givenUp where !survives() {
+        for (sector, previous) in failedSectors where !survives() {
             let from = sector * Self.sectorBytes
             guard from < size else { continue }
-            let held = former.isEmpty ? [UInt8](repeating: 0, count: Self.sectorBytes) : former
+            let held = previous.isEmpty ? [UInt8](repeating: 0, count: Self.sectorBytes) : previous
             (bytes + from).copyMemory(from: held, byteCount: Self.sectorBytes)
         }
-        givenUp.removeAll()
-        showScars()
+        failedSectors.removeAll()
+        restoreCorruption()
         clearBeyondSize()
         sync()
     }
@@ -127,31 +127,31 @@ final class SimulatedInode {
         bytes.storeBytes(
             of: bytes.load(fromByteOffset: offset, as: UInt8.self) ^ mask, toByteOffset: offset,
             as: UInt8.self)
-        scar(offset..<offset + 1)
+        markCorrupt(offset..<offset + 1)
     }
 
     /// Notes bytes that are not what was written last, until all of them are written again and saved.
-    func scar(_ range: Range<Int>) { scars.append(range) }
+    func markCorrupt(_ range: Range<Int>) { corruptRanges.append(range) }
 
-    private func hideScars(within range: Range<Int>) {
-        guard !scars.isEmpty else { return }
-        func isWritten(_ scar: Range<Int>) -> Bool {
-            range.lowerBound <= scar.lowerBound && scar.upperBound <= range.upperBound
+    private func hideCorruption(within range: Range<Int>) {
+        guard !corruptRanges.isEmpty else { return }
+        func isWritten(_ corruptRange: Range<Int>) -> Bool {
+            range.lowerBound <= corruptRange.lowerBound && corruptRange.upperBound <= range.upperBound
         }
-        hiddenScars += scars.filter(isWritten)
-        scars.removeAll(where: isWritten)
+        overwrittenCorruptRanges += corruptRanges.filter(isWritten)
+        corruptRanges.removeAll(where: isWritten)
     }
 
-    private func showScars() {
-        scars += hiddenScars
-        hiddenScars.removeAll()
+    private func restoreCorruption() {
+        corruptRanges += overwrittenCorruptRanges
+        overwrittenCorruptRanges.removeAll()
     }
 
-    private func restore(_ sector: Int, from place: Int) {
+    private func restore(_ sector: Int, from position: Int) {
         undoBytes.withUnsafeBytes { undo in
             guard let base = undo.baseAddress else { return }
             (bytes + sector * Self.sectorBytes).copyMemory(
-                from: base + place * Self.sectorBytes, byteCount: Self.sectorBytes)
+                from: base + position * Self.sectorBytes, byteCount: Self.sectorBytes)
         }
     }
 
@@ -169,9 +169,9 @@ final class SimulatedInode {
         }
         for sector in first...last where notedIn[sector] != round {
             notedIn[sector] = round
-            if let place = givenUp.firstIndex(where: { $0.sector == sector }) {
+            if let position = failedSectors.firstIndex(where: { $0.sector == sector }) {
                 // The medium holds neither what programs read nor what they write now.
-                let held = givenUp.remove(at: place).bytes
+                let held = failedSectors.remove(at: position).bytes
                 if held.isEmpty { freshSectors.append(sector) } else { undoSectors.append(sector) }
                 undoBytes += held
                 continue

@@ -7,39 +7,39 @@ import Simulation
 /// What all clients of one world know of the lock, together.
 final class Lock {
     /// From when on a client counts the time that its lease has.
-    enum Beginning {
+    enum LeaseStart {
         /// From when it asked: the lease lives longer than the client believes.
         case request
         /// From the answer, which may have been on its way for long: the classic mistake.
-        case answer
+        case response
     }
 
     /// The key that whoever has the lock has made.
     static let key = Array("lock".utf8)
 
     private let world: World
-    fileprivate let beginning: Beginning
+    fileprivate let leaseStart: LeaseStart
     private var clients: [LockClient] = []
-    private var takes = 0
+    private var acquisitions = 0
 
-    private init(_ world: World, _ beginning: Beginning) {
+    private init(_ world: World, _ leaseStart: LeaseStart) {
         self.world = world
-        self.beginning = beginning
+        self.leaseStart = leaseStart
     }
 
     /// Adds clients to a world, and the rule.
-    static func prepare(_ world: World, countingFrom beginning: Beginning) {
-        let lock = Lock(world, beginning)
+    static func prepare(_ world: World, countingFrom leaseStart: LeaseStart) {
+        let lock = Lock(world, leaseStart)
         lock.clients = (100..<104).map { LockClient(world, number: $0, lock) }
         lock.clients.forEach(world.clients.add)
         world.checks.append { _, _ in
-            lock.takes > 0 ? nil : Failure(rule: "lock", text: "no client ever acquired the lock")
+            lock.acquisitions > 0 ? nil : Failure(rule: "lock", text: "no client ever acquired the lock")
         }
     }
 
     /// A client believes to have the lock, or to have it for longer.
     fileprivate func isHeld(by client: LockClient, isNew: Bool) {
-        if isNew { takes += 1 }
+        if isNew { acquisitions += 1 }
         guard client.microsecondsLeft > 0 else { return }
         world.note("client \(client.number) has the lock for \(client.microsecondsLeft / 1000) ms")
         for other in clients where other !== client && other.microsecondsLeft > 0 {
@@ -63,9 +63,9 @@ final class LockClient: SimulatedClient {
     /// The lease under which it has the lock, or tries to get it.
     private var lease: Int64 = 0
     /// Until when that lives, as far as the client knows.
-    private var leaseEnd = Moment.beginning
+    private var leaseEnd = Moment.zero
     private var hasLock = false
-    private var workEnd = Moment.beginning
+    private var workEnd = Moment.zero
 
     private static let leaseSeconds: Int64 = 2
 
@@ -76,19 +76,19 @@ final class LockClient: SimulatedClient {
     /// For how long it believes to have the lock yet.
     var microsecondsLeft: UInt64 { hasLock ? leaseEnd.since(world.now) : 0 }
 
-    func start() { later(.milliseconds(100)) { $0.begin() } }
+    func start() { schedule(.milliseconds(100)) { $0.begin() } }
 
     func stop() { isStopped = true }
 
-    private func later(_ mean: UInt64, _ step: @escaping (LockClient) -> Void) {
-        world.schedule(after: world.clientDice.heavyTail(mean: mean)) { [self] in
+    private func schedule(_ mean: UInt64, _ step: @escaping (LockClient) -> Void) {
+        world.schedule(after: world.clientRandom.heavyTail(mean: mean)) { [self] in
             if !isStopped { step(self) }
         }
     }
 
     private func ask(_ request: Request, _ done: @escaping (LockClient, ResponseBody?) -> Void) {
         isBusy = true
-        let machine = world.clientDice.below(world.machineCount)
+        let machine = world.clientRandom.below(world.machineCount)
         world.clients.run(number, machine, request, timeout: .seconds(3)) { [self] outcome in
             isBusy = false
             guard case .answered(_, let response) = outcome else { return done(self, nil) }
@@ -97,32 +97,32 @@ final class LockClient: SimulatedClient {
     }
 
     private func begin() {
-        let asked = world.now
-        ask(.leaseGrant(id: 0, ttl: Self.leaseSeconds)) { client, answer in
-            guard case .leaseGrant(let id, let seconds)? = answer else {
-                return client.later(.milliseconds(100)) { $0.begin() }
+        let requestedAt = world.now
+        ask(.leaseGrant(id: 0, ttl: Self.leaseSeconds)) { client, response in
+            guard case .leaseGrant(let id, let seconds)? = response else {
+                return client.schedule(.milliseconds(100)) { $0.begin() }
             }
             client.lease = id
-            client.lives(for: seconds, since: asked)
-            client.take()
+            client.extendLease(for: seconds, since: requestedAt)
+            client.acquire()
         }
     }
 
     /// Notes how long the lease has, as an answer says.
-    private func lives(for seconds: Int64, since asked: Moment) {
-        let start = lock.beginning == .request ? asked : world.now
+    private func extendLease(for seconds: Int64, since requestedAt: Moment) {
+        let start = lock.leaseStart == .request ? requestedAt : world.now
         leaseEnd = start.after(microseconds: .seconds(UInt64(seconds)))
     }
 
     /// Makes the key, unless it is there.
-    private func take() {
+    private func acquire() {
         let isFree = Compare(KeySpan(Lock.key), .equal, .createRevision(0))
         let put = Put(Lock.key, Array("\(number)".utf8), lease: lease)
-        ask(.txn(Txn(compares: [isFree], success: [.put(put)]))) { client, answer in
-            guard case .txn(succeeded: true, _)? = answer else { return client.giveBack() }
+        ask(.txn(Txn(compares: [isFree], success: [.put(put)]))) { client, response in
+            guard case .txn(succeeded: true, _)? = response else { return client.release() }
             client.hasLock = true
             client.workEnd = client.world.now.after(
-                microseconds: client.world.clientDice.heavyTail(mean: .seconds(1)))
+                microseconds: client.world.clientRandom.heavyTail(mean: .seconds(1)))
             client.lock.isHeld(by: client, isNew: true)
             client.work()
         }
@@ -130,12 +130,12 @@ final class LockClient: SimulatedClient {
 
     /// Goes on as long as there is work and the lease lives.
     private func work() {
-        guard world.now < workEnd, microsecondsLeft > 0 else { return giveBack() }
-        later(.seconds(UInt64(Self.leaseSeconds)) / 5) { client in
-            let asked = client.world.now
-            client.ask(.leaseKeepAlive(id: client.lease)) { client, answer in
-                if case .leaseKeepAlive(let seconds)? = answer, seconds > 0 {
-                    client.lives(for: seconds, since: asked)
+        guard world.now < workEnd, microsecondsLeft > 0 else { return release() }
+        schedule(.seconds(UInt64(Self.leaseSeconds)) / 5) { client in
+            let requestedAt = client.world.now
+            client.ask(.leaseKeepAlive(id: client.lease)) { client, response in
+                if case .leaseKeepAlive(let seconds)? = response, seconds > 0 {
+                    client.extendLease(for: seconds, since: requestedAt)
                     client.lock.isHeld(by: client, isNew: false)
                 }
                 client.work()
@@ -143,9 +143,9 @@ final class LockClient: SimulatedClient {
         }
     }
 
-    private func giveBack() {
+    private func release() {
         hasLock = false
-        ask(.leaseRevoke(id: lease)) { client, _ in client.later(.milliseconds(100)) { $0.begin() }
+        ask(.leaseRevoke(id: lease)) { client, _ in client.schedule(.milliseconds(100)) { $0.begin() }
         }
     }
 }

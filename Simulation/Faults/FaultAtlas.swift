@@ -11,7 +11,7 @@ struct FaultAtlas {
     /// A minority of the machines that may lose everything.
     private(set) var expendable: [Int] = []
     /// On which of the other machines a page is bad, or was.
-    private var damaged: [(page: UInt32, place: Int)] = []
+    private var corruptPages: [(page: UInt32, machine: Int)] = []
 
     init() {}
 
@@ -21,9 +21,9 @@ struct FaultAtlas {
     }
 
     /// Whether a page may go bad on a machine.
-    func mayDamage(_ place: Int, _ page: UInt32) -> Bool {
-        expendable.contains(place)
-            || !damaged.contains { $0.page == page && $0.place != place }
+    func mayCorrupt(_ machine: Int, _ page: UInt32) -> Bool {
+        expendable.contains(machine)
+            || !corruptPages.contains { $0.page == page && $0.machine != machine }
     }
 
     /// Whether a machine may crash.
@@ -31,13 +31,13 @@ struct FaultAtlas {
     /// A page that went bad beneath a checkpoint which a crash then tears can't be told from the tear: the
     /// member refuses to start, and is lost as a whole. That may happen to the minority only.
     func mayCrash(_ node: SimulatedNode) -> Bool {
-        expendable.contains(node.place) || node.disk.rottenPages.isEmpty
+        expendable.contains(node.machine) || node.disk.corruptPages.isEmpty
     }
 
-    mutating func damage(_ place: Int, _ page: UInt32) {
-        guard !expendable.contains(place),
-            !damaged.contains(where: { $0.page == page && $0.place == place })
+    mutating func recordCorruption(_ machine: Int, _ page: UInt32) {
+        guard !expendable.contains(machine),
+            !corruptPages.contains(where: { $0.page == page && $0.machine == machine })
         else { return }
-        damaged.append((page, place))
+        corruptPages.append((page, machine))
     }
 }

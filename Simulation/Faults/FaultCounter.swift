@@ -41,6 +41,6 @@ public final class FaultCounter {
 
     /// Adds another counter's counts.
     public func add(_ other: FaultCounter) {
-        for place in counts.indices { counts[place] += other.counts[place] }
+        for position in counts.indices { counts[position] += other.counts[position] }
     }
 }

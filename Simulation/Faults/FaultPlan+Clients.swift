@@ -6,38 +6,38 @@ extension FaultPlan {
     /// A client is cut off from some machines, or from all; now and then its connections break at once.
     func cutClient(_ duration: UInt64) {
         guard let client = clientVictim() else { return }
-        let ways = world.clients.ways
-        let places =
-            world.faultDice.chance(percent: 30)
+        let links = world.clients.links
+        let machines =
+            world.faultRandom.chance(percent: 30)
             ? Array(world.nodes.indices)
-            : world.nodes.indices.filter { _ in world.faultDice.chance(percent: 50) }
-        let resets = world.faultDice.chance(percent: 30)
-        let end = note(.clientCut, of: client, " from \(places.map { "n\($0)" })", duration)
-        ways.cut(client, from: places, until: end)
-        if resets { world.clients.breakConnections(of: client, with: places) }
+            : world.nodes.indices.filter { _ in world.faultRandom.chance(percent: 50) }
+        let resets = world.faultRandom.chance(percent: 30)
+        let end = note(.clientCut, of: client, " from \(machines.map { "n\($0)" })", duration)
+        links.cut(client, from: machines, until: end)
+        if resets { world.clients.breakConnections(of: client, with: machines) }
     }
 
     /// All that a client sends and gets takes longer.
     func slowClient(_ duration: UInt64) {
         guard let client = clientVictim() else { return }
-        let added = world.faultDice.within(Self.clientDelays)
+        let added = world.faultRandom.within(Self.clientDelays)
         let end = note(.clientSlow, of: client, ", \(added / 1000) ms each way", duration)
-        world.clients.ways.slow(client, by: added, until: end)
+        world.clients.links.slow(client, by: added, until: end)
     }
 
     /// A client does nothing, and finds all that came meanwhile when it goes on.
     func pauseClient(_ duration: UInt64) {
         guard let client = clientVictim() else { return }
         let end = note(.clientPause, of: client, "", duration)
-        world.clients.ways.pause(client, until: end)
+        world.clients.links.pause(client, until: end)
     }
 
     /// What `clientslow` adds to each way.
     private static let clientDelays: ClosedRange<UInt64> = .milliseconds(10)...UInt64.seconds(2)
 
     private func clientVictim() -> Int? {
-        let count = world.clients.ways.count
-        return count == 0 ? nil : world.faultDice.below(count)
+        let count = world.clients.links.count
+        return count == 0 ? nil : world.faultRandom.below(count)
     }
 
     /// Counts a fault and writes it into the trace; returns when it ends.
@@ -49,7 +49,7 @@ extension FaultPlan {
         world.faults.count(kind)
         world.note(
             .fault, -1, UInt64(kind.rawValue), end.since(world.now),
-            "\(kind.name) of client \(world.clients.ways.name(of: client))\(more)")
+            "\(kind.name) of client \(world.clients.links.name(of: client))\(more)")
         return end
     }
 }

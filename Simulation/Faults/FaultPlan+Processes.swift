@@ -5,19 +5,19 @@ import Storage
 
 extension FaultPlan {
     func pause(_ node: SimulatedNode, _ duration: UInt64) {
-        band(.pause, [node.place], duration)
+        recordFault(.pause, [node.machine], duration)
         let end = world.now.after(microseconds: duration)
         node.pausedUntil = max(node.pausedUntil, end)
         world.schedule(at: node.pausedUntil) { [world] in world.resume(node) }
     }
 
     /// The machines' processes are stopped in good order and started again in turn, each when all others run.
-    func roll(_ duration: UInt64) {
-        guard world.nodes.allSatisfy({ $0.isRetired || $0.process?.takesCalls ?? false }) else {
+    func rollingRestart(_ duration: UInt64) {
+        guard world.nodes.allSatisfy({ $0.isRetired || $0.process?.acceptsCalls ?? false }) else {
             return
         }
-        rolled += 1
-        restart(world.nodes[(rolled - 1) % world.nodes.count], duration)
+        rollingRestartCount += 1
+        restart(world.nodes[(rollingRestartCount - 1) % world.nodes.count], duration)
     }
 
     /// A process is stopped in good order and started again.
@@ -26,8 +26,8 @@ extension FaultPlan {
     }
 
     private func restart(_ node: SimulatedNode, _ duration: UInt64) {
-        guard let process = node.process, process.takesCalls else { return }
-        band(.cleanRestart, [node.place], duration)
+        guard let process = node.process, process.acceptsCalls else { return }
+        recordFault(.cleanRestart, [node.machine], duration)
         world.stop(process) { [self] in
             until(duration) { [self] in world.start(node) }
         }
@@ -36,32 +36,32 @@ extension FaultPlan {
     /// A process that a supervisor starts again whenever it dies, and that does so at once.
     func restartLoop(_ duration: UInt64) {
         guard let node = victim(), atlas.mayCrash(node) else { return }
-        band(.restartLoop, [node.place], duration)
+        recordFault(.restartLoop, [node.machine], duration)
         killAgain(node, until: world.now.after(microseconds: duration))
     }
 
     private func killAgain(_ node: SimulatedNode, until end: Moment) {
         guard world.now < end, !isOver else { return }
         if node.process != nil {
-            let down = world.faultDice.within(1...UInt64.milliseconds(100))
-            if world.faultDice.chance(percent: 50) {
+            let down = world.faultRandom.within(1...UInt64.milliseconds(100))
+            if world.faultRandom.chance(percent: 50) {
                 stop(node, .killed, .crash, down)
             } else {
-                let loss = world.faultDice.pick(PowerLoss.allCases) ?? .nothing
+                let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
                 stop(node, .powerLost(loss), .powerLoss, down)
             }
         }
-        world.schedule(after: world.faultDice.within(1...UInt64.milliseconds(300))) { [self] in
+        world.schedule(after: world.faultRandom.within(1...UInt64.milliseconds(300))) { [self] in
             killAgain(node, until: end)
         }
     }
 
     /// A process starts: on a machine whose power has gone before it may go again meanwhile, at any write.
-    func starts(_ node: SimulatedNode) {
+    func willStart(_ node: SimulatedNode) {
         guard node.disk.hasLostPower, !isOver, atlas.mayCrash(node),
-            world.faultDice.chance(percent: 25)
+            world.faultRandom.chance(percent: 25)
         else { return }
-        node.disk.operationsLeft = world.faultDice.below(Self.startOperationsMax)
+        node.disk.operationsLeft = world.faultRandom.below(Self.startOperationsMax)
     }
 
     /// A start takes some ten operations that change something, one that installs a snapshot many more.
@@ -71,10 +71,10 @@ extension FaultPlan {
     func losePowerAtStart(_ node: SimulatedNode) {
         world.faults.count(.tornWrite)
         world.marks.reach(.startCutShort)
-        world.note(.ended, node.place, 1, 0, "power loss during startup")
-        let loss = world.faultDice.pick(PowerLoss.allCases) ?? .nothing
-        let duration = world.faultDice.within(UInt64.milliseconds(1)...UInt64.milliseconds(100))
-        band(.powerLoss, [node.place], duration)
+        world.note(.ended, node.machine, 1, 0, "power loss during startup")
+        let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
+        let duration = world.faultRandom.within(UInt64.milliseconds(1)...UInt64.milliseconds(100))
+        recordFault(.powerLoss, [node.machine], duration)
         node.disk.powerLost(loss)
         // A snapshot may be written over half of the file.
         node.isFileTorn = true
@@ -83,21 +83,21 @@ extension FaultPlan {
 
     func slow(_ duration: UInt64) {
         guard let node = victim(), node.turnMicroseconds == 0 else { return }
-        band(.slowTurns, [node.place], duration)
-        node.turnMicroseconds = world.faultDice.within(
+        recordFault(.slowTurns, [node.machine], duration)
+        node.turnMicroseconds = world.faultRandom.within(
             UInt64.milliseconds(2)...UInt64.milliseconds(500))
         until(duration) { node.turnMicroseconds = 0 }
     }
 
     func jump(_ duration: UInt64) {
         guard let node = victim() else { return }
-        band(.clockJump, [node.place], 0)
+        recordFault(.clockJump, [node.machine], 0)
         node.clock.jump(microseconds: duration, at: world.now)
     }
 
     func freeze(_ duration: UInt64) {
         guard let node = victim() else { return }
-        band(.clockFrozen, [node.place], duration)
+        recordFault(.clockFrozen, [node.machine], duration)
         node.clock.freeze(microseconds: duration, at: world.now)
     }
 }

@@ -6,7 +6,7 @@ import Synchronization
 
 /// A fault that came by a rule.
 struct FaultOccurrence: Equatable {
-    let word: FaultKeyword
+    let keyword: FaultKeyword
     /// How often the word had come then, this time included.
     let number: Int
 }
@@ -21,7 +21,7 @@ final class FaultPlan {
     /// Faults that came by rules, in this order; those that are left out of the run, too.
     private(set) var occurrences: [FaultOccurrence] = []
     /// How to end what lasts, with the number that its own end knows it by.
-    private var endings: [(number: Int, end: () -> Void)] = []
+    private var activeFaults: [(number: Int, end: () -> Void)] = []
     private var count = 0
     /// How long the next member stays away that votes, or wins an election; nil if none is to crash.
     private var awaitsVoter: UInt64?
@@ -33,7 +33,7 @@ final class FaultPlan {
     /// What may be damaged for ever.
     var atlas = FaultAtlas()
     /// Machines whose turn it was in `roll`.
-    var rolled = 0
+    var rollingRestartCount = 0
     /// Machines that the fault `leader` has struck, until they are back.
     var failedLeaders: [Int] = []
 
@@ -43,20 +43,20 @@ final class FaultPlan {
 
     /// Lets the rules of the setup begin.
     func begin() {
-        atlas = FaultAtlas(machines: world.faultDice.reordered(Array(world.nodes.indices)))
-        for (place, rule) in world.setup.rules.enumerated() { schedule(rule, at: place, round: 1) }
+        atlas = FaultAtlas(machines: world.faultRandom.reordered(Array(world.nodes.indices)))
+        for (position, rule) in world.setup.rules.enumerated() { schedule(rule, at: position, round: 1) }
     }
 
     /// Ends all faults.
     func heal() {
         isOver = true
-        world.chances.isOver = true
+        world.buggify.isOver = true
         world.setup.randomDetectors?.isHealed.store(true, ordering: .relaxed)
-        let lasting = endings
-        endings = []
-        for item in lasting { item.end() }
-        for place in bands.indices where bands[place].to > world.now {
-            bands[place].to = world.now
+        let active = activeFaults
+        activeFaults = []
+        for item in active { item.end() }
+        for position in bands.indices where bands[position].to > world.now {
+            bands[position].to = world.now
         }
         world.network.healAll()
         world.network.settings.losses = 0
@@ -76,39 +76,39 @@ final class FaultPlan {
     }
 
     /// The world is over: what would have ended never does.
-    func release() { endings = [] }
+    func release() { activeFaults = [] }
 
     /// Lets the fault of a rule come, and then again.
     ///
     /// Each time has dice of its own: whatever others draw, and whether they are left out, changes nothing for it.
     /// Only what follows from a fault later, such as the next crash of a loop, draws from the common ones.
-    private func schedule(_ rule: FaultRule, at place: Int, round: UInt64) {
+    private func schedule(_ rule: FaultRule, at ruleIndex: Int, round: UInt64) {
         // Small numbers are the world's own.
-        let number = UInt64(place + 1) << 32 | round
-        var dice = RandomStream(seed: world.setup.seed, .faults, number: number)
-        let pause = dice.within(rule.every)
-        let duration = dice.within(rule.last)
-        world.schedule(after: pause) { [self, dice] in
+        let number = UInt64(ruleIndex + 1) << 32 | round
+        var random = RandomStream(seed: world.setup.seed, .faults, number: number)
+        let pause = random.within(rule.every)
+        let duration = random.within(rule.duration)
+        world.schedule(after: pause) { [self, random] in
             guard !isOver else { return }
-            let earlier = occurrences.last { $0.word == rule.word }?.number ?? 0
-            let fault = FaultOccurrence(word: rule.word, number: earlier + 1)
+            let earlier = occurrences.last { $0.keyword == rule.keyword }?.number ?? 0
+            let fault = FaultOccurrence(keyword: rule.keyword, number: earlier + 1)
             occurrences.append(fault)
             if world.change.keeps(fault) {
-                let common = world.faultDice
-                world.faultDice = dice
-                happen(rule.word, duration)
-                world.faultDice = common
+                let common = world.faultRandom
+                world.faultRandom = random
+                inject(rule.keyword, duration)
+                world.faultRandom = common
             }
-            schedule(rule, at: place, round: round + 1)
+            schedule(rule, at: ruleIndex, round: round + 1)
         }
     }
 
-    private func happen(_ word: FaultKeyword, _ duration: UInt64) {
-        switch word {
+    private func inject(_ keyword: FaultKeyword, _ duration: UInt64) {
+        switch keyword {
         case .partition: partition(duration)
-        case .isolate: isolate(world.faultDice.below(world.nodes.count), duration)
+        case .isolate: isolate(world.faultRandom.below(world.nodes.count), duration)
         case .oneway: oneWay(duration)
-        case .deaf: deafen(duration)
+        case .asymmetric: partitionAsymmetrically(duration)
         case .flap: flap(duration)
         case .clog: clog(duration)
         case .filter: filter(duration)
@@ -122,152 +122,152 @@ final class FaultPlan {
         case .checkpoint: awaitsCheckpoint = duration
         case .split: awaitsSplit = duration
         case .restart: restart(duration)
-        case .roll: roll(duration)
+        case .roll: rollingRestart(duration)
         case .loop: restartLoop(duration)
         case .pause: if let node = victim() { pause(node, duration) }
         case .slow: slow(duration)
         case .jump: jump(duration)
         case .freeze: freeze(duration)
-        case .slowdisk, .fulldisk, .baddisk: disk(word, duration)
+        case .slowdisk, .fulldisk, .baddisk: disk(keyword, duration)
         case .flip: flip()
         case .misdirect: misdirect(duration)
         case .rot: rot()
         case .wipe: world.clients.operators.loseMachine()
         case .lostdisk:
-            if let organiser = world.organiser { organiser.loseDisk() } else { loseDisk() }
-        case .move: world.clients.moveLeader()
+            if let membershipOperator = world.membershipOperator { membershipOperator.loseDisk() } else { loseDisk() }
+        case .transfer: world.clients.moveLeader()
         case .churn: world.clients.changeMembers()
-        case .rush: world.clients.operators.rush()
-        case .scale: world.organiser?.scale()
+        case .concurrentChurn: world.clients.operators.changeMembersConcurrently()
+        case .scale: world.membershipOperator?.scale()
         case .clientcut: cutClient(duration)
         case .clientslow: slowClient(duration)
         case .clientpause: pauseClient(duration)
         }
     }
 
-    func band(_ kind: FaultKind, _ places: [Int], _ duration: UInt64) {
+    func recordFault(_ kind: FaultKind, _ machines: [Int], _ duration: UInt64) {
         if !kind.isCountedByDisk { world.faults.count(kind) }
         let end = world.now.after(microseconds: duration)
         if bands.count < 10_000 {
-            bands.append(FaultBand(word: kind.name, places: places, from: world.now, to: end))
+            bands.append(FaultBand(name: kind.name, machines: machines, from: world.now, to: end))
         }
-        world.note(.fault, places.first ?? -1, UInt64(kind.rawValue), duration, kind.name)
+        world.note(.fault, machines.first ?? -1, UInt64(kind.rawValue), duration, kind.name)
     }
 
     /// Ends a fault after a while, or when all are healed.
     func until(_ duration: UInt64, _ end: @escaping () -> Void) {
         count += 1
         let number = count
-        endings.append((number, end))
+        activeFaults.append((number, end))
         world.schedule(after: duration) { [self] in
-            guard let place = endings.firstIndex(where: { $0.number == number }) else { return }
-            endings.remove(at: place).end()
+            guard let position = activeFaults.firstIndex(where: { $0.number == number }) else { return }
+            activeFaults.remove(at: position).end()
         }
     }
 
     // MARK: network
 
-    private func cut(_ ways: [(from: Int, to: Int)], _ duration: UInt64) {
-        let resets = world.faultDice.chance(percent: 30)
-        for way in ways { world.network.block(from: way.from, to: way.to, resets: resets) }
+    private func cut(_ links: [(from: Int, to: Int)], _ duration: UInt64) {
+        let resets = world.faultRandom.chance(percent: 30)
+        for link in links { world.network.block(from: link.from, to: link.to, resets: resets) }
         until(duration) { [self] in
-            for way in ways { world.network.unblock(from: way.from, to: way.to) }
+            for link in links { world.network.unblock(from: link.from, to: link.to) }
         }
     }
 
     private func partition(_ duration: UInt64) {
-        let sides = world.nodes.map { _ in world.faultDice.chance(percent: 50) }
-        var ways: [(from: Int, to: Int)] = []
+        let sides = world.nodes.map { _ in world.faultRandom.chance(percent: 50) }
+        var links: [(from: Int, to: Int)] = []
         for from in sides.indices {
-            for to in sides.indices where sides[from] != sides[to] { ways.append((from, to)) }
+            for to in sides.indices where sides[from] != sides[to] { links.append((from, to)) }
         }
-        guard !ways.isEmpty else { return }
-        band(.partition, sides.indices.filter { sides[$0] }, duration)
-        cut(ways, duration)
+        guard !links.isEmpty else { return }
+        recordFault(.partition, sides.indices.filter { sides[$0] }, duration)
+        cut(links, duration)
     }
 
     func isolate(_ victim: Int, _ duration: UInt64) {
-        var ways: [(from: Int, to: Int)] = []
+        var links: [(from: Int, to: Int)] = []
         for other in world.nodes.indices where other != victim {
-            ways += [(victim, other), (other, victim)]
+            links += [(victim, other), (other, victim)]
         }
-        band(.partition, [victim], duration)
-        cut(ways, duration)
+        recordFault(.partition, [victim], duration)
+        cut(links, duration)
     }
 
     private func pair() -> (from: Int, to: Int)? {
         guard world.nodes.count > 1 else { return nil }
-        let from = world.faultDice.below(world.nodes.count)
-        let to = (from + 1 + world.faultDice.below(world.nodes.count - 1)) % world.nodes.count
+        let from = world.faultRandom.below(world.nodes.count)
+        let to = (from + 1 + world.faultRandom.below(world.nodes.count - 1)) % world.nodes.count
         return (from, to)
     }
 
     private func oneWay(_ duration: UInt64) {
-        guard let way = pair() else { return }
-        band(.oneWayCut, [way.from, way.to], duration)
-        cut([way], duration)
+        guard let link = pair() else { return }
+        recordFault(.oneWayCut, [link.from, link.to], duration)
+        cut([link], duration)
     }
 
-    private func deafen(_ duration: UInt64) {
-        let victim = world.faultDice.below(world.nodes.count)
-        let hearsNobody = world.faultDice.chance(percent: 50)
+    private func partitionAsymmetrically(_ duration: UInt64) {
+        let victim = world.faultRandom.below(world.nodes.count)
+        let blocksInbound = world.faultRandom.chance(percent: 50)
         let others = world.nodes.indices.filter { $0 != victim }
-        band(.deafness, [victim], duration)
-        cut(others.map { hearsNobody ? ($0, victim) : (victim, $0) }, duration)
+        recordFault(.deafness, [victim], duration)
+        cut(others.map { blocksInbound ? ($0, victim) : (victim, $0) }, duration)
     }
 
     private func flap(_ duration: UInt64) {
-        guard let way = pair() else { return }
+        guard let link = pair() else { return }
         let end = world.now.after(microseconds: duration)
-        band(.oneWayCut, [way.from, way.to], duration)
-        flap(way, until: end)
+        recordFault(.oneWayCut, [link.from, link.to], duration)
+        flap(link, until: end)
     }
 
-    private func flap(_ way: (from: Int, to: Int), until end: Moment) {
+    private func flap(_ link: (from: Int, to: Int), until end: Moment) {
         guard world.now < end, !isOver else { return }
         cut(
-            [way, (way.to, way.from)],
-            world.faultDice.within(UInt64.milliseconds(10)...UInt64.milliseconds(500)))
-        world.schedule(after: .milliseconds(500) + world.faultDice.within(0...UInt64.seconds(1))) {
-            [self] in flap(way, until: end)
+            [link, (link.to, link.from)],
+            world.faultRandom.within(UInt64.milliseconds(10)...UInt64.milliseconds(500)))
+        world.schedule(after: .milliseconds(500) + world.faultRandom.within(0...UInt64.seconds(1))) {
+            [self] in flap(link, until: end)
         }
     }
 
     private func clog(_ duration: UInt64) {
-        guard let way = pair() else { return }
-        let added = world.faultDice.within(UInt64.milliseconds(20)...UInt64.seconds(1))
-        let place = Network.way(way.from, way.to)
-        band(.clog, [way.from, way.to], duration)
-        world.network.delays[place] += added
+        guard let link = pair() else { return }
+        let added = world.faultRandom.within(UInt64.milliseconds(20)...UInt64.seconds(1))
+        let pathIndex = Network.pathIndex(link.from, link.to)
+        recordFault(.clog, [link.from, link.to], duration)
+        world.network.delays[pathIndex] += added
         until(duration) { [self] in
-            world.network.delays[place] -= min(added, world.network.delays[place])
+            world.network.delays[pathIndex] -= min(added, world.network.delays[pathIndex])
         }
     }
 
     private func filter(_ duration: UInt64) {
-        guard let way = pair(), let kind = world.faultDice.pick(MessageFilter.allCases) else {
+        guard let link = pair(), let kind = world.faultRandom.pick(MessageFilter.allCases) else {
             return
         }
-        let place = Network.way(way.from, way.to)
-        band(.messagesFiltered, [way.from, way.to], duration)
-        world.network.filters[place].append(kind)
+        let pathIndex = Network.pathIndex(link.from, link.to)
+        recordFault(.messagesFiltered, [link.from, link.to], duration)
+        world.network.filters[pathIndex].append(kind)
         until(duration) { [self] in
-            guard let at = world.network.filters[place].firstIndex(of: kind) else { return }
-            world.network.filters[place].remove(at: at)
+            guard let at = world.network.filters[pathIndex].firstIndex(of: kind) else { return }
+            world.network.filters[pathIndex].remove(at: at)
         }
     }
 
     private func relocate(_ duration: UInt64) {
-        guard let node = victim(), !node.isElsewhere else { return }
-        band(.relocation, [node.place], duration)
-        world.network.relocate(node, isElsewhere: true)
-        until(duration) { [world] in world.network.relocate(node, isElsewhere: false) }
+        guard let node = victim(), !node.isRelocated else { return }
+        recordFault(.relocation, [node.machine], duration)
+        world.network.relocate(node, isRelocated: true)
+        until(duration) { [world] in world.network.relocate(node, isRelocated: false) }
     }
 
     // MARK: processes
 
     func victim() -> SimulatedNode? {
-        world.faultDice.pick(world.nodes.filter { $0.process != nil })
+        world.faultRandom.pick(world.nodes.filter { $0.process != nil })
     }
 
     private func crash(_ duration: UInt64) {
@@ -279,7 +279,7 @@ final class FaultPlan {
         _ node: SimulatedNode, _ end: ProcessEnd, _ kind: FaultKind, _ duration: UInt64
     ) {
         guard atlas.mayCrash(node) else { return }
-        band(kind, [node.place], duration)
+        recordFault(kind, [node.machine], duration)
         world.end(node, end)
         until(duration) { [self] in world.start(node) }
     }
@@ -291,12 +291,12 @@ final class FaultPlan {
 
     private func losePower(_ node: SimulatedNode, _ duration: UInt64) {
         guard atlas.mayCrash(node) else { return }
-        let loss = world.faultDice.pick(PowerLoss.allCases) ?? .nothing
-        if world.faultDice.chance(percent: 50), let process = node.process {
+        let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
+        if world.faultRandom.chance(percent: 50), let process = node.process {
             // In the midst of a write: what is under way is done in part.
             world.faults.count(.tornWrite)
-            node.disk.operationsLeft = world.faultDice.below(4)
-            process.writeInVain()
+            node.disk.operationsLeft = world.faultRandom.below(4)
+            process.flushBeforePowerLoss()
         }
         stop(node, .powerLost(loss), .powerLoss, duration)
     }
@@ -334,16 +334,16 @@ final class FaultPlan {
     /// be made good.
     func beginsCheckpoint(_ process: MemberProcess) {
         guard let duration = awaitsCheckpoint, !isOver, atlas.mayCrash(process.node),
-            world.faultDice.chance(percent: 50)
+            world.faultRandom.chance(percent: 50)
         else { return }
         awaitsCheckpoint = nil
-        let delay = world.faultDice.within(
+        let delay = world.faultRandom.within(
             0...Self.syncsBeforePowerLoss * process.node.disk.faults.syncMicroseconds)
         process.logStallMicroseconds = delay + .milliseconds(1)
         let (node, number) = (process.node, process.number)
         world.schedule(after: delay) { [self] in
             guard node.running(number) != nil else { return }
-            let loss = world.faultDice.pick(PowerLoss.allCases) ?? .nothing
+            let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
             stop(node, .powerLost(loss), .powerLoss, duration)
         }
     }
@@ -354,24 +354,24 @@ final class FaultPlan {
     /// A member writes pages of a checkpoint into its database file.
     func writesCheckpoint(_ node: SimulatedNode) {
         guard let duration = awaitsCheckpoint, !isOver, atlas.mayCrash(node),
-            world.faultDice.chance(percent: 50)
+            world.faultRandom.chance(percent: 50)
         else { return }
         awaitsCheckpoint = nil
         world.faults.count(.tornWrite)
         let number = node.starts
         let strike = { [self] in
             guard node.running(number) != nil else { return }
-            let loss = world.faultDice.pick(PowerLoss.allCases) ?? .nothing
+            let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing
             stop(node, .powerLost(loss), .powerLoss, duration)
         }
         // At the first write that fails, before the member can stop because of it; at the latest after a while.
-        node.disk.operationsLeft = world.faultDice.below(16)
-        node.disk.powerWent = { [world] in world.schedule(after: 0, strike) }
+        node.disk.operationsLeft = world.faultRandom.below(16)
+        node.disk.onPowerLoss = { [world] in world.schedule(after: 0, strike) }
         world.schedule(after: .milliseconds(5), strike)
     }
 
     private func crashSoon(_ node: SimulatedNode, _ duration: UInt64) {
-        world.schedule(after: world.faultDice.within(0...UInt64.milliseconds(3))) { [self] in
+        world.schedule(after: world.faultRandom.within(0...UInt64.milliseconds(3))) { [self] in
             guard node.process != nil, !isOver else { return }
             losePower(node, duration)
         }

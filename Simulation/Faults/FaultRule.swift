@@ -10,7 +10,7 @@ enum FaultKeyword: String, CaseIterable {
     /// One way between two machines is cut.
     case oneway
     /// One machine hears nobody, or is heard by nobody.
-    case deaf = "asymmetric"
+    case asymmetric = "asymmetric"
     /// The way between two machines comes and goes quickly.
     case flap
     /// One way between two machines is slow.
@@ -57,11 +57,11 @@ enum FaultKeyword: String, CaseIterable {
     /// A machine loses its disk and starts again under its old address: the members give it a new identity.
     case lostdisk
     /// Leadership is moved by request.
-    case move = "transfer"
+    case transfer = "transfer"
     /// A member is added as a learner and promoted, or removed.
     case churn
     /// Several changes of the members are asked for at the same time.
-    case rush = "concurrent-churn"
+    case concurrentChurn = "concurrent-churn"
     /// There are to be more members, or fewer, where they organise themselves.
     case scale
     /// A client is cut off from some machines or all.
@@ -72,27 +72,27 @@ enum FaultKeyword: String, CaseIterable {
     case clientpause
 
     /// Whether it takes a time: how long it lasts, or a machine stays away; of `jump`, how far the clock goes.
-    var takesTime: Bool {
+    var hasDuration: Bool {
         switch self {
-        case .partition, .isolate, .oneway, .deaf, .flap, .clog, .filter, .relocate, .crash,
+        case .partition, .isolate, .oneway, .asymmetric, .flap, .clog, .filter, .relocate, .crash,
             .power, .leader, .voter, .winner, .checkpoint, .split, .blackout, .restart, .roll,
             .loop, .pause,
             .slow,
             .jump, .freeze, .slowdisk, .fulldisk, .baddisk, .misdirect, .clientcut, .clientslow,
             .clientpause:
             true
-        case .flip, .rot, .wipe, .lostdisk, .move, .churn, .rush, .scale: false
+        case .flip, .rot, .wipe, .lostdisk, .transfer, .churn, .concurrentChurn, .scale: false
         }
     }
 
     /// Whether it befalls a client and not the cluster.
-    var isOfClients: Bool { [.clientcut, .clientslow, .clientpause].contains(self) }
+    var affectsClients: Bool { [.clientcut, .clientslow, .clientpause].contains(self) }
 }
 
 /// A fault with how often it comes and how long it lasts, in microseconds.
 struct FaultRule: Equatable {
-    let word: FaultKeyword
+    let keyword: FaultKeyword
     var every: ClosedRange<UInt64>
     /// Nothing but 0 for words that take no time.
-    var last: ClosedRange<UInt64>
+    var duration: ClosedRange<UInt64>
 }

@@ -12,17 +12,17 @@ struct RandomDetector: FailureDetector {
     }
 
     private let healing: Switch
-    private let usual: Timeouts
-    private var sensible: any FailureDetector
-    private var dice: SeededGenerator
+    private let defaults: Timeouts
+    private var realDetector: any FailureDetector
+    private var random: SeededGenerator
     private var drawn: Timeouts
 
     init(_ configuration: Configuration, until healing: Switch) {
         self.healing = healing
-        usual = Timeouts(configuration)
-        drawn = usual
-        dice = SeededGenerator(seed: ~configuration.seed)
-        sensible =
+        defaults = Timeouts(configuration)
+        drawn = defaults
+        random = SeededGenerator(seed: ~configuration.seed)
+        realDetector =
             configuration.suspicionTicks.map {
                 FastFailoverDetector(configuration, suspicionTicks: $0)
             }
@@ -30,21 +30,21 @@ struct RandomDetector: FailureDetector {
     }
 
     mutating func observe(_ event: DetectorEvent) {
-        sensible.observe(event)
+        realDetector.observe(event)
         // Some answers have to last, or no leader would ever commit anything.
-        guard dice.next(below: 4) == 0 else { return }
+        guard random.next(below: 4) == 0 else { return }
         drawn = Timeouts(
-            suspicion: dice.next(below: 2) == 0 ? nil : draw(around: usual.election / 2),
-            election: draw(around: usual.election), jitter: draw(around: usual.jitter),
-            heartbeat: draw(around: usual.heartbeat))
+            suspicion: random.next(below: 2) == 0 ? nil : draw(around: defaults.election / 2),
+            election: draw(around: defaults.election), jitter: draw(around: defaults.jitter),
+            heartbeat: draw(around: defaults.heartbeat))
     }
 
     func timeouts(while situation: Timeouts.Situation) -> Timeouts {
-        healing.isHealed.load(ordering: .relaxed) ? sensible.timeouts(while: situation) : drawn
+        healing.isHealed.load(ordering: .relaxed) ? realDetector.timeouts(while: situation) : drawn
     }
 
     private mutating func draw(around ticks: Int) -> Int {
-        guard dice.next(below: 50) == 0 else { return Int(dice.next(below: UInt64(2 * ticks + 1))) }
-        return [.min, -1, 0, 1, .max][Int(dice.next(below: 5))]
+        guard random.next(below: 50) == 0 else { return Int(random.next(below: UInt64(2 * ticks + 1))) }
+        return [.min, -1, 0, 1, .max][Int(random.next(below: 5))]
     }
 }

@@ -7,54 +7,54 @@
 /// Draws settings.
 enum Swarm {
     static func setup(_ scenario: Scenario, seed: UInt64) -> WorldSetup {
-        var dice = RandomStream(seed: seed, .swarm)
+        var random = RandomStream(seed: seed, .swarm)
         var setup = WorldSetup(seed: seed)
-        setup.members = Int(dice.within(scenario.members))
-        setup.safetyMicroseconds = dice.within(scenario.duration)
-        setup.electionMilliseconds = max(50, dice.within(scenario.election) / 1000)
-        setup.heartbeatMilliseconds = max(10, setup.electionMilliseconds / dice.within(5...10))
-        setup.preVote = !dice.chance(percent: 35)
-        setup.cacheBytes = Int(dice.within(64 << 10...512 << 10))
-        setup.loopCount = Int(dice.within(1...2))
-        setup.turnMicroseconds = dice.within(1...500)
-        setup.compactionBatch = dice.chance(percent: 50) ? 1000 : Int(dice.within(1...50))
-        setup.progressMilliseconds = dice.within(200...2000)
-        setup.checkpointLookMicroseconds = dice.within(UInt64.milliseconds(100)...UInt64.seconds(1))
-        setup.looksPerCheckpoint = Int(dice.within(1...20))
-        setup.checkpointOverlayBytes = Int(dice.within(64 << 10...1 << 20))
-        setup.checkpointPagesPerStep = dice.within(0...64)
-        setup.logRetentionBytes = Int(dice.within(scenario.retention))
-        setup.segmentBytes = dice.pick([64 << 10, 128 << 10, 256 << 10]) ?? 256 << 10
-        setup.clockDriftPerMillion = dice.within(scenario.drift)
-        setup.network.delayMicroseconds = dice.within(scenario.delay)
-        if dice.chance(percent: 60) { setup.network.losses = dice.within(scenario.loss) }
-        if dice.chance(percent: 60) { setup.network.duplicates = dice.within(scenario.duplicate) }
-        if dice.chance(percent: 40) { setup.network.resets = dice.within(scenario.reset) }
-        setup.network.capacity = dice.chance(percent: 50) ? 200 : Int(dice.within(2...20))
-        setup.disk.syncMicroseconds = dice.within(scenario.sync)
-        setup.disk.stalls = dice.within(scenario.stall)
-        setup.disk.stallMicroseconds = dice.within(UInt64.milliseconds(50)...UInt64.seconds(1))
+        setup.members = Int(random.within(scenario.members))
+        setup.safetyMicroseconds = random.within(scenario.duration)
+        setup.electionMilliseconds = max(50, random.within(scenario.election) / 1000)
+        setup.heartbeatMilliseconds = max(10, setup.electionMilliseconds / random.within(5...10))
+        setup.preVote = !random.chance(percent: 35)
+        setup.cacheBytes = Int(random.within(64 << 10...512 << 10))
+        setup.loopCount = Int(random.within(1...2))
+        setup.turnMicroseconds = random.within(1...500)
+        setup.compactionBatch = random.chance(percent: 50) ? 1000 : Int(random.within(1...50))
+        setup.progressMilliseconds = random.within(200...2000)
+        setup.checkpointPollMicroseconds = random.within(UInt64.milliseconds(100)...UInt64.seconds(1))
+        setup.pollsPerCheckpoint = Int(random.within(1...20))
+        setup.checkpointOverlayBytes = Int(random.within(64 << 10...1 << 20))
+        setup.checkpointPagesPerStep = random.within(0...64)
+        setup.logRetentionBytes = Int(random.within(scenario.retention))
+        setup.segmentBytes = random.pick([64 << 10, 128 << 10, 256 << 10]) ?? 256 << 10
+        setup.clockDriftPerMillion = random.within(scenario.drift)
+        setup.network.delayMicroseconds = random.within(scenario.delay)
+        if random.chance(percent: 60) { setup.network.losses = random.within(scenario.loss) }
+        if random.chance(percent: 60) { setup.network.duplicates = random.within(scenario.duplicate) }
+        if random.chance(percent: 40) { setup.network.resets = random.within(scenario.reset) }
+        setup.network.capacity = random.chance(percent: 50) ? 200 : Int(random.within(2...20))
+        setup.disk.syncMicroseconds = random.within(scenario.sync)
+        setup.disk.stalls = random.within(scenario.stall)
+        setup.disk.stallMicroseconds = random.within(UInt64.milliseconds(50)...UInt64.seconds(1))
         setup.slowSync = scenario.slow
         if setup.hasSlowDisks {
-            setup.livenessMicroseconds += Self.syncsPerProof * setup.disk.syncMicroseconds
+            setup.livenessMicroseconds += Self.syncsPerLivenessCheck * setup.disk.syncMicroseconds
         }
-        setup.scrubbedPages = Int(dice.within(1...16))
-        setup.appendBytesMax = dice.chance(percent: 50) ? 1 << 20 : Int(dice.within(1...2000))
+        setup.scrubbedPages = Int(random.within(1...16))
+        setup.appendBytesMax = random.chance(percent: 50) ? 1 << 20 : Int(random.within(1...2000))
         // Drawn apart: what other scenarios draw stays as it was.
-        var apart = RandomStream(seed: seed, .swarm, number: 1)
-        setup.network.reorders = apart.within(scenario.reorder)
-        setup.chanceOdds = apart.within(scenario.chance)
-        if setup.chanceOdds > 0 {
-            setup.chancePoints = ChancePoint.allCases.filter { _ in apart.chance(percent: 50) }
+        var extraRandom = RandomStream(seed: seed, .swarm, number: 1)
+        setup.network.reorders = extraRandom.within(scenario.reorder)
+        setup.buggifyPerMillion = extraRandom.within(scenario.buggify)
+        if setup.buggifyPerMillion > 0 {
+            setup.buggifyPoints = BuggifyPoint.allCases.filter { _ in extraRandom.chance(percent: 50) }
         }
-        if apart.chance(percent: 50) { setup.fragmentBytesMax = Int(apart.within(100...5000)) }
-        if apart.chance(percent: 50) { setup.bufferWeight = Int(apart.within(10...5000)) }
-        if apart.chance(percent: 50) {
-            setup.leaseCheckpointTTLMin = Int64(apart.within(0...3))
-            setup.leaseCheckpointMilliseconds = apart.within(100...3000)
+        if extraRandom.chance(percent: 50) { setup.fragmentBytesMax = Int(extraRandom.within(100...5000)) }
+        if extraRandom.chance(percent: 50) { setup.bufferWeight = Int(extraRandom.within(10...5000)) }
+        if extraRandom.chance(percent: 50) {
+            setup.leaseCheckpointTTLMin = Int64(extraRandom.within(0...3))
+            setup.leaseCheckpointMilliseconds = extraRandom.within(100...3000)
         }
-        let upgrades = apart.within(scenario.upgrade)
-        setup.isUpgraded = apart.chance(perMillion: upgrades)
+        let upgrades = extraRandom.within(scenario.upgrade)
+        setup.isUpgraded = extraRandom.chance(perMillion: upgrades)
         // All later tables come in one entry: some 20 KB, of which a smaller segment takes no more than a quarter.
         if setup.isUpgraded { setup.segmentBytes = 256 << 10 }
         // A checkpoint's intent has nine bytes for each page that changed: large values change thousands between two.
@@ -63,26 +63,26 @@ enum Swarm {
         }
         setup.workloads = scenario.workloads
         setup.rules = scenario.rules.filter { _ in
-            dice.chance(percent: 60) || scenario.keepsAllRules
+            random.chance(percent: 60) || scenario.keepsAllRules
         }
         drawEnding(&setup)
         drawSpace(scenario, &setup)
         setup.comesFromEtcd = comesFromEtcd(scenario, seed)
-        drawOrganisation(scenario, &setup)
+        drawAutomaticMembership(scenario, &setup)
         drawLoops(&setup)
         drawEncoding(&setup)
         drawMemory(scenario, &setup)
-        takeFailoverRules(scenario, &setup)
+        applyFailoverRules(scenario, &setup)
         return setup
     }
 
     private static func drawEnding(_ setup: inout WorldSetup) {
-        guard setup.rules.contains(where: { $0.word == .rot }) else { return }
-        var dice = RandomStream(seed: setup.seed, .swarm, number: 2)
-        setup.endsInRuins = dice.chance(percent: 10)
+        guard setup.rules.contains(where: { $0.keyword == .rot }) else { return }
+        var random = RandomStream(seed: setup.seed, .swarm, number: 2)
+        setup.endsWithUnrepairableCorruption = random.chance(percent: 10)
     }
 
-    private static func takeFailoverRules(_ scenario: Scenario, _ setup: inout WorldSetup) {
+    private static func applyFailoverRules(_ scenario: Scenario, _ setup: inout WorldSetup) {
         if scenario.hasRandomDetector {
             let healing = RandomDetector.Switch()
             setup.randomDetectors = healing
@@ -95,12 +95,12 @@ enum Swarm {
 
     /// From which length values are encoded and batches are split: in many worlds even the smallest are.
     private static func drawEncoding(_ setup: inout WorldSetup) {
-        var dice = RandomStream(seed: setup.seed, .swarm, number: 9)
-        if dice.chance(percent: 75) { setup.encodedBytesMin = Int(dice.within(1...12)) }
-        if dice.chance(percent: 30) { setup.partBytesMax = Int(dice.within(1...500)) }
+        var random = RandomStream(seed: setup.seed, .swarm, number: 9)
+        if random.chance(percent: 75) { setup.encodedBytesMin = Int(random.within(1...12)) }
+        if random.chance(percent: 30) { setup.partBytesMax = Int(random.within(1...500)) }
         // This fault needs batches that take several messages.
-        if setup.rules.contains(where: { $0.word == .split }), dice.chance(percent: 50) {
-            (setup.partBytesMax, setup.appendBytesMax) = (Int(dice.within(1...500)), 1)
+        if setup.rules.contains(where: { $0.keyword == .split }), random.chance(percent: 50) {
+            (setup.partBytesMax, setup.appendBytesMax) = (Int(random.within(1...500)), 1)
         }
         // A backup is checked by the hash of its pages, which decoding values changes.
         if setup.workloads.contains(where: { $0.kind == .backup && !$0.isArchive }) {
@@ -117,9 +117,9 @@ enum Swarm {
         if setup.unreadMicroseconds > 0 { setup.bufferWeight = 1 }
         // A loop that is low on room for unread events pauses after each step, so tiny steps would take minutes.
         if setup.memoryLimits != nil, setup.unreadMicroseconds == 0 {
-            setup.watchLimits.untakenBytesMax = WatchLoopLimits().untakenBytesMax
+            setup.watchLimits.unreadBytesMax = WatchLoopLimits().unreadBytesMax
         }
-        let pauses = setup.watchLimits.untakenBytesMax < WatchLoopLimits().untakenBytesMax
+        let pauses = setup.watchLimits.unreadBytesMax < WatchLoopLimits().unreadBytesMax
         if random.chance(percent: 50), !pauses {
             setup.watchLimits.stepBytesMax = Int(random.within(1...300))
         }
@@ -131,44 +131,44 @@ enum Swarm {
     /// What event loops hold back, and how soon that is too much.
     private static func drawLoops(_ setup: inout WorldSetup) {
         setup.watchLimits = watchLimits(setup.seed)
-        var lag = RandomStream(seed: setup.seed, .swarm, number: 4)
-        if lag.chance(percent: 50) { setup.eventWeight = Int(lag.within(1000...1_000_000)) }
+        var lagRandom = RandomStream(seed: setup.seed, .swarm, number: 4)
+        if lagRandom.chance(percent: 50) { setup.eventWeight = Int(lagRandom.within(1000...1_000_000)) }
         // Lists of a world all fit into a real member's room.
-        var room = RandomStream(seed: setup.seed, .swarm, number: 8)
-        if room.chance(percent: 50) {
-            setup.partsGatheredBytesMax = Int(room.within(0...2_000_000))
+        var bufferRandom = RandomStream(seed: setup.seed, .swarm, number: 8)
+        if bufferRandom.chance(percent: 50) {
+            setup.partsEncodedBytesMax = Int(bufferRandom.within(0...2_000_000))
         }
     }
 
     /// Whether the members found and join by themselves.
-    private static func drawOrganisation(_ scenario: Scenario, _ setup: inout WorldSetup) {
-        var dice = RandomStream(seed: setup.seed, .swarm, number: 7)
-        let share = dice.within(scenario.organised)
-        setup.organisesItself = dice.chance(perMillion: share)
+    private static func drawAutomaticMembership(_ scenario: Scenario, _ setup: inout WorldSetup) {
+        var random = RandomStream(seed: setup.seed, .swarm, number: 7)
+        let share = random.within(scenario.automaticMembership)
+        setup.hasAutomaticMembership = random.chance(perMillion: share)
         // Members leave one after the other, each once the next leader has had its connections for a while.
-        if setup.organisesItself { setup.livenessMicroseconds += .seconds(120) }
+        if setup.hasAutomaticMembership { setup.livenessMicroseconds += .seconds(120) }
     }
 
     private static func comesFromEtcd(_ scenario: Scenario, _ seed: UInt64) -> Bool {
-        var dice = RandomStream(seed: seed, .swarm, number: 6)
-        let share = dice.within(scenario.etcd)
-        return dice.chance(perMillion: share)
+        var random = RandomStream(seed: seed, .swarm, number: 6)
+        let share = random.within(scenario.etcd)
+        return random.chance(perMillion: share)
     }
 
     /// Where disks are slower than elections a write may have to wait for many of these, each with several syncs:
     /// without pre-votes members often campaign again while the last votes are still being saved.
-    private static let syncsPerProof: UInt64 = 300
+    private static let syncsPerLivenessCheck: UInt64 = 300
 
     /// How much the store may hold, and of how much history.
     private static func drawSpace(_ scenario: Scenario, _ setup: inout WorldSetup) {
-        var dice = RandomStream(seed: setup.seed, .swarm, number: 5)
+        var random = RandomStream(seed: setup.seed, .swarm, number: 5)
         if scenario.quota.upperBound > 0 {
-            let quota = Int64(dice.within(scenario.quota))
+            let quota = Int64(random.within(scenario.quota))
             setup.quotaBytes = quota
-            if dice.chance(percent: 50) { setup.raisedQuotaBytes = quota * raisedQuotaFactor }
+            if random.chance(percent: 50) { setup.raisedQuotaBytes = quota * raisedQuotaFactor }
         }
-        if scenario.history.upperBound > 0, dice.chance(percent: 50) {
-            setup.historyMilliseconds = max(1, Int64(dice.within(scenario.history) / 1000))
+        if scenario.history.upperBound > 0, random.chance(percent: 50) {
+            setup.historyMilliseconds = max(1, Int64(random.within(scenario.history) / 1000))
         }
     }
 
@@ -177,13 +177,13 @@ enum Swarm {
 
     /// Worlds are small: half of them have bounds that they reach.
     private static func watchLimits(_ seed: UInt64) -> WatchLoopLimits {
-        var dice = RandomStream(seed: seed, .swarm, number: 3)
+        var random = RandomStream(seed: seed, .swarm, number: 3)
         var limits = WatchLoopLimits()
-        guard dice.chance(percent: 50) else { return limits }
-        limits.turnBytesMax = Int(dice.within(1000...200_000))
-        limits.untakenBytesMax = Int(dice.within(1000...100_000))
-        limits.placesMax = Int(dice.within(1...50))
-        limits.catchUpPlacesMax = Int(dice.within(1...200))
+        guard random.chance(percent: 50) else { return limits }
+        limits.turnBytesMax = Int(random.within(1000...200_000))
+        limits.unreadBytesMax = Int(random.within(1000...100_000))
+        limits.matchesMax = Int(random.within(1...50))
+        limits.catchUpMatchesMax = Int(random.within(1...200))
         return limits
     }
 }

@@ -7,7 +7,7 @@ extension HistoryGenerator {
         for number in 0..<count {
             var watch = Watch(
                 client: 100 + number, number: number,
-                span: draw(2) == 0 ? .everything : KeySpan(Array("k\(draw(odds.keys))".utf8)),
+                span: draw(2) == 0 ? .everything : KeySpan(Array("k\(draw(options.keys))".utf8)),
                 noPut: draw(6) == 0, noDelete: draw(6) == 0, previous: draw(2) == 0)
             follow(&watch)
             history.watches.append(watch)

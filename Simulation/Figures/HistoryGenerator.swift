@@ -5,28 +5,28 @@ import Raft
 
 /// Runs random clients against one naive store.
 struct HistoryGenerator {
-    struct Odds {
+    struct Options {
         var clients = 4
         var operations = 60
         var keys: UInt64 = 5
         /// Percent of calls whose outcome stays unknown.
-        var unknown: UInt64 = 10
+        var unknownPercent: UInt64 = 10
         var hasLeases = true
         var hasCompactions = true
         var hasOldReads = true
         var window: Int64?
     }
 
-    private struct Flight {
-        var place: Int
-        var point: UInt64
+    private struct PendingCall {
+        var position: Int
+        var appliesAt: UInt64
         var end: UInt64
         var isUnknown: Bool
         var isApplied: Bool
         var response: Operation.Outcome?
     }
 
-    var odds: Odds
+    var options: Options
     var random: SeededGenerator
     var store = NaiveStore()
     var history = History()
@@ -35,21 +35,21 @@ struct HistoryGenerator {
     /// The compacted revision with the time of each change.
     var compactions: [(at: UInt64, revision: Int64)] = []
     private var now: UInt64 = 1_000
-    private var flights: [Flight?] = []
+    private var pendingCalls: [PendingCall?] = []
     private var values = 0
     private var leases: [Int64] = []
     private var deadlines: [Int64: UInt64] = [:]
     private var leaseCount: Int64 = 0
 
-    init(seed: UInt64, odds: Odds = Odds()) {
+    init(seed: UInt64, options: Options = Options()) {
         random = SeededGenerator(seed: seed)
-        self.odds = odds
-        store.window = odds.window
+        self.options = options
+        store.window = options.window
     }
 
     /// No clock drifts here, and ends are at most two seconds late under the one leader.
     var terms: LeaseTerms {
-        LeaseTerms(lateMax: 2_000_000, reigns: [LeaseTerms.Reign(from: 0, until: .max)])
+        LeaseTerms(lateMax: 2_000_000, leaderPeriods: [LeaseTerms.LeaderPeriod(from: 0, until: .max)])
     }
 
     var contents: [FinalContent] {
@@ -60,22 +60,22 @@ struct HistoryGenerator {
     }
 
     mutating func run() {
-        flights = Array(repeating: nil, count: odds.clients)
-        while history.operations.count < odds.operations || flights.contains(where: { $0 != nil }) {
-            now += 1 + draw(odds.hasLeases ? 20_000 : 40)
+        pendingCalls = Array(repeating: nil, count: options.clients)
+        while history.operations.count < options.operations || pendingCalls.contains(where: { $0 != nil }) {
+            now += 1 + draw(options.hasLeases ? 20_000 : 40)
             expireLeases()
-            let client = Int(draw(UInt64(odds.clients)))
-            guard let flight = flights[client] else {
-                if history.operations.count < odds.operations { begin(client) }
+            let client = Int(draw(UInt64(options.clients)))
+            guard let call = pendingCalls[client] else {
+                if history.operations.count < options.operations { begin(client) }
                 continue
             }
-            advance(flight, client)
+            advance(call, client)
         }
-        odds.operations += 1
+        options.operations += 1
         begin(0, with: .range(RangeRead(.everything)))
-        while let flight = flights[0] {
+        while let call = pendingCalls[0] {
             now += 10
-            advance(flight, 0)
+            advance(call, 0)
         }
     }
 
@@ -83,32 +83,32 @@ struct HistoryGenerator {
 
     private mutating func begin(_ client: Int, with request: Request? = nil) {
         let number = history.operations.count
-        let asked = request ?? self.request()
-        let isUnknown = request == nil && draw(100) < odds.unknown
+        let chosen = request ?? self.request()
+        let isUnknown = request == nil && draw(100) < options.unknownPercent
         history.operations.append(
             Operation(
                 client: client, number: number, member: 1 + draw(3), invoked: now,
-                request: asked))
-        flights[client] = Flight(
-            place: number, point: now + draw(60), end: now + 60 + draw(60), isUnknown: isUnknown,
+                request: chosen))
+        pendingCalls[client] = PendingCall(
+            position: number, appliesAt: now + draw(60), end: now + 60 + draw(60), isUnknown: isUnknown,
             isApplied: !isUnknown || draw(2) == 0)
     }
 
-    private mutating func advance(_ old: Flight, _ client: Int) {
-        var flight = old
-        if flight.response == nil, now >= flight.point {
-            flight.response = flight.isApplied ? apply(flight.place) : .unknown
-        } else if let response = flight.response, now >= flight.end {
-            if !flight.isUnknown { history.operations[flight.place].outcome = response }
-            flights[client] = nil
+    private mutating func advance(_ old: PendingCall, _ client: Int) {
+        var call = old
+        if call.response == nil, now >= call.appliesAt {
+            call.response = call.isApplied ? apply(call.position) : .unknown
+        } else if let response = call.response, now >= call.end {
+            if !call.isUnknown { history.operations[call.position].outcome = response }
+            pendingCalls[client] = nil
             return
         }
-        flights[client] = flight
+        pendingCalls[client] = call
     }
 
     /// Carries out a call now; the time in the outcome is that of its latest possible return.
-    private mutating func apply(_ place: Int) -> Operation.Outcome {
-        let operation = history.operations[place]
+    private mutating func apply(_ position: Int) -> Operation.Outcome {
+        let operation = history.operations[position]
         let at = now + draw(30)
         if case .range(let read) = operation.request, read.serializable, read.revision == 0 {
             return stale(read, at)
@@ -166,7 +166,7 @@ struct HistoryGenerator {
         while Int64(madeAt.count) <= store.revision { madeAt.append(now) }
     }
 
-    private mutating func key() -> [UInt8] { Array("k\(draw(odds.keys))".utf8) }
+    private mutating func key() -> [UInt8] { Array("k\(draw(options.keys))".utf8) }
 
     private mutating func span() -> KeySpan {
         switch draw(5) {
@@ -180,7 +180,7 @@ struct HistoryGenerator {
     private mutating func put() -> Put {
         values += 1
         let lease =
-            odds.hasLeases && !leases.isEmpty && draw(3) == 0
+            options.hasLeases && !leases.isEmpty && draw(3) == 0
             ? leases[leases.count - 1 - Int(draw(UInt64(min(3, leases.count))))] : 0
         var put = Put(key(), Array("v\(values)".utf8), lease: lease, previous: draw(2) == 0)
         if draw(12) == 0 { put.ignoreLease = true; put.lease = 0 }
@@ -192,7 +192,7 @@ struct HistoryGenerator {
         var read = RangeRead(
             span(), serializable: draw(5) == 0, limit: draw(4) == 0 ? 1 + Int(draw(3)) : 0,
             countOnly: draw(10) == 0, keysOnly: draw(10) == 0)
-        if odds.hasOldReads, draw(5) == 0, !read.serializable {
+        if options.hasOldReads, draw(5) == 0, !read.serializable {
             read.revision = max(1, store.revision - Int64(draw(6)))
         }
         return read
@@ -231,14 +231,14 @@ struct HistoryGenerator {
         case 8..<15: return .range(read())
         case 15..<17: return .deleteRange(DeleteRange(span(), previous: draw(2) == 0))
         case 17..<20: return .txn(txn())
-        case 20 where odds.hasCompactions:
+        case 20 where options.hasCompactions:
             return .compact(revision: max(1, store.revision - Int64(draw(5))))
-        case 21 where odds.hasLeases:
+        case 21 where options.hasLeases:
             leaseCount += 1
             return .leaseGrant(id: leaseCount, ttl: 2)
-        case 22 where odds.hasLeases && !leases.isEmpty:
+        case 22 where options.hasLeases && !leases.isEmpty:
             return .leaseKeepAlive(id: leases[Int(draw(UInt64(leases.count)))])
-        case 23 where odds.hasLeases && !leases.isEmpty && draw(3) == 0:
+        case 23 where options.hasLeases && !leases.isEmpty && draw(3) == 0:
             return .leaseRevoke(id: leases[Int(draw(UInt64(leases.count)))])
         default: return .put(put())
         }

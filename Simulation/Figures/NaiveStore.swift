@@ -102,24 +102,24 @@ struct NaiveStore: Hashable {
         if read.revision > 0, read.revision < compacted { return .refused(.compacted) }
         let base = read.revision > 0 ? snapshots[read.revision] ?? [:] : content
         let all = sorted(base.keys.filter(read.span.contains)).compactMap { base[$0] }
-        if read.countOnly { return .done(.range(RangeAnswer([], count: all.count))) }
+        if read.countOnly { return .done(.range(RangeResult([], count: all.count))) }
         let isCut = read.limit > 0 && all.count > read.limit
         var found = isCut ? Array(all.prefix(read.limit)) : all
         if read.keysOnly { for index in found.indices { found[index].value = [] } }
-        return .done(.range(RangeAnswer(found, count: all.count, more: isCut)))
+        return .done(.range(RangeResult(found, count: all.count, more: isCut)))
     }
 
     private mutating func delete(_ delete: DeleteRange) -> Result {
-        let doomed = sorted(content.keys.filter(delete.span.contains))
-        let previous = doomed.compactMap { content[$0] }
-        for key in doomed { remove(key) }
+        let deletedKeys = sorted(content.keys.filter(delete.span.contains))
+        let previous = deletedKeys.compactMap { content[$0] }
+        for key in deletedKeys { remove(key) }
         return .done(
-            .deleteRange(deleted: doomed.count, previous: delete.previous ? previous : []))
+            .deleteRange(deleted: deletedKeys.count, previous: delete.previous ? previous : []))
     }
 
     private mutating func txn(_ txn: Txn) -> Result {
         let succeeded = txn.compares.allSatisfy(holds)
-        var answers: [ResponseBody] = []
+        var responses: [ResponseBody] = []
         for step in succeeded ? txn.success : txn.failure {
             let result: Result =
                 switch step {
@@ -129,11 +129,11 @@ struct NaiveStore: Hashable {
                 case .txn(let inner): self.txn(inner)
                 }
             switch result {
-            case .done(let answer): answers.append(answer)
+            case .done(let response): responses.append(response)
             case .refused: return result
             }
         }
-        return .done(.txn(succeeded: succeeded, answers: answers))
+        return .done(.txn(succeeded: succeeded, answers: responses))
     }
 
     private func holds(_ compare: Compare) -> Bool {

@@ -19,17 +19,17 @@ package struct GrantHistory: Sendable {
         package let kind: Kind
         package let span: KeySpan
         /// When the administrator was told that it is given; nil: not yet.
-        package var given: UInt64?
+        package var grantedAt: UInt64?
         /// The revision of the store at which it was there: what has a greater one came later.
-        package var givenRevision: Int64?
+        package var grantedRevision: Int64?
         /// When the administrator began to take it away.
-        package var takingBegan: UInt64?
+        package var revokeBegan: UInt64?
         /// When the administrator was told that it is taken away.
-        package var taken: UInt64?
+        package var revokedAt: UInt64?
         /// The revision of the store when it was taken away: what has a greater one came later.
-        package var takenRevision: Int64?
+        package var revokedRevision: Int64?
         /// An attempt to give it was lost on the way, and may still arrive.
-        package var isDoubtful = false
+        package var isUncertain = false
 
         package init(user: Int, kind: Kind, span: KeySpan) {
             self.user = user
@@ -47,7 +47,7 @@ package struct GrantHistory: Sendable {
         package let grant: Int
         package let need: Kind
         /// It also asks for keys that no permission covers.
-        package let isBeyond: Bool
+        package let exceedsGrant: Bool
         /// The member asked may answer by what it has, however old.
         package let isLocal: Bool
         /// The revision of the answer; nil: it was refused.
@@ -59,23 +59,23 @@ package struct GrantHistory: Sendable {
     }
 
     /// A login that was granted and should not have been, or that ended and may have to last.
-    package struct DoubtfulLogin: Sendable {
+    package struct SuspectLogin: Sendable {
         package let user: Int
         /// When it was asked for.
-        package let asked: UInt64
+        package let requestedAt: UInt64
         /// When the answer came that is in doubt.
         package let ended: UInt64
         /// It was granted for a wrong password; else a call was refused for its token.
-        package let isForged: Bool
+        package let hasWrongPassword: Bool
     }
 
     package var grants: [Grant] = []
     package var uses: [Use] = []
-    package var doubtfulLogins: [DoubtfulLogin] = []
+    package var suspectLogins: [SuspectLogin] = []
     /// Times in which calls may not have been checked; the last one may be without an end.
     ///
     /// `revision` is the store's when it ended: a member that has not come so far may know nothing of it.
-    package var openings: [(from: UInt64, to: UInt64?, revision: Int64)] = [(0, nil, 0)]
+    package var authDisabledPeriods: [(from: UInt64, to: UInt64?, revision: Int64)] = [(0, nil, 0)]
 
     package init() {}
 }

@@ -41,7 +41,7 @@ public struct Operation: Hashable, Sendable {
     }
 
     /// The answer with its time; nil for a refusal or an unknown outcome.
-    public var answer: (at: UInt64, response: Response)? {
+    public var completion: (at: UInt64, response: Response)? {
         guard case .answered(let time, let response) = outcome else { return nil }
         return (time, response)
     }

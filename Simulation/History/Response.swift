@@ -21,7 +21,7 @@ public indirect enum ResponseBody: Hashable, Sendable {
     /// Of a put; `previous` is nil where none was asked for, or none was there.
     case put(previous: KeyValue?)
     /// Of a read.
-    case range(RangeAnswer)
+    case range(RangeResult)
     /// Of a removal, with how many keys it removed; `previous` is empty where none was asked for.
     case deleteRange(deleted: Int, previous: [KeyValue])
     /// Of a transaction: whether its conditions held, and one answer for each step that was taken.
@@ -39,7 +39,7 @@ public indirect enum ResponseBody: Hashable, Sendable {
 }
 
 /// What a read found.
-public struct RangeAnswer: Hashable, Sendable {
+public struct RangeResult: Hashable, Sendable {
     /// In key order; empty for a count.
     public var keyValues: [KeyValue]
     /// How many keys the span holds, whatever the limit (R5).

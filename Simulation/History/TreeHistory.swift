@@ -12,7 +12,7 @@ package struct TreeHistory: Sendable {
         /// The same where nothing may be, or something has to be.
         case create(value: String), update(value: String)
         /// Stores a value in the place of another one.
-        case swap(value: String, former: String)
+        case swap(value: String, expected: String)
         /// Stores a value below the path, under a name that sorts behind all before.
         case append(value: String)
         case delete
@@ -39,7 +39,7 @@ package struct TreeHistory: Sendable {
         case refused(index: Int64, code: UInt64)
         case unknown
         /// No member ever heard of it.
-        case unheard
+        case undelivered
     }
 
     /// One request of a client.
@@ -76,7 +76,7 @@ package struct TreeHistory: Sendable {
     /// Every change, by index.
     package var events: [Event] = []
     /// Whether some changes were forgotten before they could be noted.
-    package var isCut = false
+    package var isIncomplete = false
 
     package init() {}
 }
@@ -91,7 +91,7 @@ struct TreeNodeText: Equatable {
     var children: [TreeNodeText] = []
 
     init(_ reader: inout JSONReader) throws(JSONError) {
-        try reader.eachMember { (name, reader) throws(JSONError) in
+        try reader.forEachMember { (name, reader) throws(JSONError) in
             switch name {
             case "key": key = try reader.text()
             case "value": value = try reader.text()
@@ -121,7 +121,7 @@ struct TreeEventText {
 
     init(_ json: [UInt8]) throws(JSONError) {
         var reader = JSONReader(json)
-        try reader.eachMember { (name, reader) throws(JSONError) in
+        try reader.forEachMember { (name, reader) throws(JSONError) in
             switch name {
             case "action": action = try reader.text()
             case "node": node = try TreeNodeText(&reader)

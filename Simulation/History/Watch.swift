@@ -49,7 +49,7 @@ public struct WatchAttempt: Hashable, Sendable {
     /// What came, in the order it came; a broken stream just ends.
     public var receipts: [WatchReceipt]
     /// The client has asked for its end; else only a compaction ends a watch whose stream goes on.
-    public var isCancelAsked = false
+    public var isCancelRequested = false
 
     /// An attempt; nothing has come unless receipts are given.
     public init(

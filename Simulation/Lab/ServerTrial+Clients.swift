@@ -11,16 +11,16 @@ import Lab
 /// One client: one request at a time.
 struct LabClient {
     var kind: Column
-    var place: Int
-    var began = Moment.beginning
+    var machine: Int
+    var began = Moment.zero
     /// Counts its requests: answers to those that it has given up come too late.
     var number = 0
-    var waits = false
+    var isWaiting = false
 }
 
 extension ServerTrial {
     private static let retryMicroseconds: UInt64 = .milliseconds(1)
-    private static let patience: UInt64 = .seconds(5)
+    private static let timeout: UInt64 = .seconds(5)
     private static let leaseSeconds: Int64 = 3600
 
     /// Lets them begin: writers first, as many readers, one that keeps a lease, and a watch.
@@ -28,12 +28,12 @@ extension ServerTrial {
         guard clientCount > 0 else { return }
         for kind in [Column.write, .read] {
             for number in 0..<clientCount {
-                clients.append(LabClient(kind: kind, place: number % world.nodes.count))
+                clients.append(LabClient(kind: kind, machine: number % world.nodes.count))
             }
         }
         for client in clients.indices {
-            let start = world.clientDice.within(0...UInt64(settings.pace.microseconds))
-            world.schedule(after: start) { [self] in ask(client) }
+            let start = world.clientRandom.within(0...UInt64(settings.requestInterval.microseconds))
+            world.schedule(after: start) { [self] in sendRequest(client) }
         }
         grant()
         watch()
@@ -41,35 +41,35 @@ extension ServerTrial {
 
     private func grant() {
         world.clients.run(
-            ClientGroup.prober, reachable[0].place, .leaseGrant(id: 0, ttl: Self.leaseSeconds),
-            timeout: Self.patience
+            ClientGroup.prober, reachable[0].machine, .leaseGrant(id: 0, ttl: Self.leaseSeconds),
+            timeout: Self.timeout
         ) { [self] outcome in
             guard case .answered(_, let response) = outcome,
                 case .leaseGrant(let id, _) = response.body
             else { return world.schedule(after: Self.retryMicroseconds) { [self] in grant() } }
             lease = id
-            clients.append(LabClient(kind: .keepalive, place: reachable[0].place))
-            ask(clients.count - 1)
+            clients.append(LabClient(kind: .keepalive, machine: reachable[0].machine))
+            sendRequest(clients.count - 1)
         }
     }
 
     /// Clients whose member is gone or hit go on elsewhere at once.
     func moveClients() {
-        let places = reachable.map(\.place)
+        let machines = reachable.map(\.machine)
         for client in clients.indices
-        where clients[client].waits && !places.contains(clients[client].place) {
-            ask(client)
+        where clients[client].isWaiting && !machines.contains(clients[client].machine) {
+            sendRequest(client)
         }
-        if let watched, !places.contains(watched) { watch() }
+        if let watched, !machines.contains(watched) { watch() }
     }
 
-    private func ask(_ client: Int) {
-        let places = reachable.map(\.place)
-        if !places.contains(clients[client].place) {
-            clients[client].place = places[client % places.count]
+    private func sendRequest(_ client: Int) {
+        let machines = reachable.map(\.machine)
+        if !machines.contains(clients[client].machine) {
+            clients[client].machine = machines[client % machines.count]
         }
         clients[client].number += 1
-        clients[client].waits = true
+        clients[client].isWaiting = true
         clients[client].began = world.now
         let number = clients[client].number
         let key = Array("client\(client)".utf8)
@@ -80,71 +80,71 @@ extension ServerTrial {
             default: .range(RangeRead(KeySpan(key)))
             }
         world.clients.run(
-            ClientGroup.prober, clients[client].place, request, timeout: Self.patience
+            ClientGroup.prober, clients[client].machine, request, timeout: Self.timeout
         ) { [self] outcome in
             guard clients[client].number == number else { return }
-            clients[client].waits = false
+            clients[client].isWaiting = false
             guard case .answered = outcome else {
                 return world.schedule(after: Self.retryMicroseconds) { [self] in
-                    if clients[client].number == number { ask(client) }
+                    if clients[client].number == number { sendRequest(client) }
                 }
             }
             let began = clients[client].began
             log.note(
                 client: client, clients[client].kind, began: Int(began.microseconds),
                 ended: Int(world.now.microseconds))
-            let next = began.after(microseconds: UInt64(settings.pace.microseconds))
+            let next = began.after(microseconds: UInt64(settings.requestInterval.microseconds))
             world.schedule(at: max(next, world.now)) { [self] in
-                if clients[client].number == number { ask(client) }
+                if clients[client].number == number { sendRequest(client) }
             }
         }
     }
 
     /// Begins a new write again and again until one is answered: those of the clients may be lost for long.
     func probe() {
-        guard clientCount > 0, !isProbeAnswered else { return }
-        let places = reachable.map(\.place)
+        guard clientCount > 0, !hasProbeSucceeded else { return }
+        let machines = reachable.map(\.machine)
         let began = world.now
         probes += 1
         world.clients.run(
-            ClientGroup.prober, places[probes % places.count], .put(Put(Array("probe".utf8), [])),
-            timeout: Self.patience
+            ClientGroup.prober, machines[probes % machines.count], .put(Put(Array("probe".utf8), [])),
+            timeout: Self.timeout
         ) { [self] outcome in
-            guard case .answered = outcome, !isProbeAnswered else { return }
-            isProbeAnswered = true
+            guard case .answered = outcome, !hasProbeSucceeded else { return }
+            hasProbeSucceeded = true
             log.note(
                 client: ClientGroup.prober, .write, began: Int(began.microseconds),
                 ended: Int(world.now.microseconds))
         }
-        world.schedule(after: UInt64(settings.pace.microseconds)) { [self] in probe() }
+        world.schedule(after: UInt64(settings.requestInterval.microseconds)) { [self] in probe() }
     }
 
     // MARK: the watch
 
     /// Watches all that the writers write, on a member that the fault leaves alone.
     private func watch() {
-        let place = reachable[0].place
-        watched = place
+        let machine = reachable[0].machine
+        watched = machine
         var request = WatchCreateRequest()
         request.key = Bytes(Array("client".utf8))
         request.rangeEnd = Bytes(Array("clienu".utf8))
-        _ = world.clients.call(place, .watch, WatchRequest.create(request).encoded()) {
+        _ = world.clients.call(machine, .watch, WatchRequest.create(request).encoded()) {
             [self] bytes in
-            if watched == place { take(bytes) }
+            if watched == machine { receive(bytes) }
         } onEnd: { [self] _ in
-            if watched == place {
+            if watched == machine {
                 world.schedule(after: Self.retryMicroseconds) { [self] in watch() }
             }
         }
     }
 
-    private func take(_ bytes: [UInt8]) {
-        guard let fault, !isWatchTold else { return }
+    private func receive(_ bytes: [UInt8]) {
+        guard let fault, !hasWatchEvent else { return }
         do throws(WireError) {
-            for event in try DecodedWatch(decoding: bytes).events {
+            for event in try DecodedWatchResponse(decoding: bytes).events {
                 let text = String(decoding: event.kv?.value.array ?? [], as: UTF8.self)
                 guard let began = UInt64(text), began >= fault.time.microseconds else { continue }
-                isWatchTold = true
+                hasWatchEvent = true
                 return log.note(
                     client: clients.count, .watch, began: Int(began),
                     ended: Int(world.now.microseconds))

@@ -10,7 +10,7 @@ extension ServerTrial {
     /// Lets the conditions of the series act from now on.
     func beginConditions() {
         if settings.conditions.affectsNetwork {
-            world.network.model = NetworkModel(settings.conditions, seed: stallDice.next())
+            world.network.model = NetworkModel(settings.conditions, seed: stallRandom.next())
         }
         world.network.onHeartbeat = { [unowned self] leader, follower in
             heartbeats += 1
@@ -21,14 +21,14 @@ extension ServerTrial {
         // Members that started together tick together, and a jitter of a few ticks would split their votes.
         for node in world.nodes {
             let tick = (node.process?.settings.tickMilliseconds ?? 1) * 1000
-            node.clock.jump(microseconds: stallDice.next(below: tick), at: world.now)
+            node.clock.jump(microseconds: stallRandom.next(below: tick), at: world.now)
         }
     }
 
     private func scheduleStall(_ node: SimulatedNode) {
         guard let stalls = settings.conditions.stalls else { return }
-        world.schedule(after: UInt64(stalls.interval(&stallDice))) { [self] in
-            let end = world.now.after(microseconds: UInt64(stalls.length(&stallDice)))
+        world.schedule(after: UInt64(stalls.interval(&stallRandom))) { [self] in
+            let end = world.now.after(microseconds: UInt64(stalls.length(&stallRandom)))
             node.pausedUntil = max(node.pausedUntil, end)
             world.schedule(at: end) { [self] in
                 world.resume(node)
@@ -47,19 +47,19 @@ extension ServerTrial {
         let extra =
             network.model == nil
             ? 0 : network.model?.roundTrip(from: leader, to: follower, now: now)
-        let isAnswered =
+        let getsResponse =
             network.isOpen(from: leader, to: follower) && network.isOpen(from: follower, to: leader)
             && world.nodes[follower].isAwake(at: world.now)
-        let time = isAnswered ? extra.map { base + UInt64($0) } : nil
-        tell(leader, of: follower, time, after: time ?? base)
+        let time = getsResponse ? extra.map { base + UInt64($0) } : nil
+        reportRoundTrip(leader, of: follower, time, after: time ?? base)
         guard network.isOpen(from: leader, to: follower) else { return }
-        tell(follower, of: leader, time, after: (time ?? base) * 3 / 2)
+        reportRoundTrip(follower, of: leader, time, after: (time ?? base) * 3 / 2)
     }
 
-    private func tell(_ place: Int, of other: Int, _ microseconds: UInt64?, after delay: UInt64) {
+    private func reportRoundTrip(_ machine: Int, of other: Int, _ microseconds: UInt64?, after delay: UInt64) {
         world.schedule(after: delay) { [self] in
-            guard world.nodes[place].isAwake(at: world.now),
-                let process = world.nodes[place].process
+            guard world.nodes[machine].isAwake(at: world.now),
+                let process = world.nodes[machine].process
             else { return }
             let tick = Double(process.settings.tickMilliseconds * 1000)
             process.replica.node.noteRoundTrip(

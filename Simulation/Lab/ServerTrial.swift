@@ -15,15 +15,15 @@ package final class ServerTrial {
     var log = ClientLog()
     var clients: [LabClient] = []
     var lease: Int64 = 0
-    var stallDice: SeededGenerator
+    var stallRandom: SeededGenerator
     /// Heartbeats since the conditions began.
     var heartbeats = 0
     /// The member that a client watches on.
     var watched: Int?
-    var isWatchTold = false
+    var hasWatchEvent = false
     /// Writes begun since the fault to see when one is answered.
     var probes = 0
-    var isProbeAnswered = false
+    var hasProbeSucceeded = false
     /// The fault and what was so when it came; nil before.
     private(set) var fault: Fault?
     private var noticed: Moment?
@@ -34,7 +34,7 @@ package final class ServerTrial {
     private var elections = 0
     /// What each member was when it was looked at last.
     private var seen: [(role: Role, term: Term)]
-    private var lookedAt = Moment.beginning
+    private var sampledAt = Moment.zero
 
     struct Fault {
         var time: Moment
@@ -48,7 +48,7 @@ package final class ServerTrial {
     package static func run(
         _ settings: Lab.Settings, seed: UInt64, timeline: Timeline?
     ) throws(LabError) -> (trial: Trial, timeline: Timeline?) {
-        try settings.checkForMembers()
+        try settings.checkSupportedByServer()
         let trial = ServerTrial(settings, seed: seed)
         defer { trial.world.release() }
         return trial.run(seed, timeline)
@@ -60,20 +60,20 @@ package final class ServerTrial {
         setup.members = settings.members
         setup.electionMilliseconds = UInt64(settings.timeout.microseconds / 1000)
         setup.heartbeatMilliseconds = UInt64(settings.heartbeatSpan.microseconds / 1000)
-        setup.preVote = settings.prevote
-        setup.hasEvenDisks = true
-        setup.fastFailover = settings.suspicion != nil || settings.detector != nil
+        setup.preVote = settings.preVote
+        setup.hasConstantSyncTime = true
+        setup.fastFailover = settings.detection != nil || settings.detector != nil
         if let detector = settings.detector {
             let tick = max(1, Int(setup.heartbeatMilliseconds) / ReplicaSettings.ticksPerHeartbeat)
             setup.makeDetector = { detector.make($0, tick: .milliseconds(tick)) }
         }
-        stallDice = SeededGenerator(seed: ~seed)
+        stallRandom = SeededGenerator(seed: ~seed)
         setup.network.delayMicroseconds = 0
-        setup.disk.syncMicroseconds = UInt64(settings.save.mean.microseconds)
+        setup.disk.syncMicroseconds = UInt64(settings.fsync.mean.microseconds)
         // Little is written, and nothing of it needs to be in the file.
-        setup.checkpointLookMicroseconds = .seconds(10)
+        setup.checkpointPollMicroseconds = .seconds(10)
         world = World(setup: setup, keepsLines: false)
-        world.judges = .ownChecks
+        world.checkScope = .ownChecks
         clientCount = settings.clients
         seen = (0..<settings.members).map { _ in (Role.follower, Term.zero) }
     }
@@ -83,29 +83,29 @@ package final class ServerTrial {
     ) -> (trial: Trial, timeline: Timeline?) {
         var timeline = timeline
         var trial = Trial(seed: seed)
-        world.found()
+        world.bootstrap()
         for from in world.nodes.indices {
             for to in world.nodes.indices where from != to {
-                let way = world.faultDice.within(
-                    UInt64(settings.way.least.microseconds)...UInt64(settings.way.most.microseconds)
+                let latency = world.faultRandom.within(
+                    UInt64(settings.latency.minimum.microseconds)...UInt64(settings.latency.maximum.microseconds)
                 )
-                world.network.delays[Network.way(from, to)] = way - min(way, Network.latencyMin)
+                world.network.delays[Network.pathIndex(from, to)] = latency - min(latency, Network.latencyMin)
             }
         }
-        world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in isLed }
-        guard isLed else { return (trial, timeline) }
+        world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in hasLeader }
+        guard hasLeader else { return (trial, timeline) }
         beginClients()
         beginConditions()
         warmUp(&trial)
         let heartbeat = UInt64(settings.heartbeatSpan.microseconds)
-        let usual = UInt64(settings.pace.microseconds) * 20 + 4 * heartbeat
-        wait(usual + world.faultDice.within(0...heartbeat))
-        world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in isLed }
-        guard let leader = world.clients.operators.leader, let core = leader.process?.replica.node
+        let usual = UInt64(settings.requestInterval.microseconds) * 20 + 4 * heartbeat
+        wait(usual + world.faultRandom.within(0...heartbeat))
+        world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in hasLeader }
+        guard let leader = world.clients.operators.leader, let raft = leader.process?.replica.node
         else { return (trial, timeline) }
-        let others = world.faultDice.reordered(world.nodes.filter { $0 !== leader })
-        let fault = Fault(time: world.now, term: core.term, leader: leader, others: others)
-        look()
+        let others = world.faultRandom.reordered(world.nodes.filter { $0 !== leader })
+        let fault = Fault(time: world.now, term: raft.term, leader: leader, others: others)
+        sampleRoles()
         self.fault = fault
         begin(settings.fault, fault)
         wait(UInt64(settings.length.microseconds))
@@ -128,7 +128,7 @@ package final class ServerTrial {
     }
 
     /// Whether all members follow one leader.
-    private var isLed: Bool {
+    private var hasLeader: Bool {
         guard let leader = world.clients.operators.leader?.identity.memberID else { return false }
         return world.nodes.allSatisfy { node in
             node.process?.replica.node.leader == MemberID(leader)
@@ -138,27 +138,27 @@ package final class ServerTrial {
     private func wait(_ microseconds: UInt64) {
         world.run(until: world.now.after(microseconds: microseconds)) { [self] in
             // Roles are looked at closely until there is nothing new to expect.
-            if committed == nil || world.now.since(lookedAt) > .milliseconds(1) { look() }
+            if committed == nil || world.now.since(sampledAt) > .milliseconds(1) { sampleRoles() }
             return false
         }
     }
 
-    private func look() {
-        lookedAt = world.now
+    private func sampleRoles() {
+        sampledAt = world.now
         for node in world.nodes {
-            guard let core = node.process?.replica.node else { continue }
+            guard let raft = node.process?.replica.node else { continue }
             // A new machine.
-            if node.place == seen.count { seen.append((.follower, core.term)) }
-            let before = seen[node.place]
-            let role = core.role
-            let term = core.term
+            if node.machine == seen.count { seen.append((.follower, raft.term)) }
+            let before = seen[node.machine]
+            let role = raft.role
+            let term = raft.term
             if role == .leader, let fault, term > fault.term, committed == nil,
-                core.hasCommittedInTerm
+                raft.hasCommittedInTerm
             {
                 committed = world.now
             }
             guard role != before.role || term != before.term else { continue }
-            seen[node.place] = (role, term)
+            seen[node.machine] = (role, term)
             if fault != nil { note(role, term, before) }
         }
     }
@@ -193,7 +193,7 @@ package final class ServerTrial {
         let lastQuarter = UInt64(settings.length.microseconds * 3 / 4)
         if elections > 1, let settled, settled.since(fault.time) > lastQuarter { return .unstable }
         var isServed = false
-        world.askForWrite(reachable.map(\.place)) { isServed = true }
+        world.writeUntilSuccess(reachable.map(\.machine)) { isServed = true }
         world.run(until: world.now.after(microseconds: .seconds(2))) { isServed }
         return !isServed ? .never : led == nil ? .kept : .moved
     }

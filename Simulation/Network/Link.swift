@@ -12,12 +12,12 @@ enum Packet {
     /// Requests for the leader.
     case requests([UInt8])
     /// What became of such requests.
-    case answers([UInt8])
+    case responses([UInt8])
 
     /// As it travels.
     var bytes: [UInt8] {
         switch self {
-        case .raft(let bytes, _), .requests(let bytes), .answers(let bytes): bytes
+        case .raft(let bytes, _), .requests(let bytes), .responses(let bytes): bytes
         }
     }
 }
@@ -47,16 +47,16 @@ final class Link {
     var isWanted = false
     var isDialing = false
     /// Attempts to connect so far, and when the last one begins, or began.
-    var attempts = (count: 0, last: Moment.beginning)
+    var attempts = (count: 0, last: Moment.zero)
     /// Attempts that failed since the last connection.
     var failures: UInt64 = 0
     /// The arrival of the newest packet, by direction: to the acceptor, and back.
-    var arrivals = (there: Moment.beginning, back: Moment.beginning)
+    var arrivals = (outbound: Moment.zero, inbound: Moment.zero)
     /// Packets that a blocked way holds back, by direction.
-    var heldThere: [Packet] = []
-    var heldBack: [Packet] = []
+    var heldOutbound: [Packet] = []
+    var heldInbound: [Packet] = []
     /// Packets under way, both directions.
-    var underWay = 0
+    var inFlight = 0
 
     init(dialer: Int, acceptor: Int, channel: LinkChannel) {
         self.dialer = dialer

@@ -5,17 +5,17 @@ import Raft
 
 /// A kind of messages of the consensus core.
 enum MessageFilter: CaseIterable {
-    case appends, appendAnswers, heartbeats, heartbeatAnswers, votes, readAnswers
+    case appends, appendResponses, heartbeats, heartbeatResponses, votes, readResponses
 
     /// Whether a message is of this kind.
-    func stops(_ body: Message.Body) -> Bool {
+    func matches(_ body: Message.Body) -> Bool {
         switch body {
         case .append, .committed, .snapshotOffer: self == .appends
-        case .appendAccepted, .appendRejected: self == .appendAnswers
+        case .appendAccepted, .appendRejected: self == .appendResponses
         case .heartbeat: self == .heartbeats
-        case .heartbeatAnswer: self == .heartbeatAnswers
+        case .heartbeatAnswer: self == .heartbeatResponses
         case .preVoteRequest, .preVoteAnswer, .voteRequest, .voteAnswer, .timeoutNow: self == .votes
-        case .readIndexRequest, .readIndexAnswer: self == .readAnswers
+        case .readIndexRequest, .readIndexAnswer: self == .readResponses
         }
     }
 }

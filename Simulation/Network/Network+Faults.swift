@@ -4,24 +4,24 @@
 extension Network {
     /// Lets nothing through one way until `unblock`; connections on it may break at once.
     func block(from: Int, to: Int, resets: Bool) {
-        blocks[Self.way(from, to)] += 1
-        guard blocks[Self.way(from, to)] == 1 else { return }
+        blocks[Self.pathIndex(from, to)] += 1
+        guard blocks[Self.pathIndex(from, to)] == 1 else { return }
         for link in links where link.isUp && touches(link, from, to) {
             if resets {
                 world.faults.count(.connectionReset)
                 breakLink(link)
             } else {
                 world.faults.count(.halfOpen)
-                giveUpLater(link)
+                scheduleIdleTimeout(link)
             }
         }
     }
 
     func unblock(from: Int, to: Int) {
-        let way = Self.way(from, to)
-        guard blocks[way] > 0 else { return }
-        blocks[way] -= 1
-        guard blocks[way] == 0 else { return }
+        let pathIndex = Self.pathIndex(from, to)
+        guard blocks[pathIndex] > 0 else { return }
+        blocks[pathIndex] -= 1
+        guard blocks[pathIndex] == 0 else { return }
         for link in links where link.isUp && touches(link, from, to) { release(link) }
     }
 
@@ -29,16 +29,16 @@ extension Network {
     func healAll() {
         for from in world.nodes.indices {
             for to in world.nodes.indices {
-                delays[Self.way(from, to)] = 0
-                while blocks[Self.way(from, to)] > 0 { unblock(from: from, to: to) }
+                delays[Self.pathIndex(from, to)] = 0
+                while blocks[Self.pathIndex(from, to)] > 0 { unblock(from: from, to: to) }
             }
         }
     }
 
     /// Takes a machine to another address than the table of members has, or back: its connections break.
-    func relocate(_ node: SimulatedNode, isElsewhere: Bool) {
-        node.isElsewhere = isElsewhere
-        for link in links where link.dialer == node.place || link.acceptor == node.place {
+    func relocate(_ node: SimulatedNode, isRelocated: Bool) {
+        node.isRelocated = isRelocated
+        for link in links where link.dialer == node.machine || link.acceptor == node.machine {
             breakLink(link)
         }
     }
@@ -48,9 +48,9 @@ extension Network {
     }
 
     /// A connection on which nothing comes any more is given up by both ends.
-    private func giveUpLater(_ link: Link) {
+    private func scheduleIdleTimeout(_ link: Link) {
         let epoch = link.epoch
-        let delay = settings.silenceMicroseconds + dice.within(0...UInt64.seconds(1))
+        let delay = settings.idleTimeoutMicroseconds + random.within(0...UInt64.seconds(1))
         world.schedule(at: world.now.after(microseconds: delay)) { [self] in
             guard link.epoch == epoch,
                 !isOpen(from: link.dialer, to: link.acceptor)

@@ -10,36 +10,36 @@ import Storage
 extension Network {
     /// Connects a member to those that there are now, and lets go of those that are gone.
     func update(_ process: MemberProcess, _ rows: [MemberRow]) {
-        let own = process.node.place
+        let localMachine = process.node.machine
         var wanted: [Int] = []
         for row in rows where row.id != process.node.identity.memberID {
-            guard let place = world.place(of: row.id) else { continue }
-            wanted.append(place)
+            guard let machine = world.machine(of: row.id) else { continue }
+            wanted.append(machine)
             for channel in LinkChannel.allCases {
-                let link = link(own, place, channel)
+                let link = link(localMachine, machine, channel)
                 link.urls = row.peerURLs
                 link.isWanted = true
                 dial(link, after: 0)
             }
         }
         let gone = links.filter { link in
-            link.dialer == own
+            link.dialer == localMachine
                 ? link.isWanted && !wanted.contains(link.acceptor)
-                : link.acceptor == own && link.isUp && !wanted.contains(link.dialer)
+                : link.acceptor == localMachine && link.isUp && !wanted.contains(link.dialer)
         }
         guard !gone.isEmpty else { return }
         // What tells a member of its removal may still be on its way.
-        process.after(microseconds: .seconds(2)) { $0.world.network.letGo(gone, by: $0) }
+        process.after(microseconds: .seconds(2)) { $0.world.network.disconnect(gone, by: $0) }
     }
 
     /// Ends connections with members that are gone; one that dials again is told that it was removed.
-    private func letGo(_ gone: [Link], by process: MemberProcess) {
-        let own = process.node.place
-        for link in gone where link.dialer != own || link.isWanted {
-            let other = link.dialer == own ? link.acceptor : link.dialer
-            let isBack = process.directory.reachable.contains { world.place(of: $0.id) == other }
+    private func disconnect(_ gone: [Link], by process: MemberProcess) {
+        let localMachine = process.node.machine
+        for link in gone where link.dialer != localMachine || link.isWanted {
+            let other = link.dialer == localMachine ? link.acceptor : link.dialer
+            let isBack = process.directory.reachable.contains { world.machine(of: $0.id) == other }
             guard !isBack else { continue }
-            if link.dialer == own { link.isWanted = false }
+            if link.dialer == localMachine { link.isWanted = false }
             breakLink(link)
         }
     }
@@ -47,20 +47,20 @@ extension Network {
     /// Reconnects members that one without a leader can't reach, for they are at another address than its
     /// table has: they may be needed now, and what they said of their logs is old.
     func lostLeader(_ process: MemberProcess) {
-        let own = process.node.place
+        let localMachine = process.node.machine
         let accepted = links.filter {
-            $0.channel == .log && $0.acceptor == own && $0.isUp
+            $0.channel == .log && $0.acceptor == localMachine && $0.isUp
                 && $0.accepted.process == process.number
         }
-        for open in accepted where !link(own, open.dialer, .log).isUp {
-            guard let hello = open.hello, process.directory.isElsewhere(hello) else { continue }
+        for open in accepted where !link(localMachine, open.dialer, .log).isUp {
+            guard let hello = open.hello, process.directory.hasUnknownURL(hello) else { continue }
             breakLink(open)
         }
     }
 
     /// Whether a machine looks for another one where that is.
-    func finds(_ node: SimulatedNode, from dialer: Int) -> Bool {
-        !node.isElsewhere || link(dialer, node.place, .log).urls.contains(node.peerURL)
+    func canResolve(_ node: SimulatedNode, from dialer: Int) -> Bool {
+        !node.isRelocated || link(dialer, node.machine, .log).urls.contains(node.peerURL)
     }
 
     /// Tries to connect, and goes on trying.
@@ -78,11 +78,11 @@ extension Network {
             guard link.isWanted, !link.isUp else { return }
             guard isOpen(from: link.dialer, to: link.acceptor),
                 isOpen(from: link.acceptor, to: link.dialer),
-                finds(world.nodes[link.acceptor], from: link.dialer),
+                canResolve(world.nodes[link.acceptor], from: link.dialer),
                 world.nodes[link.acceptor].isAwake(at: world.now),
                 let acceptor = world.nodes[link.acceptor].process
             else { return retry(link) }
-            meet(link, process, acceptor)
+            completeHandshake(link, process, acceptor)
         }
     }
 
@@ -103,7 +103,7 @@ extension Network {
         }
     }
 
-    private func meet(_ link: Link, _ dialer: MemberProcess, _ acceptor: MemberProcess) {
+    private func completeHandshake(_ link: Link, _ dialer: MemberProcess, _ acceptor: MemberProcess) {
         let hello = PeerHello(
             identity: PeerIdentity(
                 clusterID: dialer.node.identity.clusterID,
@@ -111,7 +111,7 @@ extension Network {
                 url: dialer.node.peerURL),
             history: PeerHistory(dialer.status), to: acceptor.node.identity.memberID,
             channel: link.channel == .log ? .log : .forward)
-        if let found = acceptor.directory.notice(hello, by: acceptor.node.identity) {
+        if let found = acceptor.directory.detectSupersession(hello, by: acceptor.node.identity) {
             retry(link)
             return acceptor.stop(for: found)
         }
@@ -120,14 +120,14 @@ extension Network {
             link.isUp = true
             link.failures = 0
             link.epoch += 1
-            link.underWay = 0
+            link.inFlight = 0
             link.accepted = (acceptor.number, acceptor.node.identity.memberID)
             link.hello = hello
             switch link.channel {
             case .log:
                 dialer.add(.connected(link.accepted.member))
                 acceptor.add(.connected(hello.from))
-                acceptor.add(.introduced(hello.from, lastIndex: hello.history.lastIndex))
+                acceptor.add(.peerReportedLog(hello.from, lastIndex: hello.history.lastIndex))
             case .forward:
                 link.checksTerm = true
                 #if SIMULATION
@@ -136,7 +136,7 @@ extension Network {
                 dialer.add(.forwardReady(link.accepted.member, checksTerm: link.checksTerm))
             }
             dialBack(link)
-            if acceptor.directory.isStranger(hello.from) {
+            if acceptor.directory.isProvisionalPeer(hello.from) {
                 world.marks.reach(.strangerAdmitted)
                 update(acceptor, acceptor.directory.reachable)
             }
@@ -166,12 +166,12 @@ extension Network {
     ///
     /// If nothing gets there, both ends give them up in time.
     func reset(_ member: UInt64, by process: MemberProcess) {
-        let own = process.node.place
-        guard let other = world.place(of: member), isOpen(from: own, to: other) else { return }
-        let moment = world.now.after(microseconds: latency(from: own, to: other))
-        for link in links where link.isUp && touches(link, own, other) {
+        let localMachine = process.node.machine
+        guard let other = world.machine(of: member), isOpen(from: localMachine, to: other) else { return }
+        let moment = world.now.after(microseconds: latency(from: localMachine, to: other))
+        for link in links where link.isUp && touches(link, localMachine, other) {
             let epoch = link.epoch
-            let last = link.dialer == own ? link.arrivals.there : link.arrivals.back
+            let last = link.dialer == localMachine ? link.arrivals.outbound : link.arrivals.inbound
             world.schedule(at: max(moment, last.after(microseconds: 1))) { [self] in
                 if link.epoch == epoch { breakLink(link) }
             }
@@ -181,26 +181,26 @@ extension Network {
     private func drop(_ link: Link) {
         link.isUp = false
         link.epoch += 1
-        link.underWay = 0
-        link.heldThere = []
-        link.heldBack = []
+        link.inFlight = 0
+        link.heldOutbound = []
+        link.heldInbound = []
     }
 
     /// The process of a machine is gone: its connections are, and the others hear of it now or much later.
-    func processEnded(_ place: Int, isHeard: Bool) {
-        for link in links where link.dialer == place || link.acceptor == place {
-            if link.dialer == place {
+    func processEnded(_ machine: Int, closesConnections: Bool) {
+        for link in links where link.dialer == machine || link.acceptor == machine {
+            if link.dialer == machine {
                 link.isWanted = false
                 link.isDialing = false
             }
             guard link.isUp else { continue }
-            let other = link.dialer == place ? link.acceptor : link.dialer
-            let delay = isHeard ? latency(from: place, to: other) : settings.silenceMicroseconds
+            let other = link.dialer == machine ? link.acceptor : link.dialer
+            let delay = closesConnections ? latency(from: machine, to: other) : settings.idleTimeoutMicroseconds
             let epoch = link.epoch
-            if link.dialer == place || isHeard {
+            if link.dialer == machine || closesConnections {
                 // The end that is gone asks for nothing; a new process dials anew.
                 drop(link)
-                tell(link, other, after: delay)
+                notifyDisconnect(link, other, after: delay)
             } else {
                 world.schedule(at: world.now.after(microseconds: delay)) { [self] in
                     if link.epoch == epoch { breakLink(link) }
@@ -209,7 +209,7 @@ extension Network {
         }
     }
 
-    private func tell(_ link: Link, _ other: Int, after delay: UInt64) {
+    private func notifyDisconnect(_ link: Link, _ other: Int, after delay: UInt64) {
         let gone = world.nodes[link.dialer == other ? link.acceptor : link.dialer].identity.memberID
         world.nodes[other].process?.after(microseconds: delay) { [self] process in
             switch link.channel {

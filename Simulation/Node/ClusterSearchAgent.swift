@@ -13,27 +13,27 @@ final class ClusterSearchAgent {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
     private var search: ClusterSearch
-    private var dice: RandomStream
+    private var random: RandomStream
 
     /// How often of a thousand rounds a process dies, as long as there are faults.
-    private static let deathsPerThousandRounds: UInt64 = 20
+    private static let crashesPerThousandRounds: UInt64 = 20
     /// After this long nobody waits for those that have not said who they are.
-    private static let lookMicroseconds: UInt64 = .milliseconds(700)
+    private static let probeTimeoutMicroseconds: UInt64 = .milliseconds(700)
 
-    init(world: World, node: SimulatedNode, search: ClusterSearch, dice: RandomStream) {
-        (self.world, self.node, self.search, self.dice) = (world, node, search, dice)
+    init(world: World, node: SimulatedNode, search: ClusterSearch, random: RandomStream) {
+        (self.world, self.node, self.search, self.random) = (world, node, search, random)
     }
 
     /// Whether this is still the machine's process.
-    private var isAlive: Bool { node.seeker === self }
+    private var isAlive: Bool { node.searchAgent === self }
 
     // MARK: being asked
 
     /// What it tells whoever asks who is there.
-    var seat: ParticipantResponse? { search.answer(challenge: Bytes()) }
+    var participant: ParticipantResponse? { search.response(challenge: Bytes()) }
 
     /// Takes an order to found; returns why not, or nil.
-    func take(_ order: BootstrapProposal) -> String? { search.take(order) }
+    func accept(_ proposal: BootstrapProposal) -> String? { search.accept(proposal) }
 
     // MARK: asking
 
@@ -43,35 +43,35 @@ final class ClusterSearchAgent {
     }
 
     private func turn() {
-        let dies = !world.plan.isOver && dice.within(0...999) < Self.deathsPerThousandRounds
-        guard !dies, search.failure == nil else { return die() }
-        guard !search.isFounder else { return end() }
-        var found = namedPlaces.map { (place: $0, seat: ParticipantResponse?.none) }
-        for (index, (place, _)) in found.enumerated() {
-            world.askSeat(of: place, from: node.place) { found[index].seat = $0 }
+        let crashes = !world.plan.isOver && random.within(0...999) < Self.crashesPerThousandRounds
+        guard !crashes, search.failure == nil else { return crash() }
+        guard !search.isInitialMember else { return end() }
+        var found = resolvedMachines.map { (address: $0, response: ParticipantResponse?.none) }
+        for (index, (machine, _)) in found.enumerated() {
+            world.probeParticipant(of: machine, from: node.machine) { found[index].response = $0 }
         }
-        world.schedule(after: Self.lookMicroseconds) { [self] in
+        world.schedule(after: Self.probeTimeoutMicroseconds) { [self] in
             guard isAlive else { return }
-            let sight = search.look(at: found.map { (place: "n\($0.place)", seat: $0.seat) })
-            join(sight.running.map { found[$0] }[...])
+            let survey = search.evaluate(at: found.map { (address: "n\($0.address)", response: $0.response) })
+            join(survey.running.map { found[$0] }[...])
         }
     }
 
     /// Whom the names lead to: DNS may lack anybody while there are faults, and has those that do not run.
-    private var namedPlaces: [Int] {
-        let isPartial = !world.plan.isOver && dice.chance(percent: 30)
-        return world.nodes.indices.filter { _ in !isPartial || dice.chance(percent: 60) }
+    private var resolvedMachines: [Int] {
+        let isPartial = !world.plan.isOver && random.chance(percent: 30)
+        return world.nodes.indices.filter { _ in !isPartial || random.chance(percent: 60) }
     }
 
     /// Asks one after the other for a place in the cluster.
-    private func join(_ members: ArraySlice<(place: Int, seat: ParticipantResponse?)>) {
-        guard let (place, seat) = members.first, let seat else {
+    private func join(_ members: ArraySlice<(address: Int, response: ParticipantResponse?)>) {
+        guard let (machine, participant) = members.first, let participant else {
             return schedule(after: .milliseconds(500))
         }
-        let request = ReplicaRequest.Body.memberReplace(search.request, nonce: dice.next())
-        world.askForChange(request, at: place, from: node.place) { [self] answer in
+        let request = ReplicaRequest.Body.memberReplace(search.request, nonce: random.next())
+        world.requestChange(request, at: machine, from: node.machine) { [self] response in
             guard isAlive else { return }
-            switch ClusterSearch.Reply(answer, of: seat) {
+            switch ClusterSearch.JoinOutcome(response, of: participant) {
             case .joined(let stored): begin(stored)
             case .full: schedule(after: .seconds(2))
             case .refused: join(members.dropFirst())
@@ -83,12 +83,12 @@ final class ClusterSearchAgent {
 
     private func begin(_ stored: StoredIdentity) {
         do throws(StorageError) {
-            try search.end().begin(anew: stored)
+            try search.end().initialize(as: stored)
         } catch {
-            return die()
+            return crash()
         }
-        if node.isEmptied { world.marks.reach(.diskLossMended) }
-        node.isEmptied = false
+        if node.isWiped { world.marks.reach(.diskLossMended) }
+        node.isWiped = false
         world.marks.reach(.joinedByItself)
         end()
     }
@@ -99,17 +99,17 @@ final class ClusterSearchAgent {
         world.start(node)
     }
 
-    private func die() {
+    private func crash() {
         world.faults.count(.crash)
         stop()
-        if dice.chance(percent: 50) {
-            node.disk.powerLost(dice.pick(PowerLoss.allCases) ?? .nothing)
+        if random.chance(percent: 50) {
+            node.disk.powerLost(random.pick(PowerLoss.allCases) ?? .nothing)
         }
-        world.startLater(node, after: dice.within(UInt64.milliseconds(1)...UInt64.seconds(3)))
+        world.startLater(node, after: random.within(UInt64.milliseconds(1)...UInt64.seconds(3)))
     }
 
     func stop() {
-        node.seeker = nil
+        node.searchAgent = nil
         node.disk.processEnded()
     }
 }
@@ -117,20 +117,20 @@ final class ClusterSearchAgent {
 extension World {
     /// Whether the data of a machine are a member's; else a process that looks for a cluster begins there.
     func belongsToMember(_ node: SimulatedNode) -> Bool {
-        guard node.seeker == nil else { return false }
-        let number = 1 << 42 | UInt64(node.place) << 32 | UInt64(node.seeks)
-        let dice = RandomStream(seed: setup.seed, .node, number: number)
+        guard node.searchAgent == nil else { return false }
+        let number = 1 << 42 | UInt64(node.machine) << 32 | UInt64(node.searchCount)
+        let random = RandomStream(seed: setup.seed, .node, number: number)
         let stored: StoredIdentity?
         do throws(StorageError) {
             let directory = try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk)
             let search = try ClusterSearch(
-                name: node.memberName, peerURLs: [SimulatedNode.peerURL(node.place)],
-                number: number, in: directory)
+                name: node.memberName, peerURLs: [SimulatedNode.peerURL(node.machine)],
+                processNonce: number, in: directory)
             if let search {
-                node.seeks += 1
-                let seeker = ClusterSearchAgent(world: self, node: node, search: search, dice: dice)
-                node.seeker = seeker
-                seeker.schedule(after: 1)
+                node.searchCount += 1
+                let searchAgent = ClusterSearchAgent(world: self, node: node, search: search, random: random)
+                node.searchAgent = searchAgent
+                searchAgent.schedule(after: 1)
                 return false
             }
             stored = try directory.identity()
@@ -159,34 +159,34 @@ extension World {
     // MARK: questions at peer URLs
 
     /// Asks who is on a machine; there may be no answer.
-    func askSeat(of place: Int, from asker: Int, _ take: @escaping (ParticipantResponse) -> Void) {
-        network.carry(from: asker, to: place) { [self] in
-            let node = nodes[place]
+    func probeParticipant(of machine: Int, from sender: Int, _ completion: @escaping (ParticipantResponse) -> Void) {
+        network.transmit(from: sender, to: machine) { [self] in
+            let node = nodes[machine]
             guard node.isRunning(at: now) else { return }
-            let known = node.process?.directory.seat(
+            let known = node.process?.directory.participantResponse(
                 of: node.identity, named: node.memberName, challenge: Bytes())
-            guard let seat = node.seeker?.seat ?? known else { return }
-            network.carry(from: place, to: asker) { take(seat) }
+            guard let participant = node.searchAgent?.participant ?? known else { return }
+            network.transmit(from: machine, to: sender) { completion(participant) }
         }
     }
 
     /// Asks the member on a machine for a change that goes through the log; `end` follows once, in any case.
-    func askForChange(
-        _ change: ReplicaRequest.Body, at place: Int, from asker: Int,
+    func requestChange(
+        _ change: ReplicaRequest.Body, at machine: Int, from sender: Int,
         _ end: @escaping (RequestOutcome) -> Void
     ) {
         var isOver = false
-        let finish = { (answer: RequestOutcome) in
+        let finish = { (result: RequestOutcome) in
             guard !isOver else { return }
             isOver = true
-            end(answer)
+            end(result)
         }
         schedule(after: .seconds(5)) { finish(.refused("no answer in time")) }
-        network.carry(from: asker, to: place) { [self] in
-            guard nodes[place].isAwake(at: now), let process = nodes[place].process else { return }
+        network.transmit(from: sender, to: machine) { [self] in
+            guard nodes[machine].isAwake(at: now), let process = nodes[machine].process else { return }
             // The process keeps this, and the world the process.
-            process.ask(change) { [unowned self] outcome in
-                network.carry(from: place, to: asker) { finish(outcome) }
+            process.submit(change) { [unowned self] outcome in
+                network.transmit(from: machine, to: sender) { finish(outcome) }
             }
         }
     }

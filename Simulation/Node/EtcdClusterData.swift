@@ -10,7 +10,7 @@ import Storage
 /// The etcd data on one machine.
 struct EtcdMemberData {
     /// Whose entries these are.
-    enum Past: CaseIterable {
+    enum Origin: CaseIterable {
         /// Those of the cluster that the others go on with.
         case common
         /// Another cluster's, whose member had the same id.
@@ -23,14 +23,14 @@ struct EtcdMemberData {
         case later
     }
 
-    let past: Past
+    let origin: Origin
     let outline: EtcdLogOutline
     /// The members as these entries name them.
     let rows: [MemberRow]
 
     /// Who a machine is by what it has.
     func identity(of node: SimulatedNode) -> Identity {
-        guard past == .otherCluster else { return node.identity }
+        guard origin == .otherCluster else { return node.identity }
         return Identity(clusterID: 0xc2, memberID: node.identity.memberID)
     }
 }
@@ -41,7 +41,7 @@ final class EtcdClusterData {
     struct Pages {
         let bytes: [UInt8]
         let header: StateHeader
-        let legacy: EtcdMemberData
+        let etcdData: EtcdMemberData
     }
 
     unowned(unsafe) let world: World
@@ -55,7 +55,7 @@ final class EtcdClusterData {
     /// Who has ever held pages, by their digest.
     private var holders: [String: Set<UInt64>] = [:]
     /// The pages that the cluster was founded on.
-    private var founded: String?
+    private var bootstrapDigest: String?
 
     init(
         world: World, committed: UInt64, voters: [UInt64],
@@ -75,28 +75,28 @@ final class EtcdClusterData {
     }
 
     /// A machine agrees to what another one asked.
-    func judge(_ answer: MigrationResponse, of one: EtcdMemberData, to other: EtcdMemberData) {
-        guard answer.isYes, one.past != other.past else { return }
+    func check(_ response: MigrationResponse, of one: EtcdMemberData, to other: EtcdMemberData) {
+        guard response.isGranted, one.origin != other.origin else { return }
         world.fail(
             "takeover",
-            "member \(answer.from.idText) with history \"\(one.past)\" voted for one with history \"\(other.past)\""
+            "member \(response.from.idText) with history \"\(one.origin)\" voted for one with history \"\(other.origin)\""
         )
     }
 
     /// A machine goes on as a member of the cluster that was founded on some pages.
-    func judge(_ digest: String, _ pages: Pages, for legacy: EtcdMemberData) {
+    func check(_ digest: String, _ pages: Pages, for etcdData: EtcdMemberData) {
         func fail(_ text: String) {
             world.fail("takeover", "the cluster was bootstrapped \(text)")
         }
-        guard legacy.past == .common, pages.legacy.past == .common else {
-            return fail("on data of \"\(pages.legacy.past)\" by a member with \"\(legacy.past)\"")
+        guard etcdData.origin == .common, pages.etcdData.origin == .common else {
+            return fail("on data of \"\(pages.etcdData.origin)\" by a member with \"\(etcdData.origin)\"")
         }
-        guard pages.legacy.outline.last >= committed else {
+        guard pages.etcdData.outline.last >= committed else {
             return fail(
-                "on entries through \(pages.legacy.outline.last), but \(committed) were committed")
+                "on entries through \(pages.etcdData.outline.last), but \(committed) were committed")
         }
-        guard founded ?? digest == digest else { return fail("twice, on different pages") }
-        founded = digest
+        guard bootstrapDigest ?? digest == digest else { return fail("twice, on different pages") }
+        bootstrapDigest = digest
         let count = voters.count { holders[digest]?.contains($0) ?? false }
         guard count > voters.count / 2 else {
             return fail("while \(count) of \(voters.count) voters held its pages")
@@ -106,57 +106,57 @@ final class EtcdClusterData {
 
 /// Chooses what the machines of a world have.
 private struct EtcdDataGenerator {
-    private var dice: RandomStream
+    private var random: RandomStream
     private var rows: [MemberRow]
     private let committed: UInt64
     private var removals: [(index: UInt64, member: UInt64)] = []
     /// Whose entries are not the cluster's.
-    private var pasts: [UInt64: EtcdMemberData.Past] = [:]
+    private var origins: [UInt64: EtcdMemberData.Origin] = [:]
     /// The last entry of each member.
-    private var lasts: [UInt64: UInt64] = [:]
+    private var lastIndexes: [UInt64: UInt64] = [:]
 
     /// - Parameter initialMembers: the members of the cluster, all of them voters.
-    init(_ initialMembers: [MemberRow], _ dice: RandomStream) {
-        self.dice = dice
+    init(_ initialMembers: [MemberRow], _ random: RandomStream) {
+        self.random = random
         rows = initialMembers
-        committed = self.dice.within(20...60)
-        for row in rows { lasts[row.id] = self.dice.within(1...committed + 3) }
+        committed = self.random.within(20...60)
+        for row in rows { lastIndexes[row.id] = self.random.within(1...committed + 3) }
         // Half of the clusters are as they should be.
-        if self.dice.chance(percent: 50) { makeOdd() }
-        agree()
+        if self.random.chance(percent: 50) { addAnomalies() }
+        ensureCommittedOnQuorum()
     }
 
     /// Removes some members, takes the vote of another, and gives some the directories of others.
-    private mutating func makeOdd() {
-        var places = dice.reordered(Array(rows.indices))
-        for number in 0..<dice.within(0...UInt64(rows.count - 1) / 2) {
-            guard let place = places.popLast() else { return }
-            removals.append((5 + 5 * number + dice.within(0...4), rows[place].id))
+    private mutating func addAnomalies() {
+        var machines = random.reordered(Array(rows.indices))
+        for number in 0..<random.within(0...UInt64(rows.count - 1) / 2) {
+            guard let machine = machines.popLast() else { return }
+            removals.append((5 + 5 * number + random.within(0...4), rows[machine].id))
         }
-        if places.count > 1, dice.chance(percent: 50), let place = places.popLast() {
-            rows[place].role = .learner
+        if machines.count > 1, random.chance(percent: 50), let machine = machines.popLast() {
+            rows[machine].role = .learner
         }
         // So many may be missing that the others are a majority.
-        let missing = dice.within(0...UInt64(places.count - 1) / 2)
-        for place in places.prefix(Int(missing)) {
-            pasts[rows[place].id] = dice.pick(
-                EtcdMemberData.Past.allCases.filter { $0 != .common })
+        let missing = random.within(0...UInt64(machines.count - 1) / 2)
+        for machine in machines.prefix(Int(missing)) {
+            origins[rows[machine].id] = random.pick(
+                EtcdMemberData.Origin.allCases.filter { $0 != .common })
         }
     }
 
     /// Gives a majority of those who voted at each time all that was committed by then.
-    private mutating func agree() {
+    private mutating func ensureCommittedOnQuorum() {
         for end in removals.map(\.index) + [committed] {
             let voters = voters(before: end)
-            let common = dice.reordered(voters.filter { pasts[$0] == nil })
-            var missing = voters.count / 2 + 1 - common.count { lasts[$0] ?? 0 >= end }
-            for member in common where missing > 0 && lasts[member] ?? 0 < end {
-                lasts[member] = end + dice.within(0...3)
+            let common = random.reordered(voters.filter { origins[$0] == nil })
+            var missing = voters.count / 2 + 1 - common.count { lastIndexes[$0] ?? 0 >= end }
+            for member in common where missing > 0 && lastIndexes[member] ?? 0 < end {
+                lastIndexes[member] = end + random.within(0...3)
                 missing -= 1
             }
         }
         // Nobody hears of more than its removal.
-        for (index, member) in removals { lasts[member] = min(lasts[member] ?? 0, index) }
+        for (index, member) in removals { lastIndexes[member] = min(lastIndexes[member] ?? 0, index) }
     }
 
     /// Who voted on an entry: a removal counts from the next one on.
@@ -168,49 +168,49 @@ private struct EtcdDataGenerator {
         rows.filter { row in !removals.contains { $0.member == row.id && $0.index <= last } }
     }
 
-    func heritage(of world: World) -> EtcdClusterData {
+    func clusterData(of world: World) -> EtcdClusterData {
         EtcdClusterData(
             world: world, committed: committed, voters: voters(before: committed + 1),
             removals: removals)
     }
 
-    func legacy(of member: UInt64, at place: Int) -> EtcdMemberData {
-        let past = pasts[member] ?? .common
-        let last = lasts[member] ?? 1
-        let start: UInt64 = past == .later ? 1000 : 0
+    func memberData(of member: UInt64, at machine: Int) -> EtcdMemberData {
+        let origin = origins[member] ?? .common
+        let last = lastIndexes[member] ?? 1
+        let start: UInt64 = origin == .later ? 1000 : 0
         var outline = EtcdLogOutline()
         for index in start + 1...start + last {
             // What was not committed may be another leader's on each machine.
-            var term = index <= start + committed ? 2 : 3 + UInt64(place % 2)
-            if past == .otherTerms { term += 7 }
-            let content = UInt32(index * term) ^ (past == .otherContent ? 99 : 0)
+            var term = index <= start + committed ? 2 : 3 + UInt64(machine % 2)
+            if origin == .otherTerms { term += 7 }
+            let content = UInt32(index * term) ^ (origin == .otherContent ? 99 : 0)
             outline.append(index: index, term: term, checksum: content)
         }
         outline.committed = start + min(last, committed)
         return EtcdMemberData(
-            past: past, outline: outline, rows: past == .common ? rows(through: last) : rows)
+            origin: origin, outline: outline, rows: origin == .common ? rows(through: last) : rows)
     }
 }
 
 extension World {
     /// Has machines with what etcd's members left: a majority of the voters has all that was committed, others may be
     /// behind, learners, removed, or have a directory that is not this cluster's.
-    func inherit(_ initialMembers: [MemberRow]) {
-        let draw = EtcdDataGenerator(
+    func seedEtcdData(_ initialMembers: [MemberRow]) {
+        let generator = EtcdDataGenerator(
             initialMembers, RandomStream(seed: setup.seed, .node, number: 1 << 41))
-        let heritage = draw.heritage(of: self)
+        let etcdCluster = generator.clusterData(of: self)
         for node in nodes {
-            let legacy = draw.legacy(of: node.identity.memberID, at: node.place)
+            let etcdData = generator.memberData(of: node.identity.memberID, at: node.machine)
             // The others do without it, and its operator has been told to move the directory away.
-            if legacy.past != .common { node.isRetired = true }
-            node.peers = legacy.rows
+            if etcdData.origin != .common { node.isRetired = true }
+            node.peers = etcdData.rows
             // A member that knows of its removal does not start.
-            guard legacy.rows.contains(where: { $0.id == node.identity.memberID }) else {
+            guard etcdData.rows.contains(where: { $0.id == node.identity.memberID }) else {
                 node.isRetired = true
                 continue
             }
-            node.takeover = MigrationAgent(
-                world: self, node: node, heritage: heritage, legacy: legacy)
+            node.migration = MigrationAgent(
+                world: self, node: node, etcdCluster: etcdCluster, etcdData: etcdData)
         }
     }
 }

@@ -10,7 +10,7 @@ import Storage
 @testable import Services
 
 /// What a loop is made of.
-struct LoopParts {
+struct LoopDependencies {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
     let identity: Identity
@@ -27,55 +27,55 @@ final class MemberLoop: LoopEnvironment {
     private unowned(unsafe) let world: World
     private unowned(unsafe) let node: SimulatedNode
     private let index: Int
-    private var dice: RandomStream
+    private var random: RandomStream
     private var outgoing: [ReplicaRequest] = []
     private(set) var turn: UInt64 = 0
     private var isFlushScheduled = false
     private(set) var eventBytesWaiting = 0
     private var services: RequestRouter?
-    private let parts: LoopParts
+    private let dependencies: LoopDependencies
     /// What the services, and the connections of clients, charge.
     let memory: MemoryAccount
     /// The connection that most clients share if memory is limited, so that their requests form bursts.
     let sharedConnection = ConnectionLoad()
 
-    init(_ parts: LoopParts, index: Int) {
-        self.parts = parts
+    init(_ dependencies: LoopDependencies, index: Int) {
+        self.dependencies = dependencies
         self.index = index
-        memory = MemoryAccount(parts.memory)
-        world = parts.world
-        node = parts.node
-        processNumber = parts.node.starts
-        dice = RandomStream(seed: parts.seed, .node, number: UInt64(index))
+        memory = MemoryAccount(dependencies.memory)
+        world = dependencies.world
+        node = dependencies.node
+        processNumber = dependencies.node.starts
+        random = RandomStream(seed: dependencies.seed, .node, number: UInt64(index))
     }
 
     /// The process; nil once it has ended.
     private var process: MemberProcess? { node.running(processNumber) }
 
     /// The services, made when they are first wanted.
-    var front: RequestRouter {
+    var router: RequestRouter {
         if let services { return services }
-        let store = LoopStore(pages: parts.pages) { _ in }
+        let store = LoopStore(pages: dependencies.pages) { _ in }
         var limits = RouterLimits()
         limits.version = Product.etcdVersion
-        limits.auth = parts.auth
+        limits.auth = dependencies.auth
         limits.quotaBytes = world.quotaBytes
-        let budget = world.setup.memoryBudget(at: node.place)
-        limits.keep(to: budget, loops: world.setup.loopCount)
-        limits.partsGatheredBytesMax = min(
-            limits.partsGatheredBytesMax, world.setup.partsGatheredBytesMax)
+        let budget = world.setup.memoryBudget(at: node.machine)
+        limits.constrain(to: budget, loops: world.setup.loopCount)
+        limits.partsEncodedBytesMax = min(
+            limits.partsEncodedBytesMax, world.setup.partsEncodedBytesMax)
         if let process {
             limits.electionTimeoutMilliseconds = process.settings.electionTimeoutMilliseconds
         }
         let context = LoopContext(
-            identity: parts.identity, limits: limits, status: parts.status, store: store,
-            environment: self, loop: Int32(index), pages: parts.pages, memory: memory)
+            identity: dependencies.identity, limits: limits, status: dependencies.status, store: store,
+            environment: self, loop: Int32(index), pages: dependencies.pages, memory: memory)
         let hub = WatchHub(
-            identity: parts.identity, status: parts.status, store: store, environment: self,
+            identity: dependencies.identity, status: dependencies.status, store: store, environment: self,
             loop: Int32(index), fragmentBytesMax: world.setup.fragmentBytesMax,
             progressMilliseconds: world.setup.progressMilliseconds, memory: memory)
         hub.limits = world.setup.watchLimits
-        hub.keep(to: budget, loops: world.setup.loopCount)
+        hub.constrain(to: budget, loops: world.setup.loopCount)
         let made = RequestRouter(context: context, watches: hub)
         services = made
         return made
@@ -91,7 +91,7 @@ final class MemberLoop: LoopEnvironment {
 
     var now: Tick { node.clock.tick(at: world.now) }
 
-    var nonce: UInt64 { dice.next() }
+    var nonce: UInt64 { random.next() }
 
     // Its zero means nothing, as that of a node's clock.
     var wallClockSeconds: Int64 { Int64(world.now.microseconds / 1_000_000) }
@@ -99,7 +99,7 @@ final class MemberLoop: LoopEnvironment {
     func compute(
         _ work: @escaping @Sendable () -> [UInt8]?, then done: @escaping ([UInt8]?) -> Void
     ) -> Bool {
-        let delay = world.processDice.within(1...Self.computeMicrosecondsMax)
+        let delay = world.processRandom.within(1...Self.computeMicrosecondsMax)
         process?.after(microseconds: delay) { _ in done(work()) }
         return true
     }
@@ -141,7 +141,7 @@ final class MemberLoop: LoopEnvironment {
         outgoing = []
         for request in tooMany {
             guard case .call(let ticket) = request.origin else { continue }
-            front.take(.failure(ticket, EtcdError.tooManyRequests.status))
+            router.take(.failure(ticket, EtcdError.tooManyRequests.status))
         }
     }
 
@@ -150,9 +150,9 @@ final class MemberLoop: LoopEnvironment {
     /// Takes what the replica posted, a little later, as another thread would.
     func receive(_ messages: [LoopMessage]) {
         for case .events(let events) in messages { eventBytesWaiting += events.byteCount }
-        var delay = world.processDice.within(1...world.setup.turnMicroseconds)
-        if world.chances.strikes(.lateDelivery) {
-            delay += world.chances.draw(0...Self.lateMicrosecondsMax)
+        var delay = world.processRandom.within(1...world.setup.turnMicroseconds)
+        if world.buggify.fires(.lateDelivery) {
+            delay += world.buggify.draw(0...Self.lateMicrosecondsMax)
         }
         // Two deliveries never overtake each other.
         lastDelivery = max(
@@ -160,13 +160,13 @@ final class MemberLoop: LoopEnvironment {
         process?.at(lastDelivery) { [self] _ in
             for message in messages {
                 if case .events(let events) = message { eventBytesWaiting -= events.byteCount }
-                front.take(message)
+                router.take(message)
             }
-            front.checkInvariants()
+            router.checkInvariants()
         }
     }
 
-    private var lastDelivery = Moment.beginning
+    private var lastDelivery = Moment.zero
 
     /// How late it may be where `lateDelivery` strikes.
     static let lateMicrosecondsMax: UInt64 = .milliseconds(200)

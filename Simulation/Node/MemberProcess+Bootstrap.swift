@@ -10,30 +10,30 @@ import Storage
 
 extension MemberProcess {
     /// Asks until this member may vote, or somebody has seen it before: then its disk was lost.
-    func confirmFounding() {
-        var answers: [BootstrapVerdict] = []
+    func confirmBootstrap() {
+        var verdicts: [BootstrapVerdict] = []
         for row in node.initialMembers where row.id != node.identity.memberID {
-            let word = answer(of: row)
-            if let reason = BootstrapError(word, to: node.identity.memberID) {
+            let verdict = bootstrapVerdict(of: row)
+            if let reason = BootstrapError(verdict, to: node.identity.memberID) {
                 return rejoin(because: reason)
             }
-            answers.append(word)
+            verdicts.append(verdict)
         }
-        if BootstrapVerdict.isEnough(answers, needsAll: world.setup.organisesItself) {
+        if BootstrapVerdict.allowsVoting(verdicts, needsAll: world.setup.hasAutomaticMembership) {
             noteVote()
-            return add(.confirmed)
+            return add(.bootstrapConfirmed)
         }
-        after(microseconds: .milliseconds(50)) { $0.confirmFounding() }
+        after(microseconds: .milliseconds(50)) { $0.confirmBootstrap() }
     }
 
-    private func answer(of founder: MemberRow) -> BootstrapVerdict {
-        guard let url = founder.peerURLs.first, let place = SimulatedNode.place(ofURL: url),
-            world.network.isOpen(from: node.place, to: place),
-            world.network.isOpen(from: place, to: node.place),
-            world.nodes[place].isAwake(at: world.now), let other = world.nodes[place].process,
-            let response = other.answer(to: BootstrapRequest(memberID: node.identity.memberID))
+    private func bootstrapVerdict(of initialMember: MemberRow) -> BootstrapVerdict {
+        guard let url = initialMember.peerURLs.first, let machine = SimulatedNode.machine(ofURL: url),
+            world.network.isOpen(from: node.machine, to: machine),
+            world.network.isOpen(from: machine, to: node.machine),
+            world.nodes[machine].isAwake(at: world.now), let other = world.nodes[machine].process,
+            let response = other.respond(to: BootstrapRequest(memberID: node.identity.memberID))
         else { return .none }
-        if response.hasTakenPart, !node.isEmptied {
+        if response.hasParticipated, !node.isWiped {
             world.fail(
                 "founding",
                 "\(node.name) restarted without data although it had participated and lost no disk")
@@ -42,11 +42,11 @@ extension MemberProcess {
     }
 
     /// What one that starts without data reads of this member's answer; nil if there is none.
-    func answer(to question: BootstrapRequest) -> BootstrapResponse? {
+    func respond(to request: BootstrapRequest) -> BootstrapResponse? {
         do throws(WireError) {
-            let asked = try BootstrapRequest(decoding: question.encoded())
-            guard let answer = directory.answer(to: asked, by: node.identity) else { return nil }
-            return try BootstrapResponse(decoding: answer.encoded())
+            let decoded = try BootstrapRequest(decoding: request.encoded())
+            guard let respond = directory.respond(to: decoded, by: node.identity) else { return nil }
+            return try BootstrapResponse(decoding: respond.encoded())
         } catch {
             world.fail("codec", "a bootstrap message cannot be decoded: \(error)")
             return nil
@@ -59,31 +59,31 @@ extension MemberProcess {
     func stop(for supersession: Supersession) {
         world.fail("supersession", "\(node.name) stops, because \(supersession)")
         do throws(StorageError) {
-            try owned.note(supersession)
+            try dataDirectory.record(supersession)
         } catch {
-            world.note(.reported, node.place, 0, 0, "the evidence is not recorded: \(error)")
+            world.note(.reported, node.machine, 0, 0, "the evidence is not recorded: \(error)")
         }
         world.end(node, .failed("\(supersession)"))
     }
 
     /// From now on this member takes part, and there is a cluster to be lost.
-    func noteVote() { world.organiser?.hasBegun = true }
+    func noteVote() { world.membershipOperator?.mayHaveVoted = true }
 
     /// Its operator reads why it stopped, and starts it as one that lost its disk; or it looks for the cluster itself.
     private func rejoin(because reason: BootstrapError) {
         world.marks.reach(.founderRefused)
-        guard !world.setup.organisesItself else { return disown(because: reason) }
+        guard !world.setup.hasAutomaticMembership else { return discardIdentity(because: reason) }
         world.end(node, .killed)
         node.disk.wipe()
-        node.isEmptied = true
+        node.isWiped = true
         node.awaitsIdentity = true
-        world.askForIdentity(node)
+        world.requestIdentity(node)
     }
-    private func disown(because reason: BootstrapError) {
+    private func discardIdentity(because reason: BootstrapError) {
         world.end(node, .killed)
         do throws(StorageError) {
             try DataDirectory(path: Self.directoryPath, disk: node.disk)
-                .disown(because: "\(reason)")
+                .removeIdentity(because: "\(reason)")
         } catch {
             world.fail("founding", "\(node.name) cannot persist why it was rejected: \(error)")
         }

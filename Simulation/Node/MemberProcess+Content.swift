@@ -16,9 +16,9 @@ extension MemberProcess {
 
     /// The published revision, and every live key with the place of its newest change, in key order.
     func liveKeys() throws(StorageError) -> (
-        revision: Int64, live: [(place: PackedRevision, item: KeyValue)]
+        revision: Int64, live: [(revision: PackedRevision, item: KeyValue)]
     ) {
-        var live: [(place: PackedRevision, item: KeyValue)] = []
+        var live: [(revision: PackedRevision, item: KeyValue)] = []
         let revision = try LoopStore(pages: store.pages) { _ in }.read {
             (reader, view) throws(StorageError) in
             let cursor = try RangeCursor.make(
@@ -39,14 +39,14 @@ extension MemberProcess {
     }
 
     /// Whether the database file has no bad page; the member sees to those there are.
-    var isFileWhole: Bool {
+    var isFileIntact: Bool {
         do throws(StorageError) {
             let count = Int(store.pages.checkpointState.pageCount)
             guard count > 0 else { return true }
             let result = try store.pages.scrub(from: 1, count: count)
-            checkpoints.mend(result.badPages)
+            checkpoints.repair(result.corruptPages)
             // What a checkpoint is about to write can't be judged before it has ended.
-            return result.badPages.isEmpty && result.postponedPages == 0 && replica.damage == nil
+            return result.corruptPages.isEmpty && result.postponedPages == 0 && replica.corruption == nil
         } catch {
             return false
         }

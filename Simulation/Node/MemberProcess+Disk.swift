@@ -20,18 +20,18 @@ extension MemberProcess {
         isFlushing = true
         let stall = logStallMicroseconds
         logStallMicroseconds = 0
-        if stall == 0, world.chances.strikes(.earlyFlush) {
+        if stall == 0, world.buggify.fires(.earlyFlush) {
             let report = write()
             return after(microseconds: 1) { $0.finishFlush(report) }
         }
         let faults = node.disk.faults
         var time = drawSyncTime()
-        if world.diskDice.chance(perMillion: faults.stalls) {
+        if world.diskRandom.chance(perMillion: faults.stalls) {
             world.faults.count(.diskStall)
             time += faults.stallMicroseconds
         }
         // The bytes may reach the medium at once and the news later, or both at the end.
-        if stall == 0, world.diskDice.chance(percent: 50) {
+        if stall == 0, world.diskRandom.chance(percent: 50) {
             let report = write()
             after(microseconds: time) { $0.finishFlush(report) }
         } else {
@@ -44,7 +44,7 @@ extension MemberProcess {
     /// One that is under way when disks are healed still takes its time: a healed cluster must not fail for it.
     private func drawSyncTime() -> UInt64 {
         let usual = node.disk.faults.syncMicroseconds
-        let time = world.setup.hasEvenDisks ? usual : world.diskDice.heavyTail(mean: usual)
+        let time = world.setup.hasConstantSyncTime ? usual : world.diskRandom.heavyTail(mean: usual)
         return min(time, Self.syncMicrosecondsMax)
     }
 
@@ -54,26 +54,26 @@ extension MemberProcess {
     var segmentPaths: [String] { store.log.segments.map(\.file.path) }
 
     /// Begins to save what is queued, on a disk whose power is about to go.
-    func writeInVain() { _ = write() }
+    func flushBeforePowerLoss() { _ = write() }
 
     private func write() -> LogReport? {
         do throws(StorageError) {
             return try store.log.flush().map { .saved(through: $0) }
         } catch {
-            guard case .disk(let error) = error, error.isPassing else { return .failed(error) }
+            guard case .disk(let error) = error, error.isTransient else { return .failed(error) }
             return .full(error)
         }
     }
 
     private func finishFlush(_ report: LogReport?) {
         isFlushing = false
-        if let report { take(report) }
+        if let report { handle(report) }
         scheduleFlush()
     }
 
-    private func take(_ report: LogReport) {
+    private func handle(_ report: LogReport) {
         switch report {
-        case .saved: if replica.node.term > .zero { node.hasTakenPart = true }
+        case .saved: if replica.node.term > .zero { node.hasParticipated = true }
         case .full: waitsForSpace = true
         case .failed: break
         }
@@ -81,17 +81,17 @@ extension MemberProcess {
     }
 
     private func scheduleHousekeeping() {
-        guard store.log.housekeepingAsked, !isKeepingHouse else { return }
-        isKeepingHouse = true
-        store.log.housekeepingAsked = false
-        after(microseconds: world.diskDice.heavyTail(mean: .milliseconds(2))) { process in
-            process.isKeepingHouse = false
+        guard store.log.isHousekeepingRequested, !isHousekeeping else { return }
+        isHousekeeping = true
+        store.log.isHousekeepingRequested = false
+        after(microseconds: world.diskRandom.heavyTail(mean: .milliseconds(2))) { process in
+            process.isHousekeeping = false
             do throws(StorageError) {
                 try process.store.log.housekeep()
             } catch .disk(.full) {
                 process.world.faults.count(.diskFull)
             } catch {
-                process.take(.failed(error))
+                process.handle(.failed(error))
             }
             process.scheduleFlush()
         }
@@ -100,19 +100,19 @@ extension MemberProcess {
     // MARK: checkpoints
 
     func resumeCheckpoints() {
-        guard checkpointerWaits != nil else { return }
+        guard checkpointerWakeTime != nil else { return }
         continueCheckpoints()
     }
 
     /// Has the checkpointer do its next piece of work.
     func continueCheckpoints() {
-        checkpointerWaits = nil
+        checkpointerWakeTime = nil
         after(microseconds: checkpoints.isRunning ? drawSyncTime() : 1) { $0.workOnCheckpoints() }
     }
 
     private func workOnCheckpoints() {
         if checkpoints.isRunning, checkpoints.isIntentSaved { world.plan.writesCheckpoint(node) }
-        let pages = 1 + Int(world.diskDice.within(0...world.setup.checkpointPagesPerStep))
+        let pages = 1 + Int(world.diskRandom.within(0...world.setup.checkpointPagesPerStep))
         let wasRunning = checkpoints.isRunning
         let next = checkpoints.proceed(now: tick, pages: pages)
         if !wasRunning, checkpoints.isRunning { world.plan.beginsCheckpoint(self) }
@@ -129,10 +129,10 @@ extension MemberProcess {
         // The clock may stand still, and be mended before it would have gone on by itself.
         let moment = min(
             node.clock.moment(of: tick, now: world.now), world.now.after(microseconds: .seconds(1)))
-        checkpointerWaits = moment
+        checkpointerWakeTime = moment
         at(moment) { process in
-            guard process.checkpointerWaits == moment else { return }
-            if !process.checkpoints.isRunning, process.world.chances.strikes(.earlyCheckpoint) {
+            guard process.checkpointerWakeTime == moment else { return }
+            if !process.checkpoints.isRunning, process.world.buggify.fires(.earlyCheckpoint) {
                 process.checkpoints.begin()
             }
             process.continueCheckpoints()
@@ -143,12 +143,12 @@ extension MemberProcess {
     func note(_ report: CheckpointReport) {
         switch report {
         case .written(let index, let pageCount):
-            world.note(.checkpoint, node.place, index, UInt64(pageCount))
+            world.note(.checkpoint, node.machine, index, UInt64(pageCount))
             world.marks.reach(.checkpointWritten)
             node.isFileTorn = false
             scheduleHousekeeping()
-        case .mended, .damaged: world.marks.reach(.scrubFoundDamage)
-        case .looking, .failed, .unreadable: break
+        case .repaired, .corrupt: world.marks.reach(.scrubFoundDamage)
+        case .checking, .failed, .unreadable: break
         }
     }
 
@@ -156,22 +156,22 @@ extension MemberProcess {
 
     /// Ends turns, checkpoints and the log, as a member does that is not killed.
     ///
-    /// - Parameter startsAnew: whether another process follows for which clients wait.
-    func close(startsAnew: Bool) {
+    /// - Parameter restarts: whether another process follows for which clients wait.
+    func close(restarts: Bool) {
         for step in StopStep.order {
             switch step {
             // These take time, or are about others: `World.stop` and `World.end`.
-            case .handOver, .endCalls, .disconnect: break
+            case .transferLeadership, .endCalls, .disconnect: break
             case .endTurns: member.stop()
-            case .checkpoint: finishCheckpoints(startsAnew: startsAnew)
+            case .checkpoint: finishCheckpoints(restarts: restarts)
             case .sealLog: sealLog()
             }
         }
     }
 
     /// Lets the checkpointer come to its end, while the log's writer works beside it.
-    private func finishCheckpoints(startsAnew: Bool) {
-        checkpoints.end(startsAnew: startsAnew)
+    private func finishCheckpoints(restarts: Bool) {
+        checkpoints.end(restarts: restarts)
         var time = tick
         var waits = 0
         while waits < Self.lastWaitsMax {
@@ -182,7 +182,7 @@ extension MemberProcess {
                 waits += 1
             case .ended: return
             }
-            if !isLogSealed, let report = write() { take(report) }
+            if !isLogSealed, let report = write() { handle(report) }
         }
         world.fail("stop", "\(node.name) waits for its log and never exits")
     }

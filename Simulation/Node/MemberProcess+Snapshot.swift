@@ -11,7 +11,7 @@ import Storage
 final class SnapshotTransfer {
     /// Transfers that a process sends at once.
     private static let sendersMax = 2
-    private static let pieceBytes = 16 << 10
+    private static let chunkBytes = 16 << 10
     /// Reads of 64 KiB in the search for more bad pages: the time for it is bounded.
     private static let searchReadsMax = 64
 
@@ -19,18 +19,18 @@ final class SnapshotTransfer {
     private let target: MemberProcess
     private let fetch: SnapshotFetch
     /// What the source answers now.
-    private var reply: SnapshotReply?
+    private var reply: SnapshotResponder?
     private var isSending = false
 
     init(
-        from source: MemberProcess, to target: MemberProcess, damage: Corruption?,
+        from source: MemberProcess, to target: MemberProcess, corruption: Corruption?,
         reaching index: UInt64
     ) {
         self.source = source
         self.target = target
         fetch = SnapshotFetch(
-            damage, of: target.store.pages, target.store.log, disk: target.node.disk,
-            directory: MemberProcess.directoryPath, tell: target.add)
+            corruption, of: target.store.pages, target.store.log, disk: target.node.disk,
+            directory: MemberProcess.directoryPath, notify: target.add)
         fetch.indexMin = index
     }
 
@@ -38,9 +38,9 @@ final class SnapshotTransfer {
         // A connection on which nothing comes for ever is given up.
         source.isAlive && target.isAlive
             && source.node.pausedUntil < .never && target.node.pausedUntil < .never
-            && source.world.network.isOpen(from: source.node.place, to: target.node.place)
-            && source.world.network.isOpen(from: target.node.place, to: source.node.place)
-            && source.world.network.finds(source.node, from: target.node.place)
+            && source.world.network.isOpen(from: source.node.machine, to: target.node.machine)
+            && source.world.network.isOpen(from: target.node.machine, to: source.node.machine)
+            && source.world.network.canResolve(source.node, from: target.node.machine)
     }
 
     func begin() {
@@ -53,18 +53,18 @@ final class SnapshotTransfer {
                 reads += 1
                 return reads <= Self.searchReadsMax
             }
-            ask(try fetch.begin())
+            send(try fetch.begin())
         } catch {
             fail(error)
         }
     }
 
     /// Puts a question to the source, as it comes out of its frame.
-    private func ask(_ question: SnapshotFetchRequest) {
-        let (kind, bytes) = question.frame
+    private func send(_ request: SnapshotFetchRequest) {
+        let (kind, bytes) = request.frame
         let opened = sending { () throws(StorageError) in
-            try SnapshotFetchRequest(kind, bytes).map { (question) throws(StorageError) in
-                try SnapshotReply(to: question, from: source.store.pages)
+            try SnapshotFetchRequest(kind, bytes).map { (request) throws(StorageError) in
+                try SnapshotResponder(to: request, from: source.store.pages)
             }
         }
         guard let reply = opened ?? nil else { return fail() }
@@ -77,14 +77,14 @@ final class SnapshotTransfer {
         do throws(StorageError) {
             return try body()
         } catch {
-            source.world.note(.snapshotFetched, source.node.place, 0, 2, "not sent: \(error)")
+            source.world.note(.snapshotFetched, source.node.machine, 0, 2, "not sent: \(error)")
             return nil
         }
     }
 
     private func next() {
         let world = source.world
-        let delay = world.network.latency(from: source.node.place, to: target.node.place)
+        let delay = world.network.latency(from: source.node.machine, to: target.node.machine)
         world.schedule(at: world.now.after(microseconds: delay)) { [self] in deliver() }
     }
 
@@ -94,41 +94,41 @@ final class SnapshotTransfer {
         for node in [source.node, target.node] where world.isPaused(node) {
             return node.parked.append { [self] in deliver() }
         }
-        guard !world.chances.strikes(.brokenTransfer) else { return fail() }
-        let bytesMax = world.chances.strikes(.tinyPiece) ? 1 : Self.pieceBytes
+        guard !world.buggify.fires(.brokenTransfer) else { return fail() }
+        let bytesMax = world.buggify.fires(.tinyPiece) ? 1 : Self.chunkBytes
         let sent = sending { () throws(StorageError) in try reply?.next(bytesMax: bytesMax) }
-        guard let (kind, bytes) = (sent ?? nil)?.frame, let piece = TransferPiece(kind, bytes)
+        guard let (kind, bytes) = (sent ?? nil)?.frame, let chunk = TransferChunk(kind, bytes)
         else { return fail() }
         do throws(StorageError) {
-            follow(try fetch.take(piece))
+            handle(try fetch.take(chunk))
         } catch {
             fail(error)
         }
     }
 
-    private func follow(_ step: SnapshotFetch.Step) {
+    private func handle(_ step: SnapshotFetch.Step) {
         let world = target.world
         switch step {
         case .more: next()
-        case .ask(let question):
-            noteMended()
-            ask(question)
-        case .mended:
-            noteMended()
+        case .request(let request):
+            noteRepaired()
+            send(request)
+        case .repaired:
+            noteRepaired()
             end()
         case .complete(let state):
             stopSending()
-            world.note(.snapshotFetched, target.node.place, state.index, 0)
+            world.note(.snapshotFetched, target.node.machine, state.index, 0)
             world.marks.reach(.snapshotFetched)
             world.end(target.node, .reinstall)
-        case .outOfPlace: world.fail("snapshot", "received an unexpected snapshot chunk")
+        case .unexpected: world.fail("snapshot", "received an unexpected snapshot chunk")
         }
     }
 
-    private func noteMended() {
+    private func noteRepaired() {
         target.world.note(
-            .snapshotFetched, target.node.place, 0, 3,
-            "repaired \(fetch.mendedCount), left \(fetch.badPages)")
+            .snapshotFetched, target.node.machine, 0, 3,
+            "repaired \(fetch.repairedCount), left \(fetch.badPages)")
     }
 
     private func stopSending() {
@@ -142,13 +142,13 @@ final class SnapshotTransfer {
         stopSending()
         guard target.isAlive else { return }
         if let error {
-            target.world.note(.snapshotFetched, target.node.place, 0, 1, "failed: \(error)")
+            target.world.note(.snapshotFetched, target.node.machine, 0, 1, "failed: \(error)")
         }
         target.world.marks.reach(.snapshotBrokenOff)
         end(error)
         guard error == nil else { return }
         do throws(StorageError) {
-            try fetch.breakOff()
+            try fetch.suspend()
         } catch {
             target.world.marks.reach(.stagingNotSaved)
         }
@@ -165,32 +165,32 @@ final class SnapshotTransfer {
 extension MemberProcess {
     /// Begins to fetch a snapshot; false if one is being fetched, or was tried a moment ago.
     ///
-    /// - Parameter damage: what of the own database must not be relied on.
+    /// - Parameter corruption: what of the own database must not be relied on.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, damage: Corruption?, reaching index: UInt64 = 0) -> Bool
+    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0) -> Bool
     {
         guard fetchPlan.begin(now: tick) else { return false }
         // One that is down is dialled in vain.
-        guard let source = world.place(of: member).flatMap({ world.nodes[$0].process }) else {
+        guard let source = world.machine(of: member).flatMap({ world.nodes[$0].process }) else {
             fetchPlan.ended(nil, now: tick)
             return true
         }
-        let delay = world.network.latency(from: node.place, to: source.node.place)
-        let doubted = fetchPlan.doubting(damage)
+        let delay = world.network.latency(from: node.machine, to: source.node.machine)
+        let suspected = fetchPlan.untrustedPages(corruption)
         after(microseconds: delay) {
-            $0.receiveSnapshot(from: source, damage: doubted, reaching: index)
+            $0.receiveSnapshot(from: source, corruption: suspected, reaching: index)
         }
         return true
     }
 
     private func receiveSnapshot(
-        from source: MemberProcess, damage: Corruption?, reaching index: UInt64
+        from source: MemberProcess, corruption: Corruption?, reaching index: UInt64
     ) {
-        guard damage == nil || store.pages.holdCheckpoints() else {
+        guard corruption == nil || store.pages.holdCheckpoints() else {
             return after(microseconds: .milliseconds(10)) {
-                $0.receiveSnapshot(from: source, damage: damage, reaching: index)
+                $0.receiveSnapshot(from: source, corruption: corruption, reaching: index)
             }
         }
-        SnapshotTransfer(from: source, to: self, damage: damage, reaching: index).begin()
+        SnapshotTransfer(from: source, to: self, corruption: corruption, reaching: index).begin()
     }
 }

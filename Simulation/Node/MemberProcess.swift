@@ -49,41 +49,41 @@ final class MemberProcess: MemberHost {
     let output: ProcessOutput
     let loops: [MemberLoop]
     /// What this member agreed on when its cluster came from etcd.
-    let takeover: MigrationState?
-    let owned: DataDirectory
+    let migration: MigrationState?
+    let dataDirectory: DataDirectory
 
     private let inbox: ReplicaInbox
     private var isTurnScheduled = false
     /// When it takes a turn though nothing has come, and when it looks at that next: earlier, mostly, for every
     /// turn puts off what the one before wanted.
     private var wake = Moment.never
-    private var nextLook = Moment.never
+    private var nextWakeCheck = Moment.never
     /// What the disk had read when the last turn began.
     private var readsBefore = 0
     /// Until then the replica's thread waits for what the last turn read from the disk.
-    private var readsUntil = Moment.beginning
+    private var readsUntil = Moment.zero
     /// What ended it during a turn.
     var ending: ProcessEnd?
     /// When clients may connect.
     private var gate = ClientGate()
     /// How far its wait has come; `begun` and `open` follow each other.
-    private var opening = Opening.closed
+    private var gateState = GateState.closed
     /// The next look is under way.
-    private var isLookDue = false
+    private var isGateCheckScheduled = false
     /// It is not about to stop.
-    var takesCalls = true
+    var acceptsCalls = true
     /// Whether clients can connect.
-    var servesClients: Bool { opening == .open && takesCalls }
-    private enum Opening { case closed, begun, open }
+    var servesClients: Bool { gateState == .open && acceptsCalls }
+    private enum GateState { case closed, begun, open }
     // The log's writer and the checkpointer, see +Disk.
     var hasLogWriter = false
     var isFlushing = false
     var waitsForSpace = false
-    var isKeepingHouse = false
+    var isHousekeeping = false
     /// How much longer the next write of the log takes than it would; none of it is on the disk before the end.
     var logStallMicroseconds: UInt64 = 0
     /// When the checkpointer goes on if nobody calls it before; nil while it works.
-    var checkpointerWaits: Moment?
+    var checkpointerWakeTime: Moment?
     /// The log's writer has ended.
     var isLogSealed = false
     /// Writes the continuous backup, see +Archive.
@@ -92,7 +92,7 @@ final class MemberProcess: MemberHost {
     var fetchPlan = FetchPlan()
     var snapshotsSent = 0
     /// Who waits for the answer to a question of somebody who is no member, by its number.
-    private var newcomers: [(RequestOutcome) -> Void] = []
+    private var joinCompletions: [(RequestOutcome) -> Void] = []
 
     static let directoryPath = "data"
     /// The longest that reads of one turn take: as the fault `slow`, no worse.
@@ -105,34 +105,34 @@ final class MemberProcess: MemberHost {
         inbox = ReplicaInbox(status: status)
         node.starts += 1
         number = node.starts
-        world.plan.starts(node)
+        world.plan.willStart(node)
         let setup = world.setup
-        owned = try DataDirectory(path: Self.directoryPath, disk: node.disk)
-        takeover = try MigrationFiles(owned).state()
-        if try owned.identity() == nil {
-            try owned.found(
+        dataDirectory = try DataDirectory(path: Self.directoryPath, disk: node.disk)
+        migration = try MigrationFiles(dataDirectory).state()
+        if try dataDirectory.identity() == nil {
+            try dataDirectory.setIdentity(
                 StoredIdentity(
                     node.identity, initialMembers: node.initialMembers, peers: node.peers))
         }
-        var dice = RandomStream(seed: setup.seed, .node, number: UInt64(node.place * 1000 + number))
-        let seed = dice.next()
-        let budget = setup.memoryBudget(at: node.place)
+        var random = RandomStream(seed: setup.seed, .node, number: UInt64(node.machine * 1000 + number))
+        let seed = random.next()
+        let budget = setup.memoryBudget(at: node.machine)
         clientMemory = ClientMemory(capacity: budget.clientBytes)
         store = try OpenedStore(
-            directory: owned, disk: node.disk, seed: seed, segmentBytes: setup.segmentBytes,
+            directory: dataDirectory, disk: node.disk, seed: seed, segmentBytes: setup.segmentBytes,
             options: PageStoreOptions(setup, within: budget))
-        node.hasTakenPart = !store.isBlank
+        node.hasParticipated = !store.isBlank
         var settings = ReplicaSettings(identity: node.identity, member: node.ownRow)
         settings.initialMembers = node.initialMembers
         settings.seed = seed
-        settings.incarnation = dice.next()
+        settings.incarnation = random.next()
         settings.electionTimeoutMilliseconds = setup.electionMilliseconds
-        if world.chances.strikes(.oddTimeout) {
-            settings.electionTimeoutMilliseconds = world.chances.draw(
+        if world.buggify.fires(.oddTimeout) {
+            settings.electionTimeoutMilliseconds = world.buggify.draw(
                 setup.electionMilliseconds / 2...setup.electionMilliseconds * 2)
         }
-        settings.take(setup, on: node, in: world)
-        settings.organisesItself = setup.organisesItself
+        settings.apply(setup, on: node, in: world)
+        settings.hasAutomaticMembership = setup.hasAutomaticMembership
         #if SIMULATION
             settings.isFirstRelease = setup.isUpgraded && number == 1
             if settings.isFirstRelease { settings.executor.acceptedFormat = .plain }
@@ -140,22 +140,22 @@ final class MemberProcess: MemberHost {
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),
             beginningWith: store, status: status, advertising: node.isClone ? [node.peerURL] : [],
-            takeover: takeover)
+            migrationState: migration)
         self.directory = directory
         let output = ProcessOutput(loopCount: settings.loopCount)
         self.output = output
         let checkpointHost = CheckpointHost()
         member = try HostedMember(
-            settings, on: store, in: owned, preVote: setup.preVote, inbox: inbox,
+            settings, on: store, in: dataDirectory, preVote: setup.preVote, inbox: inbox,
             checkpoints: CheckpointWork(
                 pages: store.pages, log: store.log, pace: CheckpointPace(setup, within: budget),
                 retainedBytes: setup.logRetentionBytes, scrubbedPagesMin: setup.scrubbedPages,
-                tell: inbox.add, report: { checkpointHost.process?.note($0) }),
+                notify: inbox.add, report: { checkpointHost.process?.note($0) }),
             output: output)
         replica = member.replica
         // The least work there is: what hashing takes is drawn (`MemberLoop.compute`).
         let auth = AuthSettings(bcryptCost: 4, trustsCertificates: true)
-        let parts = LoopParts(
+        let parts = LoopDependencies(
             world: world, node: node, identity: node.identity, status: status,
             pages: store.pages, seed: seed, auth: auth, memory: clientMemory)
         loops = (0..<settings.loopCount).map { MemberLoop(parts, index: $0) }
@@ -179,10 +179,10 @@ final class MemberProcess: MemberHost {
 
     /// Begins.
     func start() {
-        for step in StartStep.allCases { take(step) }
+        for step in StartStep.allCases { perform(step) }
     }
 
-    private func take(_ step: StartStep) {
+    private func perform(_ step: StartStep) {
         switch step {
         case .log:
             hasLogWriter = true
@@ -195,32 +195,32 @@ final class MemberProcess: MemberHost {
             continueCheckpoints()
             continueArchive()
         case .confirm:
-            guard settings.isUnconfirmedFounder else { return noteVote() }
-            after(microseconds: world.processDice.within(1...UInt64.milliseconds(10))) {
-                $0.confirmFounding()
+            guard settings.isUnconfirmedInitialMember else { return noteVote() }
+            after(microseconds: world.processRandom.within(1...UInt64.milliseconds(10))) {
+                $0.confirmBootstrap()
             }
         case .serve:
-            opening = .begun
-            lookAtGate()
+            gateState = .begun
+            checkGate()
         }
     }
 
     /// Lets clients in once there is something to serve.
-    private func lookAtGate() {
-        guard opening == .begun else { return }
-        switch gate.look(now: tick) {
-        case .open: opening = .open
+    private func checkGate() {
+        guard gateState == .begun else { return }
+        switch gate.check(now: tick) {
+        case .open: gateState = .open
         case .openWithoutQuorum:
-            opening = .open
+            gateState = .open
             world.marks.reach(.servedWithoutQuorum)
         case .wait(let end, _):
-            guard !isLookDue else { return }
-            isLookDue = true
+            guard !isGateCheckScheduled else { return }
+            isGateCheckScheduled = true
             // The clock may stand still, and be mended before it would have gone on by itself.
             let next = world.now.after(microseconds: .seconds(1))
             at(min(node.clock.moment(of: end, now: world.now), next)) { process in
-                process.isLookDue = false
-                process.lookAtGate()
+                process.isGateCheckScheduled = false
+                process.checkGate()
             }
         }
     }
@@ -228,7 +228,7 @@ final class MemberProcess: MemberHost {
     /// The replica has something to serve.
     func allow(_ reason: ClientGate.Reason) {
         gate.allow(reason)
-        lookAtGate()
+        checkGate()
     }
 
     // MARK: events
@@ -247,7 +247,7 @@ final class MemberProcess: MemberHost {
 
     /// Adds requests; those that are too many stay in `batch`.
     func add(_ batch: inout [ReplicaRequest]) {
-        if !world.chances.strikes(.fullInbox) { inbox.add(&batch) }
+        if !world.buggify.fires(.fullInbox) { inbox.add(&batch) }
     }
 
     func add(_ message: Message, stamp: SenderStamp, byteCount: Int) {
@@ -258,29 +258,29 @@ final class MemberProcess: MemberHost {
     func add(_ item: ReplicaNotification) { inbox.add(item) }
 
     /// Passes on what somebody asks for who is no member.
-    func ask(_ change: ReplicaRequest.Body, _ answer: @escaping (RequestOutcome) -> Void) {
-        newcomers.append(answer)
-        var question = [
+    func submit(_ change: ReplicaRequest.Body, _ completion: @escaping (RequestOutcome) -> Void) {
+        joinCompletions.append(completion)
+        var batch = [
             ReplicaRequest(
-                origin: .newcomer(UInt64(newcomers.count - 1)), body: change, byteCount: 256)
+                origin: .joiner(UInt64(joinCompletions.count - 1)), body: change, byteCount: 256)
         ]
-        add(&question)
+        add(&batch)
     }
 
-    func answer(_ content: RequestOutcome, toNewcomer number: UInt64) {
-        newcomers[Int(number)](content)
+    func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
+        joinCompletions[Int(number)](content)
     }
 
     /// Nobody gets an answer any more.
-    func forgetNewcomers() { newcomers = [] }
+    func dropJoinCompletions() { joinCompletions = [] }
 
     private func scheduleTurn() {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true
         let world = world
         // At once it finds what called for it, and nothing else.
-        let isTiny = world.chances.strikes(.tinyTurn)
-        let delay = isTiny ? 1 : world.processDice.within(1...world.setup.turnMicroseconds)
+        let isTiny = world.buggify.fires(.tinyTurn)
+        let delay = isTiny ? 1 : world.processRandom.within(1...world.setup.turnMicroseconds)
         let moment = world.now.after(microseconds: delay + node.turnMicroseconds)
         world.schedule(
             at: max(moment, readsUntil), .process(node, number: number) { $0.turn() })
@@ -308,11 +308,11 @@ final class MemberProcess: MemberHost {
 
     func send(after requests: [ReplicaRequest]) {
         waitForReads()
-        world.invariants.look(at: self)
+        world.invariants.check(at: self)
         output.flush()
         if let ending { return world.end(node, ending) }
         scheduleFlush()
-        if world.chances.strikes(.spareTurn) { scheduleTurn() }
+        if world.buggify.fires(.spareTurn) { scheduleTurn() }
     }
 
     func wake(_ next: NextTurn) {
@@ -329,22 +329,22 @@ final class MemberProcess: MemberHost {
         let moment = max(
             node.clock.moment(of: tick, now: now), now.after(microseconds: 100), readsUntil)
         wake = moment
-        lookAtWake(at: moment)
+        scheduleWakeCheck(at: moment)
     }
 
-    private func lookAtWake(at moment: Moment) {
-        guard moment < nextLook else { return }
-        nextLook = moment
+    private func scheduleWakeCheck(at moment: Moment) {
+        guard moment < nextWakeCheck else { return }
+        nextWakeCheck = moment
         world.schedule(at: moment, .wake(node, number: number))
     }
 
     /// Whether the time has come; if not, it looks again.
     func isWakeDue() -> Bool {
         // Another look was meant.
-        guard nextLook == world.now else { return false }
-        nextLook = .never
+        guard nextWakeCheck == world.now else { return false }
+        nextWakeCheck = .never
         guard wake > world.now else { return true }
-        if wake < .never { lookAtWake(at: wake) }
+        if wake < .never { scheduleWakeCheck(at: wake) }
         return false
     }
 
@@ -357,11 +357,11 @@ final class MemberProcess: MemberHost {
 
 extension ReplicaSettings {
     /// Takes over what a world sets for all of its processes.
-    fileprivate mutating func take(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
+    fileprivate mutating func apply(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
         // All is on one thread, and the world outlives its processes.
         nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
         readClocks = { node.clocks(at: world.now) }
-        keep(to: setup.memoryBudget(at: node.place))
+        keep(to: setup.memoryBudget(at: node.machine))
         executor.quotaBytes = world.quotaBytes
         heartbeatMilliseconds = setup.heartbeatMilliseconds
         loopCount = setup.loopCount
@@ -384,10 +384,10 @@ extension ReplicaSettings {
 extension CheckpointPace {
     fileprivate init(_ setup: WorldSetup, within budget: MemoryBudget) {
         self.init(
-            lookMilliseconds: max(1, setup.checkpointLookMicroseconds / 1000),
+            checkMilliseconds: max(1, setup.checkpointPollMicroseconds / 1000),
             overlayBytesMax: min(
                 setup.checkpointOverlayBytes, budget.checkpointBytes(databaseBytes: 0)),
-            logBytesMax: 2 * setup.checkpointOverlayBytes, looksMax: setup.looksPerCheckpoint)
+            logBytesMax: 2 * setup.checkpointOverlayBytes, checksMax: setup.pollsPerCheckpoint)
     }
 }
 

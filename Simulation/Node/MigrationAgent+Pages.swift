@@ -11,53 +11,53 @@ extension MigrationAgent {
     // MARK: pages
 
     func work() {
-        guard let duty = vote?.duty else { return workEnds = nil }
+        guard let duty = vote?.pendingAction else { return workEnds = nil }
         guard let end = workEnds else {
             return workEnds = world.now.after(
-                microseconds: dice.within(1...UInt64.milliseconds(1500)))
+                microseconds: random.within(1...UInt64.milliseconds(1500)))
         }
         guard end <= world.now else { return }
         workEnds = nil
         switch duty {
-        case .make:
+        case .build:
             guard let image = makePages() else { return }
-            _ = change { $0.made(image, at: tick) }
+            _ = change { $0.didBuild(image, at: tick) }
         case .fetch(let image, from: let member):
             guard let source = world.nodes.first(where: { $0.identity.memberID == member }),
-                source.takeover?.vote?.state.image == image,
-                world.network.isOpen(from: source.place, to: node.place)
+                source.migration?.vote?.state.image == image,
+                world.network.isOpen(from: source.machine, to: node.machine)
             else { return }
-            _ = change { $0.fetched(image) }
+            _ = change { $0.didFetch(image) }
         }
     }
 
     /// Makes the tables of a new store; each member's have a mark of their own, so that two kinds are told apart.
     private func makePages() -> MigrationImage? {
-        let disk = SimulatedDisk(dice: dice, counter: world.faults)
+        let disk = SimulatedDisk(random: random, counter: world.faults)
         do {
             let builder = try StoreBuilder(
                 in: DataDirectory(path: "made", disk: disk), segmentBytes: world.setup.segmentBytes)
             var header = StateHeader()
             try builder.write { (connection) throws(StorageError) in
                 try Schema.create(on: connection)
-                try NewCluster(members: legacy.rows, identity: node.identity).write(on: connection)
+                try NewCluster(members: etcdData.rows, identity: node.identity).write(on: connection)
                 let removed = RemovedMemberTable(connection: connection)
-                for (index, member) in heritage.removals where index <= legacy.outline.last {
+                for (index, member) in etcdCluster.removals where index <= etcdData.outline.last {
                     try removed.add(member)
                 }
-                try removed.add(UInt64(1000 * number + node.place))
+                try removed.add(UInt64(1000 * number + node.machine))
                 header = try StateHeader(storedOn: connection)
             }
             try builder.closeDatabase()
             let file = try disk.open("made/db", create: false)
             var bytes = [UInt8](repeating: 0, count: Int(try file.size()))
             try file.read(into: &bytes, at: 0)
-            let mark = String(number << 8 | node.place, radix: 16)
+            let mark = String(number << 8 | node.machine, radix: 16)
             let image = MigrationImage(
                 digest: String(repeating: "0", count: 64 - mark.count) + mark,
                 byteCount: UInt64(bytes.count))
-            heritage.pages[image.digest] = EtcdClusterData.Pages(
-                bytes: bytes, header: header, legacy: legacy)
+            etcdCluster.pages[image.digest] = EtcdClusterData.Pages(
+                bytes: bytes, header: header, etcdData: etcdData)
             return image
         } catch {
             world.fail("takeover", "cannot build pages on a healthy disk: \(error)")
@@ -69,10 +69,10 @@ extension MigrationAgent {
 
     /// Goes on as a member of the new cluster.
     func begin(_ state: MigrationState) {
-        guard let pages = heritage.pages[state.founded], let directory else { return }
-        heritage.judge(state.founded, pages, for: legacy)
+        guard let pages = etcdCluster.pages[state.finalDigest], let directory else { return }
+        etcdCluster.check(state.finalDigest, pages, for: etcdData)
         do {
-            if state.image?.digest == state.founded {
+            if state.image?.digest == state.finalDigest {
                 let builder = try StoreBuilder(
                     in: directory, segmentBytes: world.setup.segmentBytes)
                 try builder.adopt(
@@ -82,15 +82,15 @@ extension MigrationAgent {
                     buffer.copyBytes(from: pages.bytes[Int(offset)...].prefix(buffer.count))
                 }
                 try builder.finish(
-                    StoredIdentity(node.identity, peers: pages.legacy.rows), seed: dice.next())
+                    StoredIdentity(node.identity, peers: pages.etcdData.rows), seed: random.next())
                 world.marks.reach(.takenOver)
             } else {
                 try directory.removeStore()
-                try directory.found(StoredIdentity(node.identity, peers: legacy.rows))
+                try directory.setIdentity(StoredIdentity(node.identity, peers: etcdData.rows))
                 world.marks.reach(.takenOverLate)
             }
         } catch {
-            return die()
+            return crash()
         }
         end()
     }

@@ -14,8 +14,8 @@ import Storage
 final class MigrationAgent {
     unowned(unsafe) let world: World
     unowned(unsafe) let node: SimulatedNode
-    let heritage: EtcdClusterData
-    let legacy: EtcdMemberData
+    let etcdCluster: EtcdClusterData
+    let etcdData: EtcdMemberData
     /// The process; nil while it is down.
     private(set) var vote: MigrationVote?
     private var files: MigrationFiles?
@@ -23,22 +23,22 @@ final class MigrationAgent {
     /// Tells this process from others on the machine.
     private(set) var number = 0
     var workEnds: Moment?
-    var dice: RandomStream
+    var random: RandomStream
 
     /// How often of a thousand turns a process dies, as long as there are faults.
-    private static let deathsPerThousandTurns: UInt64 = 8
+    private static let crashesPerThousandTurns: UInt64 = 8
 
     /// - Parameter earlierStarts: processes of an earlier migration; pages are told apart by their maker's number.
     init(
-        world: World, node: SimulatedNode, heritage: EtcdClusterData, legacy: EtcdMemberData,
+        world: World, node: SimulatedNode, etcdCluster: EtcdClusterData, etcdData: EtcdMemberData,
         earlierStarts: Int = 0
     ) {
         number = earlierStarts
         self.world = world
         self.node = node
-        self.heritage = heritage
-        self.legacy = legacy
-        dice = RandomStream(seed: world.setup.seed, .node, number: 1 << 40 | UInt64(node.place))
+        self.etcdCluster = etcdCluster
+        self.etcdData = etcdData
+        random = RandomStream(seed: world.setup.seed, .node, number: 1 << 40 | UInt64(node.machine))
     }
 
     // MARK: life
@@ -53,9 +53,9 @@ final class MigrationAgent {
             let files = MigrationFiles(directory)
             (self.directory, self.files) = (directory, files)
             vote = MigrationVote(
-                identity: legacy.identity(of: node),
-                voters: legacy.rows.filter { $0.role == .voter }.map(\.id),
-                state: try files.state() ?? MigrationState(legacy.outline), seed: dice.next(),
+                identity: etcdData.identity(of: node),
+                voters: etcdData.rows.filter { $0.role == .voter }.map(\.id),
+                state: try files.state() ?? MigrationState(etcdData.outline), seed: random.next(),
                 now: tick)
             schedule(after: 1)
         } catch {
@@ -74,28 +74,28 @@ final class MigrationAgent {
 
     private func restart(after delay: UInt64) {
         (vote, files, directory, workEnds) = (nil, nil, nil, nil)
-        world.schedule(after: delay) { [self] in if node.takeover === self { world.start(node) } }
+        world.schedule(after: delay) { [self] in if node.migration === self { world.start(node) } }
     }
 
-    func die() {
+    func crash() {
         world.faults.count(.crash)
-        if dice.chance(percent: 50) {
-            node.disk.powerLost(dice.pick(PowerLoss.allCases) ?? .nothing)
+        if random.chance(percent: 50) {
+            node.disk.powerLost(random.pick(PowerLoss.allCases) ?? .nothing)
         } else {
             node.disk.processEnded()
         }
-        restart(after: dice.within(UInt64.milliseconds(1)...UInt64.seconds(3)))
+        restart(after: random.within(UInt64.milliseconds(1)...UInt64.seconds(3)))
     }
 
     private func turn() {
-        if !world.plan.isOver, dice.within(0...999) < Self.deathsPerThousandTurns { return die() }
+        if !world.plan.isOver, random.within(0...999) < Self.crashesPerThousandTurns { return crash() }
         work()
         guard let vote else { return }
-        guard !vote.isOver else { return begin(vote.state) }
+        guard !vote.isComplete else { return begin(vote.state) }
         for other in world.nodes where other !== node && isMember(other.identity.memberID) {
-            ask(other)
+            sendRequest(other)
         }
-        schedule(after: dice.within(UInt64.milliseconds(20)...UInt64.milliseconds(80)))
+        schedule(after: random.within(UInt64.milliseconds(20)...UInt64.milliseconds(80)))
     }
 
     /// Changes the vote, and writes down what it promises by that; nil if that fails, which ends the process.
@@ -107,64 +107,64 @@ final class MigrationAgent {
         guard vote.state != before else { return result }
         do throws(StorageError) {
             try files.save(vote.state)
-            heritage.noteSaved(vote.state, by: node.identity.memberID)
+            etcdCluster.noteSaved(vote.state, by: node.identity.memberID)
             return result
         } catch {
-            die()
+            crash()
             return nil
         }
     }
 
     // MARK: questions
 
-    private func ask(_ other: SimulatedNode) {
-        guard let question = change({ $0.question(at: tick) }) ?? nil else { return }
+    private func sendRequest(_ other: SimulatedNode) {
+        guard let request = change({ $0.nextRequest(at: tick) }) ?? nil else { return }
         let number = number
-        carry(from: node.place, to: other.place) { [self] in
-            guard let answer = other.takeoverAnswer(to: question) else { return }
-            carry(from: other.place, to: node.place) { [self] in
+        transmit(from: node.machine, to: other.machine) { [self] in
+            guard let response = other.migrationResponse(to: request) else { return }
+            transmit(from: other.machine, to: node.machine) { [self] in
                 guard self.number == number else { return }
-                if let theirs = other.takeover?.legacy {
-                    heritage.judge(answer, of: theirs, to: legacy)
+                if let theirs = other.migration?.etcdData {
+                    etcdCluster.check(response, of: theirs, to: etcdData)
                 }
-                _ = change { $0.take(answer, to: question, at: tick) }
+                _ = change { $0.receive(response, to: request, at: tick) }
             }
         }
     }
 
     /// Brings something to another machine, if the network lets it through.
-    private func carry(from: Int, to: Int, _ arrive: @escaping () -> Void) {
+    private func transmit(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard world.network.isOpen(from: from, to: to),
-            !dice.chance(perMillion: world.network.settings.losses)
+            !random.chance(perMillion: world.network.settings.losses)
         else { return }
         world.schedule(after: world.network.latency(from: from, to: to), arrive)
     }
 
     /// What this machine says; nil while its process is down, and for who is no member as far as it knows.
-    fileprivate func answer(to question: MigrationRequest) -> MigrationResponse? {
-        guard isMember(question.from) else { return nil }
-        return change { $0.answer(to: question, at: tick) }
+    fileprivate func respond(to request: MigrationRequest) -> MigrationResponse? {
+        guard isMember(request.from) else { return nil }
+        return change { $0.respond(to: request, at: tick) }
     }
 
-    private func isMember(_ id: UInt64) -> Bool { legacy.rows.contains { $0.id == id } }
+    private func isMember(_ id: UInt64) -> Bool { etcdData.rows.contains { $0.id == id } }
 
     /// It has become a member of a cluster that runs.
     func end() {
         (vote, files, directory) = (nil, nil, nil)
         number += 1
         node.disk.processEnded()
-        node.takeover = nil
+        node.migration = nil
         world.start(node)
     }
 }
 
 extension SimulatedNode {
     /// What a machine says to one that comes from etcd; nil if no process runs, or it has nothing to say.
-    fileprivate func takeoverAnswer(to question: MigrationRequest) -> MigrationResponse? {
-        if let takeover { return takeover.answer(to: question) }
+    fileprivate func migrationResponse(to request: MigrationRequest) -> MigrationResponse? {
+        if let migration { return migration.respond(to: request) }
         guard let process else { return nil }
         do {
-            guard let bytes = try process.takeover?.answer(to: question.encoded(), by: identity)
+            guard let bytes = try process.migration?.respond(to: request.encoded(), by: identity)
             else { return nil }
             return try MigrationResponse(decoding: bytes)
         } catch {

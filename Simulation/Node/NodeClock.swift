@@ -10,7 +10,7 @@ struct NodeClock {
     private let driftPerMillion: Int64
     private var base: UInt64
     /// When it showed `base`; ahead of the present while it stands still.
-    private var since = Moment.beginning
+    private var since = Moment.zero
 
     init(startMicroseconds: UInt64, driftPerMillion: Int64) {
         base = startMicroseconds
@@ -18,7 +18,7 @@ struct NodeClock {
     }
 
     /// Whether it is too fast or too slow.
-    var isWrong: Bool { driftPerMillion != 0 }
+    var drifts: Bool { driftPerMillion != 0 }
 
     /// What the clock shows at a moment.
     func tick(at moment: Moment) -> Tick {

@@ -16,7 +16,7 @@ final class ProcessOutput: ReplicaOutput {
     private var traffic: [PeerTraffic] = []
     private var isLeading = false
     /// The fault `split` drops Raft messages until then.
-    private var mutedUntil: Moment?
+    private var dropsMessagesUntil: Moment?
 
     init(loopCount: Int) {
         posted = Array(repeating: [], count: loopCount)
@@ -38,51 +38,51 @@ final class ProcessOutput: ReplicaOutput {
     }
 
     func send(_ message: Message) {
-        traffic[place(of: message.to.rawValue)].add(message)
+        traffic[slot(of: message.to.rawValue)].add(message)
     }
 
     func forward(_ requests: [ForwardedRequest], to member: UInt64) {
-        traffic[place(of: member)].requests += requests
+        traffic[slot(of: member)].requests += requests
     }
 
-    func answer(_ answer: ForwardedAnswer, to member: UInt64) {
-        traffic[place(of: member)].answers.append(answer)
+    func respond(_ response: ForwardedResponse, to member: UInt64) {
+        traffic[slot(of: member)].responses.append(response)
     }
 
     func disconnect(_ member: UInt64) {
-        traffic[place(of: member)].isLast = true
+        traffic[slot(of: member)].disconnectsAfterward = true
     }
 
-    func answer(_ content: RequestOutcome, toNewcomer number: UInt64) {
-        process?.answer(content, toNewcomer: number)
+    func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
+        process?.respond(content, toJoiner: number)
     }
 
     func fetchSnapshot(from member: UInt64, reaching index: UInt64) {
-        process?.fetchSnapshot(from: member, damage: nil, reaching: index)
+        process?.fetchSnapshot(from: member, corruption: nil, reaching: index)
     }
 
     func fetchSnapshot(from member: UInt64) {
-        process?.fetchSnapshot(from: member, damage: nil)
+        process?.fetchSnapshot(from: member, corruption: nil)
     }
 
-    func repair(_ damage: Corruption, from member: UInt64) -> Bool {
+    func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
         #if SIMULATION
             // That mistake shows in snapshots, which are rare where damaged pages are mended one by one.
             if StorageBug.planted == .snapshotNotProved {
-                return process?.fetchSnapshot(from: member, damage: .everything) ?? false
+                return process?.fetchSnapshot(from: member, corruption: .everything) ?? false
             }
         #endif
-        return process?.fetchSnapshot(from: member, damage: damage) ?? false
+        return process?.fetchSnapshot(from: member, corruption: corruption) ?? false
     }
 
     /// Notes when a member that runs on no longer leads: its election is noted anyway.
-    private func noteReign(of process: MemberProcess, _ event: ReplicaEvent) {
+    private func trackLeadership(of process: MemberProcess, _ event: ReplicaEvent) {
         switch event {
         case .becameLeader: isLeading = true
         case .leaderChanged(let term, let leader)
         where isLeading && leader != process.node.identity.memberID:
             isLeading = false
-            process.world.note(.deposed, process.node.place, term)
+            process.world.note(.deposed, process.node.machine, term)
         default: break
         }
     }
@@ -93,32 +93,32 @@ final class ProcessOutput: ReplicaOutput {
         world.marks.note(event)
         checkDisk(of: process.node, after: event)
         switch event {
-        case .damaged, .mended, .logDamaged, .handingOver, .requestFailed, .diskFull, .compacted:
-            world.note(.reported, process.node.place, 0, 0, "\(event)")
+        case .corrupt, .repaired, .logCorrupt, .transferringLeadership, .requestFailed, .diskFull, .compacted:
+            world.note(.reported, process.node.machine, 0, 0, "\(event)")
         case .otherIncarnation:
             world.fail(
                 "incarnation", "a member mistook a peer's data for another cluster incarnation")
         case .logWentBackwards(let member, _, _):
             process.node.regressionsSeen += 1
-            guard world.place(of: member).map({ world.nodes[$0].isEmptied }) == false else { break }
+            guard world.machine(of: member).map({ world.nodes[$0].isWiped }) == false else { break }
             world.fail(
                 "log regression", "the log of member \(member.idText) seems to have gone backwards")
         default: break
         }
-        process.checkpoints.heed(event)
-        noteReign(of: process, event)
+        process.checkpoints.handle(event)
+        trackLeadership(of: process, event)
         switch event {
         case .becameLeader(let term):
-            world.note(.becameLeader, process.node.place, term, 0)
-            world.reignBegan = world.now
+            world.note(.becameLeader, process.node.machine, term, 0)
+            world.lastElectionTime = world.now
             world.plan.won(process.node)
         case .quotaReached(true):
             world.shortage.ofSpace = world.shortage.ofSpace ?? world.now.microseconds
         case .readable: process.allow(.readable)
         case .membersChanged(let rows, let removed):
-            world.note(.reported, process.node.place, 0, 0, "members: \(Self.words(for: rows))")
+            world.note(.reported, process.node.machine, 0, 0, "members: \(Self.describe(for: rows))")
             process.directory.set(rows, removed: removed)
-            world.organiser?.look(at: rows, by: process)
+            world.membershipOperator?.check(at: rows, by: process)
             guard let row = rows.first(where: { $0.id == process.node.identity.memberID }) else {
                 break
             }
@@ -134,15 +134,15 @@ final class ProcessOutput: ReplicaOutput {
             world.awaitEnds(ofStreamsOn: process)
         case .removed: process.ending = .removed
         case .stopped(let error): process.ending = .failed("\(error)")
-        case .mended(startsAnew: true): process.ending = .reinstall
-        case .leaderChanged, .handingOver, .requestFailed, .compacted, .damaged, .mended,
-            .logDamaged, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
+        case .repaired(restarts: true): process.ending = .reinstall
+        case .leaderChanged, .transferringLeadership, .requestFailed, .compacted, .corrupt, .repaired,
+            .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
             .format, .batchRepeated, .batchExceedsBudget:
             break
         }
     }
 
-    private static func words(for rows: [MemberRow]) -> String {
+    private static func describe(for rows: [MemberRow]) -> String {
         rows.map { "\($0.name.isEmpty ? String($0.id) : $0.name) (\($0.role))" }
             .joined(separator: ", ")
     }
@@ -150,15 +150,15 @@ final class ProcessOutput: ReplicaOutput {
     /// A member stops for an error, or finds its data damaged, only where the disk was at fault.
     private func checkDisk(of node: SimulatedNode, after event: ReplicaEvent) {
         switch event {
-        case .stopped, .damaged, .logDamaged: break
+        case .stopped, .corrupt, .logCorrupt: break
         default: return
         }
-        guard node.disk.isSound else { return }
+        guard node.disk.isHealthy else { return }
         process?.world.fail(
             "sound disk", "\(node.name) reported a failure on a disk that never failed: \(event)")
     }
 
-    private func place(of member: UInt64) -> Int {
+    private func slot(of member: UInt64) -> Int {
         if let found = traffic.firstIndex(where: { $0.member == member }) { return found }
         traffic.append(PeerTraffic(member: member))
         return traffic.count - 1
@@ -169,30 +169,30 @@ final class ProcessOutput: ReplicaOutput {
         guard let process else { return }
         let world = process.world
         let network: Network = world.network
-        for place in traffic.indices where !traffic[place].isEmpty {
+        for slot in traffic.indices where !traffic[slot].isEmpty {
             // Taken out: the lists keep their space, and nothing is copied.
-            var part = PeerTraffic(member: traffic[place].member)
-            swap(&part, &traffic[place])
-            for message in part.messages where world.now >= mutedUntil ?? world.now {
-                world.invariants.look(at: message, of: process.node)
+            var part = PeerTraffic(member: traffic[slot].member)
+            swap(&part, &traffic[slot])
+            for message in part.messages where world.now >= dropsMessagesUntil ?? world.now {
+                world.invariants.check(at: message, of: process.node)
                 if case .voteAnswer(granted: true) = message.body {
                     world.plan.voted(process.node)
                 }
                 network.send(message, from: process)
                 if case .append(_, let entries, _) = message.body, entries.last?.isContinued == true
                 {
-                    mutedUntil = world.plan.sentPart(process.node)
+                    dropsMessagesUntil = world.plan.sentPart(process.node)
                 }
             }
             if !part.requests.isEmpty {
                 network.forward(part.requests, from: process, to: part.member)
             }
-            if !part.answers.isEmpty {
-                network.answer(part.answers, from: process, to: part.member)
+            if !part.responses.isEmpty {
+                network.respond(part.responses, from: process, to: part.member)
             }
-            if part.isLast { network.reset(part.member, by: process) }
+            if part.disconnectsAfterward { network.reset(part.member, by: process) }
             part.removeAll()
-            if traffic[place].isEmpty { swap(&part, &traffic[place]) }
+            if traffic[slot].isEmpty { swap(&part, &traffic[slot]) }
         }
         for loop in posted.indices where !posted[loop].isEmpty {
             // The loop keeps the list.

@@ -8,7 +8,7 @@ import Storage
 /// A machine of the world.
 final class SimulatedNode {
     /// Which machine it is, from 0.
-    let place: Int
+    let machine: Int
     let disk: SimulatedDisk
     var clock: NodeClock
     /// Who it is in the cluster.
@@ -20,12 +20,12 @@ final class SimulatedNode {
     /// The process; nil while it is down.
     var process: MemberProcess?
     /// What runs here in its place as long as the data is still etcd's.
-    var takeover: MigrationAgent?
+    var migration: MigrationAgent?
     /// The same as long as it looks for a cluster, and how many such processes there were.
-    var seeker: ClusterSearchAgent?
-    var seeks = 0
+    var searchAgent: ClusterSearchAgent?
+    var searchCount = 0
     /// The process does nothing before this.
-    var pausedUntil = Moment.beginning
+    var pausedUntil = Moment.zero
     /// What each turn of the process takes more than usual.
     var turnMicroseconds: UInt64 = 0
     /// What came to the machine while the process was paused, in that order.
@@ -37,34 +37,34 @@ final class SimulatedNode {
     /// Where members organise themselves, the machine is not among those that are to run.
     var isRetired = false
     /// Its disk was lost, and the others have not given it a new identity yet.
-    var isEmptied = false
+    var isWiped = false
     /// It has asked them for one, and starts once it has it.
     var awaitsIdentity = false
     /// A process left the database file in the midst of a checkpoint, or one did that was starting, perhaps of
     /// a snapshot's installation; no checkpoint has been completed since.
     var isFileTorn = false
     /// It is at another address than the table of members has.
-    var isElsewhere = false
+    var isRelocated = false
     /// It is elsewhere, and its process checks that URL against its table, as a real one does.
     ///
     /// Without this a machine that is elsewhere stands for a member whose update its own table has, and no other.
     var isClone = false
     /// Whether each start surveys its files, as a real one does; otherwise only a superseded machine's does.
-    var surveysFiles = false
+    var inspectsFiles = false
     /// Why its last start was refused; nil if it was not.
     var refusal: StartRefusal?
     /// How often its processes have reported a log that went backwards.
     var regressionsSeen = 0
     /// Its disk shows that it took part in the cluster; a founder whose does not waits at its start to be confirmed.
-    var hasTakenPart = false
+    var hasParticipated = false
     /// The process is held back: nobody starts it again on its own.
     var isHeldDown = false
 
     init(
-        place: Int, disk: SimulatedDisk, clock: NodeClock, identity: Identity,
+        machine: Int, disk: SimulatedDisk, clock: NodeClock, identity: Identity,
         initialMembers: [MemberRow], peers: [MemberRow]
     ) {
-        self.place = place
+        self.machine = machine
         self.disk = disk
         self.clock = clock
         self.identity = identity
@@ -90,25 +90,25 @@ final class SimulatedNode {
     /// Whether a member may refuse to start for damage to these files.
     ///
     /// A bad page is mended by the others. Only beneath a torn checkpoint nobody can tell it from the tear.
-    func mayRefuse(_ damaged: [String]) -> Bool {
-        damaged.contains { !$0.hasSuffix("/db") } || isFileTorn && !damaged.isEmpty
+    func mayRefuseToStart(_ corruptFiles: [String]) -> Bool {
+        corruptFiles.contains { !$0.hasSuffix("/db") } || isFileTorn && !corruptFiles.isEmpty
     }
 
     /// As traces show it.
-    var name: String { "n\(place)" }
+    var name: String { "n\(machine)" }
     /// What the others call its member: as a pod's where members organise themselves (MembershipOperator.swift).
     lazy var memberName = name
 
     /// Where a machine of a place listens.
-    static func peerURL(_ place: Int) -> String { "http://127.0.0.1:\(2380 + place)" }
+    static func peerURL(_ machine: Int) -> String { "http://127.0.0.1:\(2380 + machine)" }
 
     /// Where it listens now, as it says itself when it connects to others.
     var peerURL: String {
-        isElsewhere ? "http://127.0.0.1:\(3380 + place)" : Self.peerURL(place)
+        isRelocated ? "http://127.0.0.1:\(3380 + machine)" : Self.peerURL(machine)
     }
 
     /// The place of the machine that a member's URL leads to.
-    static func place(ofURL url: String) -> Int? {
+    static func machine(ofURL url: String) -> Int? {
         guard let colon = url.lastIndex(of: ":"), let port = Int(url[url.index(after: colon)...])
         else { return nil }
         return port - 2380
@@ -116,7 +116,7 @@ final class SimulatedNode {
 
     var ownRow: MemberRow {
         MemberRow(
-            id: identity.memberID, name: memberName, peerURLs: [Self.peerURL(place)],
-            clientURLs: ["http://127.0.0.1:\(12380 + place)"], role: .voter)
+            id: identity.memberID, name: memberName, peerURLs: [Self.peerURL(machine)],
+            clientURLs: ["http://127.0.0.1:\(12380 + machine)"], role: .voter)
     }
 }

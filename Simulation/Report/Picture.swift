@@ -13,7 +13,7 @@ public enum Picture {
             title: "seed \(world.setup.seed)", verdict: verdict ?? "no violation",
             lanes: world.nodes.indices.map { "n\($0)" }, lines: world.trace.lines,
             bands: world.plan.bands)
-        timeline.broken = verdict.map {
+        timeline.violation = verdict.map {
             TraceEvent(
                 time: world.failureMoment, kind: .broken, node: -1, first: 0, second: 0, text: $0,
                 message: 0)

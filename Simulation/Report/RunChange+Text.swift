@@ -19,7 +19,7 @@ public struct RunChangeError: Error, Equatable, CustomStringConvertible {
 
 extension RunChange {
     /// The greatest number that a text may have.
-    private static let greatest = 1_000_000_000
+    private static let numberMax = 1_000_000_000
 
     /// The text that `init(_:)` takes back.
     public var description: String {
@@ -62,13 +62,13 @@ extension RunChange {
     /// Complains of what a scenario does not have.
     public func check(_ scenario: Scenario) throws(RunChangeError) {
         for choice in faults ?? [] {
-            guard !scenario.rules.contains(where: { $0.word == choice.word }) else { continue }
+            guard !scenario.rules.contains(where: { $0.keyword == choice.keyword }) else { continue }
             throw RunChangeError(
-                description: "scenario \(scenario.name) has no fault `\(choice.word.rawValue)`")
+                description: "scenario \(scenario.name) has no fault `\(choice.keyword.rawValue)`")
         }
-        for place in workloads ?? [] where !scenario.workloads.indices.contains(place) {
+        for position in workloads ?? [] where !scenario.workloads.indices.contains(position) {
             throw RunChangeError(
-                description: "scenario \(scenario.name) has no workload \(place): the first is 0")
+                description: "scenario \(scenario.name) has no workload \(position): the first is 0")
         }
     }
 
@@ -78,10 +78,10 @@ extension RunChange {
     public init(_ text: String) throws(RunChangeError) {
         self.init()
         let plain = text.filter { $0 != " " }
-        for part in plain.split(separator: ";") { try take(part) }
+        for part in plain.split(separator: ";") { try parse(part) }
     }
 
-    private mutating func take(_ part: Substring) throws(RunChangeError) {
+    private mutating func parse(_ part: Substring) throws(RunChangeError) {
         if part == "calm" {
             hasCalmNetwork = true
             return
@@ -93,7 +93,7 @@ extension RunChange {
         switch sides[0] {
         case "faults": faults = try Self.choices(sides[1])
         case "operations": operations = try Self.ranges(sides[1])
-        case "workloads": workloads = try Self.places(sides[1])
+        case "workloads": workloads = try Self.positions(sides[1])
         case "clients": clientsMax = UInt64(try Self.number(sides[1], from: 0))
         case "ms": safetyMilliseconds = UInt64(try Self.number(sides[1], from: 0))
         default:
@@ -111,11 +111,11 @@ extension RunChange {
         var choices: [FaultChoice] = []
         for item in items(text) {
             let sides = item.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let word = FaultKeyword(rawValue: ScenarioParser.keyword(sides[0])) else {
+            guard let keyword = FaultKeyword(rawValue: ScenarioParser.keyword(sides[0])) else {
                 let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
                 throw RunChangeError(description: "unknown fault `\(sides[0])`: use \(names)")
             }
-            var choice = FaultChoice(word: word)
+            var choice = FaultChoice(keyword: keyword)
             if sides.count > 1 { choice.numbers = try range(sides[1], from: 1) }
             choices.append(choice)
         }
@@ -128,30 +128,30 @@ extension RunChange {
         return ranges
     }
 
-    private static func places(_ text: Substring) throws(RunChangeError) -> [Int] {
-        var places: [Int] = []
-        for item in items(text) { places.append(try number(item, from: 0)) }
-        return places
+    private static func positions(_ text: Substring) throws(RunChangeError) -> [Int] {
+        var positions: [Int] = []
+        for item in items(text) { positions.append(try number(item, from: 0)) }
+        return positions
     }
 
     /// `3`, or `17-20`.
     private static func range(
-        _ text: Substring, from least: Int
+        _ text: Substring, from minimum: Int
     ) throws(RunChangeError) -> ClosedRange<Int> {
         let ends = text.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
-        let first = try number(ends[0], from: least)
+        let first = try number(ends[0], from: minimum)
         guard ends.count > 1 else { return first...first }
-        let last = try number(ends[1], from: least)
+        let last = try number(ends[1], from: minimum)
         guard first <= last else {
             throw RunChangeError(description: "`\(text)` ends before it begins")
         }
         return first...last
     }
 
-    private static func number(_ text: Substring, from least: Int) throws(RunChangeError) -> Int {
-        guard let number = Int(text), (least...greatest).contains(number) else {
+    private static func number(_ text: Substring, from minimum: Int) throws(RunChangeError) -> Int {
+        guard let number = Int(text), (minimum...numberMax).contains(number) else {
             throw RunChangeError(
-                description: "`\(text)` is not an integer from \(least) to \(greatest)")
+                description: "`\(text)` is not an integer from \(minimum) to \(numberMax)")
         }
         return number
     }
@@ -159,8 +159,8 @@ extension RunChange {
 
 extension FaultChoice {
     fileprivate var text: String {
-        guard let numbers else { return word.rawValue }
-        return "\(word.rawValue):\(numbers.text)"
+        guard let numbers else { return keyword.rawValue }
+        return "\(keyword.rawValue):\(numbers.text)"
     }
 }
 

@@ -1,10 +1,10 @@
 // RunChange.swift: what is left out of a seed's run, to see whether it still fails.
-// Belongs here: the parts that can go. Elsewhere: RunChange+Text.swift (as a flag takes it), Minimiser.swift (which
+// Belongs here: the parts that can go. Elsewhere: RunChange+Text.swift (as a flag takes it), Minimizer.swift (which
 // go). Never here: drawing (Swarm.swift).
 
 /// Faults of one word that still happen.
 struct FaultChoice: Equatable {
-    let word: FaultKeyword
+    let keyword: FaultKeyword
     /// Which of them, by `FaultOccurrence.number`; nil for each.
     var numbers: ClosedRange<Int>?
 }
@@ -32,7 +32,7 @@ public struct RunChange: Equatable, CustomStringConvertible {
     func keeps(_ fault: FaultOccurrence) -> Bool {
         guard let faults else { return true }
         return faults.contains { choice in
-            choice.word == fault.word && choice.numbers?.contains(fault.number) ?? true
+            choice.keyword == fault.keyword && choice.numbers?.contains(fault.number) ?? true
         }
     }
 
@@ -44,9 +44,9 @@ public struct RunChange: Equatable, CustomStringConvertible {
     /// Leaves out all other faults.
     mutating func keepOnly(_ kept: [FaultOccurrence]) {
         var choices: [FaultChoice] = []
-        for word in FaultKeyword.allCases {
-            let numbers = kept.filter { $0.word == word }.map(\.number)
-            choices += Self.ranges(numbers).map { FaultChoice(word: word, numbers: $0) }
+        for keyword in FaultKeyword.allCases {
+            let numbers = kept.filter { $0.keyword == keyword }.map(\.number)
+            choices += Self.ranges(numbers).map { FaultChoice(keyword: keyword, numbers: $0) }
         }
         faults = choices
     }
@@ -74,10 +74,10 @@ public struct RunChange: Equatable, CustomStringConvertible {
             setup.workloads = all.indices.filter { workloads.contains($0) }.map { all[$0] }
         }
         if let clientsMax {
-            for place in setup.workloads.indices
-            where setup.workloads[place].options.contains(where: { $0.name == "clients" }) {
-                setup.workloads[place]["clients"] = min(
-                    clientsMax, setup.workloads[place]["clients"])
+            for position in setup.workloads.indices
+            where setup.workloads[position].options.contains(where: { $0.name == "clients" }) {
+                setup.workloads[position]["clients"] = min(
+                    clientsMax, setup.workloads[position]["clients"])
             }
         }
         if let safetyMilliseconds { setup.safetyMicroseconds = .milliseconds(safetyMilliseconds) }
@@ -86,7 +86,7 @@ public struct RunChange: Equatable, CustomStringConvertible {
             setup.network.duplicates = 0
             setup.network.resets = 0
             setup.network.reorders = 0
-            setup.chancePoints = []
+            setup.buggifyPoints = []
         }
     }
 }

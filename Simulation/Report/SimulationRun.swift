@@ -36,7 +36,7 @@ public enum SimulationRun {
         var setup = Swarm.setup(scenario, seed: seed)
         change.apply(to: &setup)
         let world = World(setup: setup, change: change, keepsLines: keepsLines, onLine: onLine)
-        world.found()
+        world.bootstrap()
         prepare(world)
         world.runAll()
         return world
@@ -49,7 +49,7 @@ extension World {
         RunResult(
             seed: setup.seed, failure: failure, traceHash: trace.hash, steps: steps,
             microseconds: now.microseconds,
-            operations: (clients.history.operations.count, clients.answered),
+            operations: (clients.history.operations.count, clients.completedCount),
             entries: invariants.newest)
     }
 }

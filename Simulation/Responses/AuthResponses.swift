@@ -5,7 +5,7 @@
 package import Etcd
 
 /// AuthenticateResponse.
-package struct DecodedLogin: DecodedResponse {
+package struct DecodedAuthenticateResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var token = ""
 

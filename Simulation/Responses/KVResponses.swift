@@ -35,7 +35,7 @@ extension DecodedResponse {
 }
 
 /// An answer of which only the header counts: CompactionResponse, LeaseRevokeResponse.
-package struct DecodedPlain: DecodedResponse {
+package struct DecodedHeaderOnlyResponse: DecodedResponse {
     package var header: DecodedHeader?
 
     package static var empty: Self { Self() }
@@ -51,7 +51,7 @@ package struct DecodedPlain: DecodedResponse {
 }
 
 /// RangeResponse.
-package struct DecodedRange: DecodedResponse {
+package struct DecodedRangeResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var kvs: [WireKeyValue] = []
     package var more = false
@@ -73,7 +73,7 @@ package struct DecodedRange: DecodedResponse {
 }
 
 /// PutResponse.
-package struct DecodedPut: DecodedResponse {
+package struct DecodedPutResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var prevKV: WireKeyValue?
 
@@ -91,7 +91,7 @@ package struct DecodedPut: DecodedResponse {
 }
 
 /// DeleteRangeResponse.
-package struct DecodedDeleteRange: DecodedResponse {
+package struct DecodedDeleteRangeResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var deleted: Int64 = 0
     package var prevKVs: [WireKeyValue] = []
@@ -111,7 +111,7 @@ package struct DecodedDeleteRange: DecodedResponse {
 }
 
 /// TxnResponse.
-package struct DecodedTxn: DecodedResponse {
+package struct DecodedTxnResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var succeeded = false
     package var responses: [DecodedResponseOp] = []
@@ -133,10 +133,10 @@ package struct DecodedTxn: DecodedResponse {
 /// ResponseOp.
 package enum DecodedResponseOp: WireDecodable {
     case none
-    case range(DecodedRange)
-    case put(DecodedPut)
-    case deleteRange(DecodedDeleteRange)
-    case txn(DecodedTxn)
+    case range(DecodedRangeResponse)
+    case put(DecodedPutResponse)
+    case deleteRange(DecodedDeleteRangeResponse)
+    case txn(DecodedTxnResponse)
 
     package static var empty: Self { .none }
 

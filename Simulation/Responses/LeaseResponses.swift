@@ -5,7 +5,7 @@
 package import Etcd
 
 /// LeaseGrantResponse and LeaseKeepAliveResponse, which have the same fields.
-package struct DecodedLease: DecodedResponse {
+package struct DecodedLeaseResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var id: Int64 = 0
     package var ttl: Int64 = 0
@@ -25,7 +25,7 @@ package struct DecodedLease: DecodedResponse {
 }
 
 /// LeaseTimeToLiveResponse.
-package struct DecodedTimeToLive: DecodedResponse {
+package struct DecodedTimeToLiveResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var ttl: Int64 = 0
     package var granted: Int64 = 0

@@ -5,7 +5,7 @@
 package import Etcd
 
 /// SnapshotResponse.
-package struct DecodedSnapshot: WireDecodable {
+package struct DecodedSnapshotResponse: WireDecodable {
     package var blob = Bytes()
 
     package static var empty: Self { Self() }

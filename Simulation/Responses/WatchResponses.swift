@@ -25,7 +25,7 @@ package struct DecodedEvent: WireDecodable {
 }
 
 /// WatchResponse.
-package struct DecodedWatch: DecodedResponse {
+package struct DecodedWatchResponse: DecodedResponse {
     package var header: DecodedHeader?
     package var watchID: Int64 = 0
     package var created = false

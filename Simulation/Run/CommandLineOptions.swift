@@ -41,15 +41,15 @@ struct CommandLineOptions {
     /// A batch also says what happened how often, and what never did.
     var showsCounters = false
     /// A failing seed is reported as it is.
-    var keepsFailure = false
+    var skipsMinimization = false
     /// A failing seed leaves no files.
-    var leavesNoFiles = false
+    var writesNoFiles = false
     /// The mistake to plant.
     var plant: PlantedBug?
     /// Where the table of planted bugs goes.
     var ledger: String?
     /// Measures the simulator's own speed.
-    var wantsFigures = false
+    var wantsBenchmarks = false
     var wantsHelp = false
 
     static let help = """
@@ -106,11 +106,11 @@ struct CommandLineOptions {
             case "--keep-going": keepsGoing = true
             case "--verbose": isVerbose = true
             case "--counters": showsCounters = true
-            case "--no-minimise": keepsFailure = true
-            case "--no-files": leavesNoFiles = true
+            case "--no-minimise": skipsMinimization = true
+            case "--no-files": writesNoFiles = true
             case "--plant": plant = try Self.bug(try Self.value(flag, &rest))
             case "--ledger": ledger = try Self.value(flag, &rest)
-            case "--figures": wantsFigures = true
+            case "--figures": wantsBenchmarks = true
             case "--help", "-h": wantsHelp = true
             default:
                 throw OptionError(description: "unknown flag \(flag): see --help")

@@ -36,7 +36,7 @@ struct Finding: Equatable {
     }
 
     /// Whether both are the same mistake, as far as a program can tell.
-    func isLike(_ other: Finding) -> Bool { rule == other.rule && scenario == other.scenario }
+    func matches(_ other: Finding) -> Bool { rule == other.rule && scenario == other.scenario }
 
     /// As reports show it.
     var text: String { "`\(rule)` in \(scenario), seed \(seed)" }
@@ -52,7 +52,7 @@ struct Findings {
         path = "\(folder)/findings.txt"
         for line in (System.contents(path) ?? "").split(separator: "\n") {
             // A run that trapped adds its line whatever is there.
-            guard let finding = Finding(line), !all.contains(where: finding.isLike) else {
+            guard let finding = Finding(line), !all.contains(where: finding.matches) else {
                 continue
             }
             all.append(finding)
@@ -63,8 +63,8 @@ struct Findings {
     func entry(for finding: Finding) -> (path: String, line: String) { (path, finding.line + "\n") }
 
     /// Takes a finding; says whether it is new.
-    mutating func take(_ finding: Finding) -> String {
-        if let known = all.first(where: finding.isLike) {
+    mutating func record(_ finding: Finding) -> String {
+        if let known = all.first(where: finding.matches) {
             return known.seed == finding.seed
                 ? "known: this seed violated the same rule before"
                 : "known: seed \(known.seed) violated the same rule in this scenario"

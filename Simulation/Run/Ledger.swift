@@ -15,7 +15,7 @@ private struct LedgerLine {
     let rule: String
 
     /// The scenarios that were searched.
-    var place: String {
+    var searchedScenarios: String {
         let names = bug.scenarios.map { "`\($0)`" }
         return names.isEmpty ? "all" : names.joined(separator: ", ")
     }
@@ -42,43 +42,43 @@ struct Ledger {
     func run(to path: String) -> Bool {
         var lines: [LedgerLine] = []
         for bug in PlantedBug.all {
-            let line = look(for: bug)
+            let line = detect(for: bug)
             lines.append(line)
-            System.say(
+            System.printLine(
                 "\(bug.name): \(line.seeds.map { "seed \($0), \(line.rule)" } ?? "not found")")
         }
         guard
             System.didWrite(
                 Self.table(lines, seconds: Int(options.seconds)), toFile: path)
         else {
-            System.complain("\(path): cannot be written")
+            System.printError("\(path): cannot be written")
             return false
         }
-        System.say("wrote \(path)")
+        System.printLine("wrote \(path)")
         return lines.allSatisfy { $0.seeds != nil }
     }
 
     /// Looks for a bug seed by seed, as long as there is time.
-    private func look(for bug: PlantedBug) -> LedgerLine {
+    private func detect(for bug: PlantedBug) -> LedgerLine {
         let focus = bug.scenarios.map { "\(options.folder)/\($0).txt" }
         var files = options.scenarios.isEmpty ? focus : options.scenarios
         if files.isEmpty { files = options.scenariosOfFolder }
-        let end = System.seconds + options.seconds
+        let end = System.monotonicSeconds + options.seconds
         var next = Self.firstSeed
-        while !files.isEmpty, System.seconds < end {
-            let seconds = Int(end - System.seconds) + 1
+        while !files.isEmpty, System.monotonicSeconds < end {
+            let seconds = Int(end - System.monotonicSeconds) + 1
             guard let found = search(for: bug, from: next, in: files, seconds: seconds) else {
                 break
             }
-            let turns = Int(found.seed - next) % files.count
-            let file = files[turns]
+            let offset = Int(found.seed - next) % files.count
+            let file = files[offset]
             if isClean(found.seed, file) {
                 return LedgerLine(
                     bug: bug, seeds: found.seed - Self.firstSeed + 1, rule: found.rule)
             }
-            System.complain("seed \(found.seed) of \(file) also fails without \(bug.name)")
+            System.printError("seed \(found.seed) of \(file) also fails without \(bug.name)")
             // Seeds go round the scenarios on as before.
-            files = Array(files[(turns + 1)...] + files[...turns])
+            files = Array(files[(offset + 1)...] + files[...offset])
             next = found.seed + 1
         }
         return LedgerLine(bug: bug, seeds: nil, rule: "")
@@ -125,7 +125,7 @@ struct Ledger {
         let median = found.isEmpty ? 0 : found[found.count / 2]
         let rows = lines.map { line in
             "| `\(line.bug.name)` | \(line.bug.summary) | \(line.seeds.map(String.init) ?? "not found") "
-                + "| `\(line.rule)` | \(line.place) |"
+                + "| `\(line.rule)` | \(line.searchedScenarios) |"
         }
         return """
             # Ledger of planted bugs
@@ -158,13 +158,13 @@ struct Ledger {
     }
 
     private static func etcdRows(_ lines: [LedgerLine]) -> [String] {
-        EtcdMistake.all.map { mistake in
-            let seeds = mistake.bugs.map { name in
+        EtcdBug.all.map { etcdBug in
+            let seeds = etcdBug.bugs.map { name in
                 lines.first { $0.bug.name == name }?.seeds.map(String.init) ?? "not found"
             }
-            let bugs = mistake.bugs.map { "`\($0)`" }.joined(separator: ", ")
-            return "| [#\(mistake.issue)](https://github.com/etcd-io/etcd/issues/\(mistake.issue)) "
-                + "| \(mistake.summary) | \(bugs.isEmpty ? "not applicable: \(mistake.reason)" : bugs) "
+            let bugs = etcdBug.bugs.map { "`\($0)`" }.joined(separator: ", ")
+            return "| [#\(etcdBug.issue)](https://github.com/etcd-io/etcd/issues/\(etcdBug.issue)) "
+                + "| \(etcdBug.summary) | \(bugs.isEmpty ? "not applicable: \(etcdBug.reason)" : bugs) "
                 + "| \(seeds.joined(separator: ", ")) |"
         }
     }

@@ -5,7 +5,7 @@ import Lab
 
 /// Says now and then how far something is, on the side of errors: the results stay by themselves.
 struct Progress {
-    private let began = System.seconds
+    private let began = System.monotonicSeconds
     private var next: Double
     private var hasLine = false
     /// At a terminal one line is written over itself.
@@ -18,11 +18,11 @@ struct Progress {
 
     /// Says something if it is time for that.
     mutating func note(_ text: () -> String) {
-        let now = System.seconds
+        let now = System.monotonicSeconds
         guard now >= next else { return }
         next = now + (isTerminal ? Self.terminalSeconds : Self.logSeconds)
         let line = "\(Int(now - began)) s: \(text())"
-        guard isTerminal else { return System.complain(line) }
+        guard isTerminal else { return System.printError(line) }
         hasLine = true
         System.progress(line)
     }

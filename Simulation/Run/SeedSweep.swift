@@ -46,27 +46,27 @@ struct SeedSweep {
 
     /// Runs; true if no rule was broken.
     mutating func run() -> Bool {
-        let began = System.seconds
+        let began = System.monotonicSeconds
         defer {
             progress.clear()
-            let seconds = System.seconds - began
-            System.say(totals.verdict(seconds: seconds, coreSeconds: System.coreSeconds))
-            if options.showsCounters { System.say(totals.counters) }
+            let seconds = System.monotonicSeconds - began
+            System.printLine(totals.verdict(seconds: seconds, cpuSeconds: System.cpuSeconds))
+            if options.showsCounters { System.printLine(totals.counters) }
         }
         if let seed = options.seed {
-            for place in scenarios.indices where !runSeed(seed, place) { return false }
+            for scenarioIndex in scenarios.indices where !runSeed(seed, scenarioIndex) { return false }
             return true
         }
         let first = options.from ?? System.freshSeed
         let files = options.scenarios.flatMap { ["--scenario", $0] }
         let choice = files.isEmpty ? ["--folder", options.folder] : files
         let replay = options.command(["--from", "\(first)"] + choice)
-        System.say("the first seed is \(first); replay: \(replay)")
+        System.printLine("the first seed is \(first); replay: \(replay)")
         // Who names the seeds wants just these.
-        var isClean = options.from != nil || lookAtKnown(until: began + options.seconds / 2)
+        var isClean = options.from != nil || recheckFindings(until: began + options.seconds / 2)
         var number = 0
         while number < options.count ?? .max {
-            if System.seconds - began >= options.seconds { break }
+            if System.monotonicSeconds - began >= options.seconds { break }
             if !runSeed(first &+ UInt64(number), number % scenarios.count) {
                 isClean = false
                 guard options.keepsGoing else { break }
@@ -81,81 +81,81 @@ struct SeedSweep {
     /// Runs earlier findings again, and says whether they are gone; true if all are.
     ///
     /// Each has a process of its own, for it may trap.
-    private mutating func lookAtKnown(until end: Double) -> Bool {
-        guard isRemembering else { return true }
+    private mutating func recheckFindings(until end: Double) -> Bool {
+        guard tracksFindings else { return true }
         var areGone = true
         for finding in findings.all where scenarios.contains(where: { $0.path == finding.scenario })
         {
-            guard System.seconds < end else { break }
+            guard System.monotonicSeconds < end else { break }
             let choice = [
                 "--seed", "\(finding.seed)", "--scenario", finding.scenario, "--no-files",
             ]
             if System.runSelf(choice + (finding.isShort ? ["--short"] : []), output: "/dev/null") {
                 findings.remove(finding)
-                System.say("gone: \(finding.text)")
+                System.printLine("gone: \(finding.text)")
             } else {
                 areGone = false
-                System.say("known, still failing: \(finding.text)")
+                System.printLine("known, still failing: \(finding.text)")
             }
         }
         return areGone
     }
 
     /// Whether what is found is compared with what was found before: not where it is planted, or only looked at.
-    private var isRemembering: Bool {
-        options.plant == nil && options.change == RunChange() && !options.leavesNoFiles
+    private var tracksFindings: Bool {
+        options.plant == nil && options.change == RunChange() && !options.writesNoFiles
     }
 
     private func finding(_ rule: String, of run: Run) -> Finding {
         Finding(
-            rule: rule, scenario: scenarios[run.place].path, seed: run.seed,
+            rule: rule, scenario: scenarios[run.scenarioIndex].path, seed: run.seed,
             isShort: options.isShort)
     }
 
-    private mutating func runSeed(_ seed: UInt64, _ place: Int) -> Bool {
-        let scenario = scenarios[place].scenario
-        let run = Run(seed: seed, place: place, change: options.change)
+    private mutating func runSeed(_ seed: UInt64, _ scenarioIndex: Int) -> Bool {
+        let scenario = scenarios[scenarioIndex].scenario
+        let run = Run(seed: seed, scenarioIndex: scenarioIndex, change: options.change)
         let replay = command(run)
         begin(run)
-        if options.seed != nil { System.say("seed \(seed); replay: \(replay)") }
+        if options.seed != nil { System.printLine("seed \(seed); replay: \(replay)") }
         // Each line is written as it comes: should the seed trap, what led to it is there.
         let trace = options.trace.flatMap { LineFile(path: $0) }
         let world = SimulationRun.world(
             scenario, seed: seed, change: options.change, keepsLines: options.picture != nil,
             prepare: prepare, onLine: trace.map { file in { file.write($0) } })
-        if let picture = options.picture { leave(Picture.html(of: world), in: picture) }
+        if let picture = options.picture { writeFile(Picture.html(of: world), in: picture) }
         totals.add(world)
         let result = world.result
         world.discard()
-        if options.isVerbose || options.seed != nil { System.say(result.line(scenario.name)) }
-        if options.runsTwice, !runsAlike(run, result) { return false }
+        if options.isVerbose || options.seed != nil { System.printLine(result.line(scenario.name)) }
+        if options.runsTwice, !isDeterministic(run, result) { return false }
         guard let failure = result.failure else {
             let known = findings.all.first { $0.seed == seed && $0 == finding($0.rule, of: run) }
-            if isRemembering, let known {
+            if tracksFindings, let known {
                 findings.remove(known)
-                System.say("gone: \(known.text)")
+                System.printLine("gone: \(known.text)")
             }
             return true
         }
         progress.clear()
-        System.say("seed \(seed): \(failure.rule): \(failure.text)")
-        if isRemembering { System.say(findings.take(finding(failure.rule, of: run))) }
-        System.say("replay: \(replay)")
-        if !options.leavesNoFiles { report(run) }
+        System.printLine("seed \(seed): \(failure.rule): \(failure.text)")
+        if tracksFindings { System.printLine(findings.record(finding(failure.rule, of: run))) }
+        System.printLine("replay: \(replay)")
+        if !options.writesNoFiles { report(run) }
         return false
     }
 
     /// Runs a seed once more, and compares.
-    private mutating func runsAlike(_ run: Run, _ result: RunResult) -> Bool {
+    private mutating func isDeterministic(_ run: Run, _ result: RunResult) -> Bool {
         System.limitRun()
         let world = SimulationRun.world(
-            scenarios[run.place].scenario, seed: run.seed, change: run.change, prepare: prepare)
+            scenarios[run.scenarioIndex].scenario, seed: run.seed, change: run.change, prepare: prepare)
         let again = world.result
         world.discard()
         let differs = again.traceHash != result.traceHash
-        totals.countDouble(differs: differs)
+        totals.countRerun(differs: differs)
         guard differs else { return true }
-        System.say(
+        System.printLine(
             "seed \(run.seed) is not deterministic; replay: \(command(run)) --twice"
                 + (result.failure.map { "\nfirst run: \($0.rule): \($0.text)" } ?? ""))
         return false
@@ -165,36 +165,36 @@ struct SeedSweep {
     ///
     /// In this order, for a smaller world may trap where the whole one broke a rule.
     private func report(_ run: Run) {
-        leaveFiles(of: run)
-        guard !options.keepsFailure, run.change == RunChange() else { return }
-        let scenario = scenarios[run.place].scenario
+        writeFiles(of: run)
+        guard !options.skipsMinimization, run.change == RunChange() else { return }
+        let scenario = scenarios[run.scenarioIndex].scenario
         var smaller = run
         var progress = progress
         var count = 0
-        smaller.change = Minimiser.minimise(scenario, seed: run.seed) { world in
-            begin(Run(seed: run.seed, place: run.place, change: world.change))
+        smaller.change = Minimizer.minimize(scenario, seed: run.seed) { world in
+            begin(Run(seed: run.seed, scenarioIndex: run.scenarioIndex, change: world.change))
             prepare(world)
             count += 1
-            progress.note { "minimizing, run \(count) of at most \(Minimiser.runsMax + 1)" }
+            progress.note { "minimizing, run \(count) of at most \(Minimizer.runsMax + 1)" }
         }
         progress.clear()
         let rest = smaller.change.summary(of: scenario)
-        System.say("still fails with: \(rest)\nreplay: \(command(smaller))")
-        if smaller.change != run.change { leaveFiles(of: smaller) }
+        System.printLine("still fails with: \(rest)\nreplay: \(command(smaller))")
+        if smaller.change != run.change { writeFiles(of: smaller) }
     }
 
-    private func leaveFiles(of run: Run) {
+    private func writeFiles(of run: Run) {
         begin(run)
         let world = SimulationRun.world(
-            scenarios[run.place].scenario, seed: run.seed, change: run.change, keepsLines: true,
+            scenarios[run.scenarioIndex].scenario, seed: run.seed, change: run.change, keepsLines: true,
             prepare: prepare)
-        leave(world.traceText, in: file(of: run, ending: "trace"))
-        leave(Picture.html(of: world), in: file(of: run, ending: "html"))
+        writeFile(world.traceText, in: file(of: run, ending: "trace"))
+        writeFile(Picture.html(of: world), in: file(of: run, ending: "html"))
         world.discard()
     }
 
-    private func leave(_ text: String, in file: String) {
-        System.say(System.didWrite(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
+    private func writeFile(_ text: String, in file: String) {
+        System.printLine(System.didWrite(text, toFile: file) ? "wrote \(file)" : "cannot write \(file)")
     }
 
     // MARK: runs
@@ -203,20 +203,20 @@ struct SeedSweep {
     private struct Run {
         let seed: UInt64
         /// Of its scenario.
-        let place: Int
+        let scenarioIndex: Int
         /// What is left out.
         var change: RunChange
     }
 
     /// The command that makes a run again.
     private func command(_ run: Run, _ more: [String] = []) -> String {
-        let choice = ["--seed", "\(run.seed)", "--scenario", scenarios[run.place].path]
+        let choice = ["--seed", "\(run.seed)", "--scenario", scenarios[run.scenarioIndex].path]
         return options.command(choice + more, leavingOut: run.change)
     }
 
     /// Where a failing run leaves its trace and its picture.
     private func file(of run: Run, ending: String) -> String {
-        let name = "sim-\(scenarios[run.place].scenario.name)-\(run.seed)"
+        let name = "sim-\(scenarios[run.scenarioIndex].scenario.name)-\(run.seed)"
         let part = run.change == options.change ? "" : "-smaller"
         return "\(options.output)/\(name)\(part).\(ending)"
     }
@@ -226,9 +226,9 @@ struct SeedSweep {
     /// They are all that is left of it, so their command writes the trace, line by line.
     private func begin(_ run: Run) {
         let trace = ["--trace", file(of: run, ending: "trace")]
-        let replay = command(run, options.leavesNoFiles ? [] : trace)
+        let replay = command(run, options.writesNoFiles ? [] : trace)
         let entry =
-            isRemembering && run.change == RunChange()
+            tracksFindings && run.change == RunChange()
             ? findings.entry(for: finding("precondition", of: run)) : nil
         System.onSignal(seed: run.seed, replay: replay, entry: entry)
         System.limitRun()

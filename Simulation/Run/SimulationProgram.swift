@@ -24,7 +24,7 @@ public enum SimulationProgram {
             let arguments = Array(CommandLine.arguments.dropFirst())
             exit(try perform(try CommandLineOptions(arguments, folder: folder), prepare))
         } catch {
-            System.complain("\(name): \(error)")
+            System.printError("\(name): \(error)")
             exit(2)
         }
     }
@@ -41,10 +41,10 @@ public enum SimulationProgram {
         _ options: CommandLineOptions, _ prepare: @escaping (World) -> Void
     ) throws -> Int32 {
         if options.wantsHelp {
-            System.say("\(name)\(CommandLineOptions.help)")
+            System.printLine("\(name)\(CommandLineOptions.help)")
             return 0
         }
-        if options.wantsFigures { return try FiguresReport.run() ? 0 : 1 }
+        if options.wantsBenchmarks { return try BenchmarkReport.run() ? 0 : 1 }
         if let path = options.ledger { return try Ledger(options).run(to: path) ? 0 : 1 }
         PlantedBug.plant(options.plant)
         var batch = try SeedSweep(options, prepare: prepare)

@@ -10,10 +10,10 @@ struct SweepTotals {
     private var steps: UInt64 = 0
     private var operations = 0
     private var failures = 0
-    private var doubles = (runs: 0, differences: 0)
+    private var reruns = (runs: 0, differences: 0)
     private let faults = FaultCounter()
     private let marks = Marks()
-    private let chances = Chances()
+    private let buggify = Buggify()
 
     mutating func add(_ world: World) {
         let result = world.result
@@ -24,16 +24,16 @@ struct SweepTotals {
         if result.failure != nil { failures += 1 }
         faults.add(world.faults)
         marks.add(world.marks)
-        chances.add(world.chances)
+        buggify.add(world.buggify)
     }
 
-    mutating func countDouble(differs: Bool) {
-        doubles.runs += 1
-        if differs { doubles.differences += 1 }
+    mutating func countRerun(differs: Bool) {
+        reruns.runs += 1
+        if differs { reruns.differences += 1 }
     }
 
     /// Whether all held, and over how much.
-    func verdict(seconds: Double, coreSeconds: Double) -> String {
+    func verdict(seconds: Double, cpuSeconds: Double) -> String {
         let virtual = Double(microseconds) / 1e6
         let verdict =
             failures == 0
@@ -42,8 +42,8 @@ struct SweepTotals {
         return """
             \(verdict): \(Int(virtual)) s of virtual time in \(rounded(seconds)) s, \
             \(Int(virtual / max(seconds, 0.001))) x real time \
-            (\(Int(virtual / max(coreSeconds, 0.001))) x by CPU time)
-            """ + (doubles.runs == 0 ? "" : "\n\(doubleRuns)")
+            (\(Int(virtual / max(cpuSeconds, 0.001))) x by CPU time)
+            """ + (reruns.runs == 0 ? "" : "\n\(rerunSummary)")
     }
 
     /// How far it is.
@@ -59,8 +59,8 @@ struct SweepTotals {
         let reached = Mark.allCases.filter { marks.counts[$0.rawValue] > 0 }.map {
             "\($0.name) \(marks.counts[$0.rawValue])"
         }
-        let points = ChancePoint.allCases.map {
-            "\($0.name) \(chances.strikes[$0.rawValue]) of \(chances.visits[$0.rawValue])"
+        let points = BuggifyPoint.allCases.map {
+            "\($0.name) \(buggify.hits[$0.rawValue]) of \(buggify.visits[$0.rawValue])"
         }
         let missed = Mark.allCases.filter { marks.counts[$0.rawValue] == 0 }.map(\.name)
         return """
@@ -75,8 +75,8 @@ struct SweepTotals {
 
     private var seedCount: String { seeds == 1 ? "1 seed" : "\(seeds) seeds" }
 
-    private var doubleRuns: String {
-        "double runs \(doubles.runs), differences \(doubles.differences)"
+    private var rerunSummary: String {
+        "double runs \(reruns.runs), differences \(reruns.differences)"
     }
 
     private func rounded(_ seconds: Double) -> String {

@@ -7,7 +7,7 @@ import Lab
 
 extension System {
     /// Seconds of one core that this process has used.
-    static var coreSeconds: Double {
+    static var cpuSeconds: Double {
         var time = timespec()
         clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
         return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
@@ -77,22 +77,22 @@ extension System {
     static func onSignal(seed: UInt64, replay: String, entry: (path: String, line: String)?) {
         let subject = "seed \(seed) "
         let bytes = Array((subject + "; replay: \(replay)\n").utf8)
-        lastWordsCount = min(bytes.count, lastWordsMax)
+        exitMessageCount = min(bytes.count, exitMessageMax)
         subjectCount = subject.utf8.count
-        lastWords.update(from: bytes, count: lastWordsCount)
+        exitMessage.update(from: bytes, count: exitMessageCount)
         let line = Array((entry?.line ?? "").utf8)
         let path = Array((entry?.path ?? "").utf8) + [0]
         // A path beyond any that the system takes has no file either.
-        lastEntryCount = line.count + path.count <= lastWordsMax ? line.count : 0
-        if lastEntryCount > 0 {
-            lastEntry.update(from: line + path, count: line.count + path.count)
+        findingEntryCount = line.count + path.count <= exitMessageMax ? line.count : 0
+        if findingEntryCount > 0 {
+            findingEntry.update(from: line + path, count: line.count + path.count)
         }
         // Whoever started this process may have left them blocked.
         var blocked = sigset_t()
         sigemptyset(&blocked)
         for number in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGABRT, SIGALRM, SIGINT, SIGTERM] {
             signal(number) { number in
-                sayLastWords(number)
+                writeExitMessage(number)
                 signal(number, SIG_DFL)
                 raise(number)
             }
@@ -103,7 +103,7 @@ extension System {
 }
 
 /// Says which seed ends by a signal, and why; it does nothing that a signal handler must not.
-private func sayLastWords(_ number: Int32) {
+private func writeExitMessage(_ number: Int32) {
     // Ledger.swift reads these words.
     let reason: StaticString =
         switch number {
@@ -112,18 +112,18 @@ private func sayLastWords(_ number: Int32) {
         default: "trapped"
         }
     let isTrap = number != SIGALRM && number != SIGINT && number != SIGTERM
-    if isTrap, lastEntryCount > 0 { leaveEntry() }
-    _ = Glibc.write(STDERR_FILENO, lastWords, subjectCount)
+    if isTrap, findingEntryCount > 0 { appendFinding() }
+    _ = Glibc.write(STDERR_FILENO, exitMessage, subjectCount)
     _ = Glibc.write(STDERR_FILENO, reason.utf8Start, reason.utf8CodeUnitCount)
-    _ = Glibc.write(STDERR_FILENO, lastWords + subjectCount, lastWordsCount - subjectCount)
+    _ = Glibc.write(STDERR_FILENO, exitMessage + subjectCount, exitMessageCount - subjectCount)
 }
 
 /// Adds the prepared line to its file.
-private func leaveEntry() {
-    let path = UnsafeRawPointer(lastEntry + lastEntryCount).assumingMemoryBound(to: CChar.self)
+private func appendFinding() {
+    let path = UnsafeRawPointer(findingEntry + findingEntryCount).assumingMemoryBound(to: CChar.self)
     let descriptor = open(path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
     guard descriptor >= 0 else { return }
-    _ = Glibc.write(descriptor, lastEntry, lastEntryCount)
+    _ = Glibc.write(descriptor, findingEntry, findingEntryCount)
     close(descriptor)
 }
 
@@ -145,16 +145,16 @@ final class LineFile {
     }
 }
 
-private let lastWordsMax = 1 << 16
+private let exitMessageMax = 1 << 16
 // Written before a seed runs, read by the handler: the process has one thread.
-nonisolated(unsafe) private let lastWords = UnsafeMutablePointer<UInt8>.allocate(
-    capacity: lastWordsMax)
+nonisolated(unsafe) private let exitMessage = UnsafeMutablePointer<UInt8>.allocate(
+    capacity: exitMessageMax)
 // Written before a seed runs, read by the handler: the process has one thread.
-nonisolated(unsafe) private var lastWordsCount = 0
+nonisolated(unsafe) private var exitMessageCount = 0
 // A line for a file, and the file's path. Written before a seed runs, read by the handler, as above.
-nonisolated(unsafe) private let lastEntry = UnsafeMutablePointer<UInt8>.allocate(
-    capacity: lastWordsMax)
+nonisolated(unsafe) private let findingEntry = UnsafeMutablePointer<UInt8>.allocate(
+    capacity: exitMessageMax)
 // The bytes of the line; 0 for none. Written before a seed runs, read by the handler, as above.
-nonisolated(unsafe) private var lastEntryCount = 0
+nonisolated(unsafe) private var findingEntryCount = 0
 // How many of them come before the reason. Written before a seed runs, read by the handler, as above.
 nonisolated(unsafe) private var subjectCount = 0

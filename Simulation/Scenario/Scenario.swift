@@ -28,15 +28,15 @@ public struct Scenario {
     var memory: ClosedRange<UInt64> = 0...0
     /// For how long clients leave the responses of a watch or a list unread, at most.
     var unread: ClosedRange<UInt64> = 0...0
-    /// How often something unusual happens at points in the code, see `ChancePoint`.
-    var chance: ClosedRange<UInt64> = 0...0
+    /// How often something unusual happens at points in the code, see `BuggifyPoint`.
+    var buggify: ClosedRange<UInt64> = 0...0
     /// How many of the seeds begin on the first release, and go on with this one; it knew no users, and forgot whom it
     /// had removed.
     var upgrade: ClosedRange<UInt64> = 0...0
     /// How many of the seeds begin with the data of an etcd cluster.
     var etcd: ClosedRange<UInt64> = 0...0
     /// How many of the seeds have members that organise themselves.
-    var organised: ClosedRange<UInt64> = 0...0
+    var automaticMembership: ClosedRange<UInt64> = 0...0
     var workloads: [Workload] = []
     var rules: [FaultRule] = []
     /// Every rule is part of every run; otherwise each seed leaves some out.
@@ -53,9 +53,9 @@ public struct Scenario {
         var short = self
         short.duration = UInt64.seconds(1)...UInt64.seconds(3)
         short.history = Self.shortened(history)
-        for place in short.rules.indices {
-            short.rules[place].every = Self.shortened(rules[place].every)
-            short.rules[place].last = Self.shortened(rules[place].last)
+        for position in short.rules.indices {
+            short.rules[position].every = Self.shortened(rules[position].every)
+            short.rules[position].duration = Self.shortened(rules[position].duration)
         }
         return short
     }

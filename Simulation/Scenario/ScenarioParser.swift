@@ -10,7 +10,7 @@
 //   clock drift=0%..1%
 //   log retention=16k..512k
 //   store quota=200k..500k history=1s..5s           a quota, and compaction by the leader itself
-//   buggify 0%..10%                                 at points in the code, see World/Chances.swift
+//   buggify 0%..10%                                 at points in the code, see World/Buggify.swift
 //   upgrade 50%                                     of the seeds begin on the first release
 //   etcd 100%                                       of the seeds begin with an etcd cluster's data
 //   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
@@ -60,7 +60,7 @@ public struct ScenarioParser {
         parser.scenario.name = String(name.prefix { $0 != "." })
         for line in ScenarioLine.all(of: text, file: file) {
             parser.line = line
-            if !line.words.isEmpty { try parser.take(line.words) }
+            if !line.words.isEmpty { try parser.parseLine(line.words) }
         }
         guard !parser.scenario.workloads.isEmpty else {
             throw parser.error("no workload: add a line such as `workload kv`")
@@ -70,20 +70,20 @@ public struct ScenarioParser {
 
     private func error(_ text: String) -> ScenarioError { line.error(text) }
 
-    private mutating func take(_ words: [Substring]) throws(ScenarioError) {
+    private mutating func parseLine(_ words: [Substring]) throws(ScenarioError) {
         let rest = words.dropFirst()
         switch Self.keyword(words[0]) {
         case "members": scenario.members = try line.range(try line.only(rest), .count)
         case "duration": scenario.duration = try line.range(try line.only(rest), .time)
         case "election": scenario.election = try line.range(try line.only(rest), .time)
-        case "buggify": scenario.chance = try line.range(try line.only(rest), .share)
-        case "upgrade": scenario.upgrade = try line.range(try line.only(rest), .share)
-        case "etcd": scenario.etcd = try line.range(try line.only(rest), .share)
+        case "buggify": scenario.buggify = try line.range(try line.only(rest), .percentage)
+        case "upgrade": scenario.upgrade = try line.range(try line.only(rest), .percentage)
+        case "etcd": scenario.etcd = try line.range(try line.only(rest), .percentage)
         case "network": try settings(rest, Self.network)
         case "disk": try settings(rest, Self.disk)
         case "automatic-membership":
-            scenario.organised = try line.range(try line.only(rest), .share)
-        case "clock": try settings(rest, [("drift", \.drift, .share)])
+            scenario.automaticMembership = try line.range(try line.only(rest), .percentage)
+        case "clock": try settings(rest, [("drift", \.drift, .percentage)])
         case "log": try settings(rest, [("retention", \.retention, .size)])
         case "store":
             try settings(rest, [("quota", \.quota, .size), ("history", \.history, .time)])
@@ -125,13 +125,13 @@ public struct ScenarioParser {
 
     private static var network: [Setting] {
         [
-            ("delay", \.delay, .time), ("loss", \.loss, .share), ("duplicate", \.duplicate, .share),
-            ("reset", \.reset, .share), ("reorder", \.reorder, .share),
+            ("delay", \.delay, .time), ("loss", \.loss, .percentage), ("duplicate", \.duplicate, .percentage),
+            ("reset", \.reset, .percentage), ("reorder", \.reorder, .percentage),
         ]
     }
 
     private static var disk: [Setting] {
-        [("sync", \.sync, .time), ("stall", \.stall, .share), ("slow", \.slow, .time)]
+        [("sync", \.sync, .time), ("stall", \.stall, .percentage), ("slow", \.slow, .time)]
     }
 
     private mutating func settings(
@@ -170,8 +170,8 @@ public struct ScenarioParser {
             workload[String(name)] = try line.number(value, Workload.unit(of: String(name)))
         }
         for (name, value) in workload.options {
-            guard let least = workload.least(name), value < least.value else { continue }
-            throw error("workload \(kind) needs `\(name)=\(least.text)` or more")
+            guard let minimum = workload.minimum(name), value < minimum.value else { continue }
+            throw error("workload \(kind) needs `\(name)=\(minimum.text)` or more")
         }
         guard !workload.isIdle else {
             throw error("workload \(kind) does nothing: set put, get, txn or delete above 0")
@@ -184,29 +184,29 @@ public struct ScenarioParser {
     }
 
     private mutating func fault(_ words: [Substring]) throws(ScenarioError) {
-        guard let name = words.first, let word = FaultKeyword(rawValue: Self.keyword(name)) else {
+        guard let name = words.first, let keyword = FaultKeyword(rawValue: Self.keyword(name)) else {
             let names = FaultKeyword.allCases.map(\.rawValue).joined(separator: ", ")
             throw error("unknown fault `\(words.first ?? "")`: use \(names)")
         }
-        var rule = FaultRule(word: word, every: 0...0, last: 0...0)
+        var rule = FaultRule(keyword: keyword, every: 0...0, duration: 0...0)
         var rest = words.dropFirst()
         while let key = rest.popFirst() {
             guard let value = rest.popFirst() else { throw error("`\(key)` needs a value") }
             switch key {
             case "every": rule.every = try line.range(value, .time)
             case "last":
-                guard word.takesTime else {
+                guard keyword.hasDuration else {
                     throw error("fault \(name) is instantaneous: remove `last`")
                 }
-                rule.last = try line.range(value, .time)
+                rule.duration = try line.range(value, .time)
             default: throw error("unknown keyword `\(key)`: use every or last")
             }
         }
         guard rule.every.lowerBound > 0 else {
             throw error("fault \(name) needs an interval: `every 2s..10s`")
         }
-        guard !word.takesTime || rule.last.upperBound > 0 else {
-            let what = word == .jump ? "how far the clock jumps" : "a duration"
+        guard !keyword.hasDuration || rule.duration.upperBound > 0 else {
+            let what = keyword == .jump ? "how far the clock jumps" : "a duration"
             throw error("fault \(name) needs \(what): `last 500ms..5s`")
         }
         scenario.rules.append(rule)

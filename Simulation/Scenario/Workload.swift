@@ -41,10 +41,10 @@ public struct Workload: Equatable, Sendable {
             return found.value
         }
         set {
-            guard let place = options.firstIndex(where: { $0.name == name }) else {
+            guard let position = options.firstIndex(where: { $0.name == name }) else {
                 preconditionFailure("a workload of kind \(kind) has no \(name)")
             }
-            options[place].value = newValue
+            options[position].value = newValue
         }
     }
 
@@ -79,7 +79,7 @@ public struct Workload: Equatable, Sendable {
     /// The least that an option may be, and how scenarios write it; nil if 0 will do.
     ///
     /// With less a client would do without end what takes no time, or there would be nobody to choose from.
-    func least(_ option: String) -> (value: UInt64, text: String)? {
+    func minimum(_ option: String) -> (value: UInt64, text: String)? {
         switch (kind, option) {
         case (.compact, "every"), (.backup, "every"), (.watch, "life"), (.auth, "think"):
             (value: UInt64.milliseconds(1), text: "1ms")

@@ -13,7 +13,7 @@ public struct Moment: Hashable, Comparable, Sendable {
     }
 
     /// When the world begins.
-    public static let beginning = Moment(microseconds: 0)
+    public static let zero = Moment(microseconds: 0)
     /// Later than everything.
     public static let never = Moment(microseconds: .max)
 

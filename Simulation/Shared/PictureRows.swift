@@ -4,8 +4,8 @@
 /// What is drawn of a run: an event in each row, from top to bottom.
 struct PictureRows {
     /// A member led in these rows, its own word for it.
-    struct Reign: Equatable {
-        let place: Int
+    struct LeaderPeriod: Equatable {
+        let machine: Int
         let rows: Range<Int>
     }
 
@@ -20,11 +20,11 @@ struct PictureRows {
     let olderCount: Int
     let laterCount: Int
     /// Who led when.
-    private(set) var reigns: [Reign] = []
+    private(set) var leaderPeriods: [LeaderPeriod] = []
     /// The rows of messages, by their numbers.
     private var sent: [UInt32: Int] = [:]
     /// What became of messages, by their numbers; of one that was doubled, what happened first.
-    private var fates: [UInt32: TraceKind] = [:]
+    private var outcomes: [UInt32: TraceKind] = [:]
 
     /// What is drawn after the moment at which a rule broke: what follows from it, not what healed machines did later.
     private static let linesAfterMax = 300
@@ -34,12 +34,12 @@ struct PictureRows {
     ///   - broken: says which rule that was, at its moment.
     ///   - hidesHeartbeats: leaves them and their answers out.
     init(
-        _ lines: [TraceEvent], bands all: [FaultBand], linesMax: Int, broken: TraceEvent? = nil,
+        _ lines: [TraceEvent], bands all: [FaultBand], linesMax: Int, violation: TraceEvent? = nil,
         hidesHeartbeats: Bool = false
     ) {
         let shown = hidesHeartbeats ? Self.withoutHeartbeats(lines) : lines
         var end = shown.count
-        if let broken, let next = shown.firstIndex(where: { $0.time > broken.time }) {
+        if let violation, let next = shown.firstIndex(where: { $0.time > violation.time }) {
             end = min(end, next + Self.linesAfterMax)
         }
         let newest = shown[..<end].suffix(linesMax)
@@ -48,22 +48,22 @@ struct PictureRows {
         let old = seen.filter { $0.from < begin }
         let earlier = shown[..<newest.startIndex].filter { line in
             line.kind == .fault
-                && old.contains { $0.from == line.time && $0.places.contains(line.node) }
+                && old.contains { $0.from == line.time && $0.machines.contains(line.node) }
         }
         bands = seen
         earlierCount = earlier.count
         (olderCount, laterCount) = (newest.startIndex, shown.count - end)
-        earlier.forEach { take($0) }
-        var rule = broken
+        earlier.forEach { add($0) }
+        var rule = violation
         for event in newest {
             if let next = rule, event.time > next.time {
-                take(next)
+                add(next)
                 rule = nil
             }
-            take(event)
+            add(event)
         }
-        if let rule { take(rule) }
-        reigns = reigns(in: shown[..<end], since: begin)
+        if let rule { add(rule) }
+        leaderPeriods = leaderPeriods(in: shown[..<end], since: begin)
     }
 
     private static func withoutHeartbeats(_ lines: [TraceEvent]) -> [TraceEvent] {
@@ -87,15 +87,15 @@ struct PictureRows {
     }
 
     /// From each election to the end of the process, or to the moment at which it no longer leads.
-    private func reigns(in lines: ArraySlice<TraceEvent>, since begin: Moment) -> [Reign] {
-        var found: [Reign] = []
-        var leading: [(place: Int, since: Moment)] = []
-        func end(_ place: Int, at moment: Moment) {
-            guard let index = leading.firstIndex(where: { $0.place == place }) else { return }
-            let reign = leading.remove(at: index)
+    private func leaderPeriods(in lines: ArraySlice<TraceEvent>, since begin: Moment) -> [LeaderPeriod] {
+        var found: [LeaderPeriod] = []
+        var leading: [(machine: Int, since: Moment)] = []
+        func end(_ machine: Int, at moment: Moment) {
+            guard let index = leading.firstIndex(where: { $0.machine == machine }) else { return }
+            let period = leading.remove(at: index)
             guard moment >= begin else { return }
-            let first = max(row(at: reign.since), earlierCount)
-            found.append(Reign(place: place, rows: first..<max(first, row(at: moment))))
+            let first = max(row(at: period.since), earlierCount)
+            found.append(LeaderPeriod(machine: machine, rows: first..<max(first, row(at: moment))))
         }
         for line in lines {
             switch line.kind {
@@ -106,30 +106,30 @@ struct PictureRows {
             default: break
             }
         }
-        for reign in leading { end(reign.place, at: .never) }
+        for period in leading { end(period.machine, at: .never) }
         return found
     }
 
-    private mutating func take(_ event: TraceEvent) {
+    private mutating func add(_ event: TraceEvent) {
         guard event.message > 0, event.kind != .message else {
             if event.message > 0 { sent[event.message] = events.count }
             return events.append(event)
         }
-        if fates[event.message] == nil { fates[event.message] = event.kind }
+        if outcomes[event.message] == nil { outcomes[event.message] = event.kind }
         if event.kind == .arrived { arrivals.append((event, events.count)) }
     }
 
     /// The row in which a rule broke; nil if none did.
-    var brokenRow: Int? { events.firstIndex { $0.kind == .broken } }
+    var violationRow: Int? { events.firstIndex { $0.kind == .broken } }
 
     /// What became of the message of a row; nil if it was on its way when the run ended.
-    func fate(of event: TraceEvent) -> TraceKind? {
-        event.kind == .message ? fates[event.message] : event.kind
+    func outcome(of event: TraceEvent) -> TraceKind? {
+        event.kind == .message ? outcomes[event.message] : event.kind
     }
 
     /// The row from which a message came straight; nil if it is not drawn, or the message was held back.
     func origin(of arrival: TraceEvent) -> Int? {
-        fates[arrival.message] == .arrived ? sent[arrival.message] : nil
+        outcomes[arrival.message] == .arrived ? sent[arrival.message] : nil
     }
 
     /// What stands beside a row: its line of the trace, and what became of its message.
@@ -138,7 +138,7 @@ struct PictureRows {
             let text = event.content
             return text.utf8.count <= Self.textMax ? text : text.prefix(Self.textMax) + "…"
         }
-        switch fate(of: event) {
+        switch outcome(of: event) {
         case .heldBack: return event.content + ", held back"
         case .lost: return event.content + ", lost in transit"
         default: return event.content

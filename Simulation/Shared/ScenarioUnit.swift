@@ -6,7 +6,7 @@ package enum ScenarioUnit {
     /// Microseconds.
     case time
     /// Millionths.
-    case share
+    case percentage
     /// Bytes.
     case size
     /// A plain number.
@@ -16,17 +16,17 @@ package enum ScenarioUnit {
     var suffixes: [(text: String, factor: Double)] {
         switch self {
         case .time: [("us", 1), ("ms", 1000), ("s", 1_000_000), ("m", 60_000_000)]
-        case .share: [("%", 10_000)]
+        case .percentage: [("%", 10_000)]
         case .size: [("k", 1024), ("M", 1_048_576)]
         case .count: []
         }
     }
 
     /// The greatest number that makes sense.
-    var greatest: UInt64 {
+    var maximum: UInt64 {
         switch self {
         case .time: .seconds(86_400)
-        case .share: 1_000_000
+        case .percentage: 1_000_000
         case .size: 1 << 30
         case .count: 100_000
         }
@@ -36,7 +36,7 @@ package enum ScenarioUnit {
     var advice: String {
         switch self {
         case .time: "a time such as 100us, 5ms, 2s or 3m, a day at most"
-        case .share: "a percentage such as 0.5%, 100% at most"
+        case .percentage: "a percentage such as 0.5%, 100% at most"
         case .size: "a size such as 1500, 64k or 1M, 1024M at most"
         case .count: "a number up to 100000"
         }
@@ -47,13 +47,13 @@ package enum ScenarioUnit {
         for (suffix, factor) in suffixes where text.hasSuffix(suffix) {
             guard let value = Double(text.dropLast(suffix.utf8.count)) else { continue }
             let result = value * factor
-            return result >= 0 && result <= Double(greatest) ? UInt64(result) : nil
+            return result >= 0 && result <= Double(maximum) ? UInt64(result) : nil
         }
         guard let value = UInt64(text) else { return nil }
         switch self {
         // Nothing is nothing in every unit.
-        case .time, .share: return value == 0 ? 0 : nil
-        case .size, .count: return value <= greatest ? value : nil
+        case .time, .percentage: return value == 0 ? 0 : nil
+        case .size, .count: return value <= maximum ? value : nil
         }
     }
 }

@@ -14,7 +14,7 @@ package struct TimelinePage {
     package let lines: [TraceEvent]
     package let bands: [FaultBand]
     /// The violation to which the page links.
-    package var broken: TraceEvent?
+    package var violation: TraceEvent?
     /// How to read the rows.
     package var explanation = ""
     /// Whether rows show whole trace lines, with a switch for heartbeats; otherwise they show only the events' texts.
@@ -25,9 +25,9 @@ package struct TimelinePage {
     // All in pixels.
     private static let laneWidth = 110
     private static let rowHeight = 16
-    private static let letterWidth = 8
+    private static let characterWidth = 8
     /// What a link to a broken rule shows above it.
-    private static let rowsAboveBroken = 20
+    private static let rowsAboveViolation = 20
     /// The length of arrows of which only one end is drawn.
     private static let stubWidth = 30
 
@@ -67,15 +67,15 @@ package struct TimelinePage {
     /// The rows with their lanes; `name` tells one view of the page from the other.
     private func view(_ name: String, hidesHeartbeats: Bool) -> String {
         let rows = PictureRows(
-            lines, bands: bands, linesMax: Self.linesMax, broken: broken,
+            lines, bands: bands, linesMax: Self.linesMax, violation: violation,
             hidesHeartbeats: hidesHeartbeats)
         let texts = rows.events.map { Self.escaped(showsTrace ? rows.text(of: $0) : $0.text) }
         let left = Self.x(lanes.count)
-        let width = left + Self.letterWidth * (texts.map(\.utf8.count).max() ?? 0)
+        let width = left + Self.characterWidth * (texts.map(\.utf8.count).max() ?? 0)
         let names = lanes.enumerated().map {
             "<b style='left:\(Self.x($0) - 8)px'>\(Self.escaped($1))</b>"
         }
-        let link = rows.brokenRow.map { _ in "<a href='#\(name)-broken'>go to the violation</a> " }
+        let link = rows.violationRow.map { _ in "<a href='#\(name)-broken'>go to the violation</a> " }
         return """
             <section id='\(name)'><p>\(Self.omissions(rows))</p>
             <nav style='width:\(width)px'>\(names.joined())\
@@ -131,14 +131,14 @@ package struct TimelinePage {
     private static func shapes(
         _ rows: PictureRows, _ texts: [String], lanes: Int, _ name: String
     ) -> [String] {
-        var shapes = rows.bands.flatMap { band in band.places.map { shape(of: band, $0, rows) } }
-        for reign in rows.reigns {
-            let (top, bottom) = (y(reign.rows.lowerBound), y(reign.rows.upperBound))
-            shapes.append(line("reign", x(reign.place), top, x(reign.place), bottom))
+        var shapes = rows.bands.flatMap { band in band.machines.map { shape(of: band, $0, rows) } }
+        for period in rows.leaderPeriods {
+            let (top, bottom) = (y(period.rows.lowerBound), y(period.rows.upperBound))
+            shapes.append(line("reign", x(period.machine), top, x(period.machine), bottom))
         }
-        if let row = rows.brokenRow {
+        if let row = rows.violationRow {
             // Some rows higher, so that what led to it is seen too.
-            let top = max(0, y(row) - rowsAboveBroken * rowHeight)
+            let top = max(0, y(row) - rowsAboveViolation * rowHeight)
             shapes.append(
                 "<g id='\(name)-broken'><rect y='\(top)' width='1' height='1' opacity='0'/></g>")
             shapes.append(
@@ -164,27 +164,27 @@ package struct TimelinePage {
             }
         }
         for (row, event) in rows.events.enumerated() {
-            let fate = rows.fate(of: event)
-            shapes.append(mark(event, fate, y(row)))
+            let outcome = rows.outcome(of: event)
+            shapes.append(mark(event, outcome, y(row)))
             shapes.append(text("time", 8, row, event.time.seconds))
-            let style = PictureStyle.name(of: fate ?? event.kind)
+            let style = PictureStyle.name(of: outcome ?? event.kind)
             shapes.append(text(style, x(lanes), row, texts[row]))
         }
         return shapes
     }
 
     /// What an event shows on its machine's lane.
-    private static func mark(_ event: TraceEvent, _ fate: TraceKind?, _ y: Int) -> String {
+    private static func mark(_ event: TraceEvent, _ outcome: TraceKind?, _ y: Int) -> String {
         guard event.node >= 0 else { return "" }
         let begin = x(event.node)
         switch event.kind {
         case .message, .lost, .filtered:
             let side = Int(event.first) > event.node ? 1 : -1
-            guard let fate else {
+            guard let outcome else {
                 return arrow(begin, y, begin + side * stubWidth, y, isWhole: false)
             }
             // The arrow of one that arrived is drawn with its arrival.
-            return fate == .arrived ? "" : cross(begin, y, side)
+            return outcome == .arrived ? "" : cross(begin, y, side)
         default:
             let style = PictureStyle.name(of: event.kind)
             return "<circle class='\(style)' cx='\(begin)' cy='\(y)' r='4'/>"
@@ -195,7 +195,7 @@ package struct TimelinePage {
         let top = y(rows.row(at: band.from)) - rowHeight / 2
         let bottom = max(y(rows.row(at: band.to)) - rowHeight / 2, top + 4)
         return "<rect class='band' x='\(x(lane) - 20)' y='\(top)' width='40' "
-            + "height='\(bottom - top)'><title>\(band.word), \(band.from.seconds) to "
+            + "height='\(bottom - top)'><title>\(band.name), \(band.from.seconds) to "
             + "\(band.to.seconds)</title></rect>"
     }
 

@@ -44,13 +44,13 @@ package struct TraceEvent {
 
 /// A fault while it lasts.
 package struct FaultBand {
-    package let word: String
-    package let places: [Int]
+    package let name: String
+    package let machines: [Int]
     package let from: Moment
     package var to: Moment
 
-    package init(word: String, places: [Int], from: Moment, to: Moment) {
-        (self.word, self.places, self.from, self.to) = (word, places, from, to)
+    package init(name: String, machines: [Int], from: Moment, to: Moment) {
+        (self.name, self.machines, self.from, self.to) = (name, machines, from, to)
     }
 }
 
@@ -60,8 +60,8 @@ extension TraceEvent {
 
     /// The line without its time.
     package var content: String {
-        let place = node < 0 ? "-" : "n\(node)"
+        let machine = node < 0 ? "-" : "n\(node)"
         let number = message == 0 ? "" : " #\(message)"
-        return "\(place) \(kind) \(first) \(second) \(text)\(number)"
+        return "\(machine) \(kind) \(first) \(second) \(text)\(number)"
     }
 }

@@ -5,13 +5,13 @@
 
 /// What an event does.
 enum EventAction {
-    case anything(() -> Void)
+    case closure(() -> Void)
     /// What the process with this number does on its machine, if it still runs.
     case process(SimulatedNode, number: Int, (MemberProcess) -> Void)
     /// A process looks whether it has waited long enough.
     case wake(SimulatedNode, number: Int)
     /// A packet comes, if the connection is still the one that it was sent on.
-    case arrival(Packet, Link, epoch: UInt32, isThere: Bool)
+    case arrival(Packet, Link, epoch: UInt32, isOutbound: Bool)
 }
 
 /// Events by time.
@@ -59,12 +59,12 @@ final class EventQueue {
         return far.isEmpty || near.first < far.first
     }
 
-    func add(at moment: Moment, _ happening: consuming EventAction) {
+    func add(at moment: Moment, _ action: consuming EventAction) {
         if count == capacity { grow() }
         added += 1
         let slot = free[capacity - count - 1]
         count += 1
-        (slots + slot).initialize(to: happening)
+        (slots + slot).initialize(to: action)
         let event = EventHeap.Event(time: moment.microseconds, number: added, slot: slot)
         if event.time <= time + Self.nearMicroseconds { near.add(event) } else { far.add(event) }
     }
@@ -96,7 +96,7 @@ final class EventQueue {
         slots = larger
         free.deallocate()
         free = .allocate(capacity: 2 * capacity)
-        for place in 0..<capacity { free[place] = capacity + place }
+        for position in 0..<capacity { free[position] = capacity + position }
         capacity *= 2
     }
 }
@@ -115,7 +115,7 @@ private struct EventHeap {
     }
 
     /// Children of a place: with more of them than two the heap is less deep, and they lie side by side.
-    private static let branches = 4
+    private static let arity = 4
 
     private var events = UnsafeMutablePointer<Event>.allocate(capacity: 256)
     private var capacity = 256
@@ -130,21 +130,21 @@ private struct EventHeap {
 
     mutating func add(_ event: Event) {
         if count == capacity { grow() }
-        var place = count
+        var position = count
         count += 1
-        while place > 0 {
-            let parent = (place - 1) / Self.branches
+        while position > 0 {
+            let parent = (position - 1) / Self.arity
             guard event < events[parent] else { break }
-            events[place] = events[parent]
-            place = parent
+            events[position] = events[parent]
+            position = parent
         }
-        events[place] = event
+        events[position] = event
     }
 
     mutating func removeFirst() -> Event {
         let first = events[0]
         count -= 1
-        if count > 0 { sink(events[count]) }
+        if count > 0 { siftDown(events[count]) }
         return first
     }
 
@@ -156,23 +156,23 @@ private struct EventHeap {
     }
 
     /// Puts an event where it belongs, beginning at the top.
-    private mutating func sink(_ event: Event) {
-        var place = 0
+    private mutating func siftDown(_ event: Event) {
+        var position = 0
         while true {
-            var child = Self.branches * place + 1
+            var child = Self.arity * position + 1
             guard child < count else { break }
-            let end = min(child + Self.branches, count)
-            var least = child
+            let end = min(child + Self.arity, count)
+            var smallest = child
             child += 1
             while child < end {
-                if events[child] < events[least] { least = child }
+                if events[child] < events[smallest] { smallest = child }
                 child += 1
             }
-            guard events[least] < event else { break }
-            events[place] = events[least]
-            place = least
+            guard events[smallest] < event else { break }
+            events[position] = events[smallest]
+            position = smallest
         }
-        events[place] = event
+        events[position] = event
     }
 
     private mutating func grow() {

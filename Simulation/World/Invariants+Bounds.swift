@@ -48,13 +48,13 @@ extension Invariants {
         let count = replica.backlog.count
         let bytes = replica.backlog.byteCount
         if count == 0, bytes != 0 { return "\(bytes) bytes of requests, but none is pending" }
-        var countMax = ReplicaLimits.queuedRequestsMax + ReplicaLimits.vitalRequestsReserve
-        let forwardedMax = ReplicaLimits.forwardedToAllMax + ReplicaLimits.forwardedVitalReserve
+        var countMax = ReplicaLimits.queuedRequestsMax + ReplicaLimits.highPriorityRequestsReserve
+        let forwardedMax = ReplicaLimits.forwardedToAllMax + ReplicaLimits.forwardedHighPriorityReserve
         if replica.tip == nil {
             // What no leader took comes back, however many wait.
             countMax += forwardedMax + ReplicaLimits.postponedRequestsMax
         } else if count > 1,
-            bytes > ReplicaLimits.queuedBytesMax + ReplicaLimits.vitalBytesReserve
+            bytes > ReplicaLimits.queuedBytesMax + ReplicaLimits.highPriorityBytesReserve
         {
             // One alone always fits.
             return "\(bytes) bytes of pending requests"
@@ -63,12 +63,12 @@ extension Invariants {
         if replica.forwards.count > forwardedMax {
             return "\(replica.forwards.count) forwarded requests"
         }
-        let postponed = replica.part.leadership?.postponed.count ?? 0
+        let postponed = replica.role.leadership?.postponed.count ?? 0
         if postponed > ReplicaLimits.postponedRequestsMax {
             return "\(postponed) pending membership changes"
         }
         let batchesMax = max(
-            ReplicaLimits.batchesInFlightFarMax, ReplicaLimits.batchesInFlightAloneMax)
+            ReplicaLimits.batchesInFlightHighLatencyMax, ReplicaLimits.batchesInFlightSoleVoterMax)
         guard replica.inFlight.count > batchesMax else { return nil }
         return "\(replica.inFlight.count) uncommitted batches"
     }
@@ -84,7 +84,7 @@ extension Invariants {
         if waiting > 1, log.queuedBytes > log.options.queueBytesMax {
             return "\(log.queuedBytes) bytes queued for the log"
         }
-        let (cached, cachedMax) = store.pages.underGate {
+        let (cached, cachedMax) = store.pages.withLock {
             ($0.buffers.cachedCount, $0.buffers.cachedMax)
         }
         return cached > cachedMax ? "\(cached) pages in a cache limited to \(cachedMax)" : nil

@@ -19,7 +19,7 @@ struct TimeoutSample {
     static let electionsMax = 25
 
     /// Takes what a member waits for; false if that is what all have waited for all the time.
-    mutating func take(_ timeout: Int, term: Term) -> Bool {
+    mutating func record(_ timeout: Int, term: Term) -> Bool {
         if first == nil { first = timeout }
         differs = differs || timeout != first
         if term > newestTerm {
@@ -35,7 +35,7 @@ extension Invariants {
     func checkElection(_ process: MemberProcess) {
         let node = process.replica.node
         // It may have heard of a change in the turn in which it won.
-        let isElected = [records[process.node.place].standing ?? node.membership, node.membership]
+        let isElected = [records[process.node.machine].campaignMembership ?? node.membership, node.membership]
             .contains { JointQuorum($0).isMet { votedFor(node, $0) } }
         if !isElected {
             world.fail(
@@ -43,7 +43,7 @@ extension Invariants {
                 "\(process.node.name) leads in term \(node.term.rawValue) without the votes of a quorum"
             )
         }
-        guard let needed = agreed(before: node.term.rawValue), !has(node, needed) else { return }
+        guard let needed = lastCommitted(before: node.term.rawValue), !has(node, needed) else { return }
         world.fail(
             "leader completeness",
             "\(process.node.name) leads in term \(node.term.rawValue) without entry \(needed), which was "
@@ -53,48 +53,48 @@ extension Invariants {
     /// Whether a voter has granted its vote; one that was replaced since is believed.
     private func votedFor(_ leader: RaftNode, _ voter: MemberID) -> Bool {
         if voter == leader.id { return true }
-        guard let place = world.place(of: voter.rawValue), records.indices.contains(place) else {
+        guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine) else {
             return true
         }
         let term = leader.term.rawValue
-        return records[place].votes.last { $0.term == term }?.candidate == leader.id.rawValue
+        return records[machine].votes.last { $0.term == term }?.candidate == leader.id.rawValue
     }
 
     /// The newest entry that was committed in terms before one.
-    private func agreed(before term: UInt64) -> UInt64? {
-        reached.last { $0.term < term }?.index
+    private func lastCommitted(before term: UInt64) -> UInt64? {
+        commitsByTerm.last { $0.term < term }?.index
     }
 
     private func has(_ node: RaftNode, _ index: UInt64) -> Bool {
         guard node.last.index.rawValue >= index else { return false }
         guard index > node.memoryBase.index.rawValue, entries.indices.contains(Int(index)),
-            let agreed = entries[Int(index)]
+            let committed = entries[Int(index)]
         else { return true }
-        return Self.hash(node.entry(at: LogIndex(index))) == agreed.hash
+        return Self.hash(node.entry(at: LogIndex(index))) == committed.hash
     }
 
     /// A change of the members begins only when the one before is committed.
     func checkChange(_ process: MemberProcess) {
-        let place = process.node.place
+        let machine = process.node.machine
         let node = process.replica.node
         let index = node.membershipIndex
-        guard index != records[place].change?.index else { return }
-        if let former = records[place].change, former.index < index,
-            former.index.rawValue > newest, former.index > node.memoryBase.index,
-            node.entry(at: former.index).id == former
+        guard index != records[machine].change?.index else { return }
+        if let previous = records[machine].change, previous.index < index,
+            previous.index.rawValue > newest, previous.index > node.memoryBase.index,
+            node.entry(at: previous.index).id == previous
         {
             world.fail(
                 "one change of the members",
                 "the log of \(process.node.name) changes membership at entry \(index.rawValue) while entry "
-                    + "\(former.index.rawValue), an earlier change, is uncommitted")
+                    + "\(previous.index.rawValue), an earlier change, is uncommitted")
         }
-        records[place].change = index > node.memoryBase.index ? node.entry(at: index).id : nil
+        records[machine].change = index > node.memoryBase.index ? node.entry(at: index).id : nil
     }
 
     /// Those that campaigned against each other do so with other timeouts the next time (paper section 5.2).
     func checkTimeout(_ process: MemberProcess) {
         let (timeout, term) = (process.replica.node.electionTimeout, process.replica.node.term)
-        guard !timeouts.take(timeout, term: term) else { return }
+        guard !timeouts.record(timeout, term: term) else { return }
         world.fail(
             "election timeouts differ",
             "all members waited for \(timeout) ticks through \(timeouts.elections) elections"
@@ -107,7 +107,7 @@ extension Invariants {
             let pages = process.store.pages
             let count = Int(pages.checkpointState.pageCount)
             guard count > 0, process.node.disk.faults.readErrors == 0,
-                let bad = try pages.scrub(from: 1, count: count).badPages.first
+                let bad = try pages.scrub(from: 1, count: count).corruptPages.first
             else { return }
             world.fail(
                 "whole file",

@@ -15,15 +15,15 @@ extension Invariants {
     /// compacted away, too: that is told by its live keys.
     func checkHashes() throws(StorageError) {
         try awaitCompaction()
-        guard world.failure == nil, let first = world.lasting.first?.process,
-            let context = first.loops.first?.front.context
+        guard world.failure == nil, let first = world.activeNodes.first?.process,
+            let context = first.loops.first?.router.context
         else { return }
         try checkValues(first)
         let revision = world.finalRevision
         // One member's context for all: then the headers are the same.
         let expected = try first.hashKV(at: revision, context)
-        for node in world.lasting.dropFirst() {
-            guard let answer = try node.process?.hashKV(at: revision, context), answer != expected
+        for node in world.activeNodes.dropFirst() {
+            guard let response = try node.process?.hashKV(at: revision, context), response != expected
             else { continue }
             world.fail(
                 "equal hashes",
@@ -54,7 +54,7 @@ extension Invariants {
         var last: [Int64]?
         var limit = world.now.after(microseconds: world.setup.livenessMicroseconds)
         while world.failure == nil {
-            let next = try world.lasting.first?.process?.compactionProgress()
+            let next = try world.activeNodes.first?.process?.compactionProgress()
             if next == nil, world.isConverged { return }
             // However little is done at a time, it gets on.
             if next != last {
@@ -94,7 +94,7 @@ extension MemberProcess {
             if isCompacted { state.compacted = revision }
             let operation = try HashOperation(reader: reader, state: state, revision: revision)
             while try !operation.step() {}
-            return operation.answer(context)
+            return operation.response(context)
         }
     }
 
@@ -135,9 +135,9 @@ extension MemberProcess {
     /// The hash of the live keys, as the index of keys has them.
     fileprivate func contentHash() throws(StorageError) -> UInt32 {
         var live = try liveKeys().live
-        live.sort { $0.place < $1.place }
+        live.sort { $0.revision < $1.revision }
         var hash = ContentHash()
-        for (place, item) in live { hash.add(item, order: place.sub) }
+        for (position, item) in live { hash.add(item, order: position.sub) }
         return hash.value
     }
 }

@@ -20,8 +20,8 @@ struct KnownEntries {
     /// Takes what a log has behind a place; returns the first entry that some log has behind another one.
     ///
     /// To compare the terms before both is enough: what comes before these was compared when it came.
-    mutating func take(_ node: RaftNode, after place: LogIndex) -> EntryID? {
-        var previous = node.entryID(at: place)
+    mutating func record(_ node: RaftNode, after start: LogIndex) -> EntryID? {
+        var previous = node.entryID(at: start)
         while previous.index < node.last.index {
             let entry = node.entry(at: previous.index.next)
             if let known = entries[entry.id] {
@@ -43,22 +43,22 @@ struct KnownEntries {
 extension Invariants {
     /// Looks at what a member's log has got since the last look; its record still has the commit index of then.
     func checkLog(_ process: MemberProcess) {
-        let place = process.node.place
-        let former = records[place].end
-        guard process.replica.node.last != former else { return }
+        let machine = process.node.machine
+        let previous = records[machine].end
+        guard process.replica.node.last != previous else { return }
         let node = process.replica.node
-        records[place].end = node.last
-        if node.last.index < former.index { world.marks.reach(.logTruncated) }
-        let isKept = node.has(former)
-        if !isKept, node.role == .leader, records[place].leading.term == node.term.rawValue {
+        records[machine].end = node.last
+        if node.last.index < previous.index { world.marks.reach(.logTruncated) }
+        let isKept = node.has(previous)
+        if !isKept, node.role == .leader, records[machine].leading.term == node.term.rawValue {
             world.fail(
                 "leaders only append",
                 "\(process.node.name) leads in term \(node.term.rawValue) and truncated or replaced entry "
-                    + "\(former.index.rawValue) of its log")
+                    + "\(previous.index.rawValue) of its log")
         }
         // Behind a cut only what was committed before is known to be as it was.
-        let same = isKept ? former.index : min(LogIndex(records[place].commit), node.last.index)
-        guard let found = known.take(node, after: max(same, node.memoryBase.index)) else { return }
+        let same = isKept ? previous.index : min(LogIndex(records[machine].commit), node.last.index)
+        guard let found = known.record(node, after: max(same, node.memoryBase.index)) else { return }
         world.fail(
             "log matching",
             "entry \(found.index.rawValue) of term \(found.term.rawValue) has a different predecessor on "

@@ -24,7 +24,7 @@ final class Invariants {
         var leading: (term: UInt64, from: UInt64, membership: Membership?, since: LogIndex) =
             (0, 0, nil, .zero)
         /// The members among whom it campaigned when it was last seen to.
-        var standing: Membership?
+        var campaignMembership: Membership?
         /// The newest entry of its log that changes the members, if it was seen before it was committed.
         var change: EntryID?
         /// Of the running process.
@@ -39,9 +39,9 @@ final class Invariants {
         var pages: UInt64 = 0
     }
 
-    struct Agreed {
+    struct CommittedHash {
         let hash: UInt64
-        let place: Int
+        let machine: Int
     }
 
     unowned(unsafe) let world: World
@@ -49,18 +49,18 @@ final class Invariants {
     /// Who led, by term; looked up only.
     private var leaders: [UInt64: UInt64] = [:]
     /// What is committed, by index.
-    private(set) var entries: [Agreed?] = []
-    private var pages: [Agreed?] = []
+    private(set) var entries: [CommittedHash?] = []
+    private var pages: [CommittedHash?] = []
     /// The newest entry known to be committed.
     private(set) var newest: UInt64 = 0
     /// The newest entry that was committed in each term, in the order in which that was seen.
-    private(set) var reached: [(term: UInt64, index: UInt64)] = []
+    private(set) var commitsByTerm: [(term: UInt64, index: UInt64)] = []
     /// What logs have had.
     var known = KnownEntries()
     /// Election timeouts that were drawn.
     var timeouts = TimeoutSample()
     /// What was committed when members asked leaders for read indexes; looked up only.
-    private var asked: [ReadContext: UInt64] = [:]
+    private var commitAtReadRequest: [ReadContext: UInt64] = [:]
 
     init(world: World) {
         self.world = world
@@ -70,28 +70,28 @@ final class Invariants {
 
     /// A process has opened its store.
     func started(_ process: MemberProcess) {
-        let place = process.node.place
+        let machine = process.node.machine
         let member = process.node.identity.memberID
-        while records.count <= place { records.append(Record()) }
-        if records[place].member != member { records[place] = Record(member: member) }
-        records[place].term = 0
-        records[place].leading = (0, 0, nil, .zero)
-        records[place].standing = nil
-        records[place].change = nil
-        records[place].commit = 0
-        records[place].applied = 0
-        records[place].authRevision = 0
-        records[place].end = .zero
-        records[place].checked = 0
-        records[place].pages = 0
-        let damaged = process.node.disk.damagedFiles
-        if !damaged.contains(where: { $0.contains("/db") }) { checkFile(process) }
+        while records.count <= machine { records.append(Record()) }
+        if records[machine].member != member { records[machine] = Record(member: member) }
+        records[machine].term = 0
+        records[machine].leading = (0, 0, nil, .zero)
+        records[machine].campaignMembership = nil
+        records[machine].change = nil
+        records[machine].commit = 0
+        records[machine].applied = 0
+        records[machine].authRevision = 0
+        records[machine].end = .zero
+        records[machine].checked = 0
+        records[machine].pages = 0
+        let corruptFiles = process.node.disk.corruptFiles
+        if !corruptFiles.contains(where: { $0.contains("/db") }) { checkFile(process) }
         // Only the log remembers what was promised. A founder without data promises nothing until it is confirmed;
         // what it had promised before it lost its disk stays on record.
-        guard !damaged.contains(where: { $0.contains("/log/") }),
-            !process.settings.isUnconfirmedFounder
+        guard !corruptFiles.contains(where: { $0.contains("/log/") }),
+            !process.settings.isUnconfirmedInitialMember
         else { return }
-        let record = records[place]
+        let record = records[machine]
         let node = process.replica.node
         if node.term.rawValue < record.votes.last?.term ?? 0
             || node.term.rawValue < record.acknowledged.term
@@ -111,35 +111,35 @@ final class Invariants {
     }
 
     /// A member sends a message.
-    func look(at message: Message, of node: SimulatedNode) {
+    func check(at message: Message, of node: SimulatedNode) {
         let term = message.term.rawValue
         switch message.body {
         case .voteAnswer(granted: true): vote(node, term, for: message.to.rawValue)
         case .appendAccepted(let match):
-            let known = records[node.place].acknowledged
+            let known = records[node.machine].acknowledged
             if (term, match.rawValue) > (known.term, known.index) {
-                records[node.place].acknowledged = (term, match.rawValue)
+                records[node.machine].acknowledged = (term, match.rawValue)
             }
-        case .readIndexRequest(let context, _): asked[context] = newest
-        case .readIndexAnswer(let context, let index?, _): look(at: index, for: context, node)
+        case .readIndexRequest(let context, _): commitAtReadRequest[context] = newest
+        case .readIndexAnswer(let context, let index?, _): check(at: index, for: context, node)
         default: break
         }
     }
 
     /// A leader says from which entry on a read sees all that was committed before it was asked for.
-    private func look(at index: LogIndex, for context: ReadContext, _ node: SimulatedNode) {
-        guard let agreed = asked.removeValue(forKey: context), index.rawValue < agreed else {
+    private func check(at index: LogIndex, for context: ReadContext, _ node: SimulatedNode) {
+        guard let committed = commitAtReadRequest.removeValue(forKey: context), index.rawValue < committed else {
             return
         }
         world.fail(
             "read index",
             "\(node.name) returned read index \(index.rawValue) for a read that began after entry "
-                + "\(agreed) was committed")
+                + "\(committed) was committed")
     }
 
     private func vote(_ node: SimulatedNode, _ term: UInt64, for candidate: UInt64) {
-        guard let known = records[node.place].votes.last(where: { $0.term == term }) else {
-            return records[node.place].votes.append((term, candidate))
+        guard let known = records[node.machine].votes.last(where: { $0.term == term }) else {
+            return records[node.machine].votes.append((term, candidate))
         }
         guard known.candidate != candidate else { return }
         world.fail(
@@ -149,10 +149,10 @@ final class Invariants {
     }
 
     /// A member has taken a turn.
-    func look(at process: MemberProcess) {
+    func check(at process: MemberProcess) {
         world.noteShortage(of: process)
         world.noteCompaction(by: process)
-        let place = process.node.place
+        let machine = process.node.machine
         let replica = process.replica
         guard replica.failure == nil else { return }
         let commit = replica.node.commit.rawValue
@@ -167,12 +167,12 @@ final class Invariants {
         checkTerm(process)
         checkTimeout(process)
         checkLog(process)
-        checkCounting(process)
-        if commit < records[place].commit || applied < records[place].applied {
+        checkCommitQuorum(process)
+        if commit < records[machine].commit || applied < records[machine].applied {
             world.fail(
                 "progress",
-                "\(process.node.name) regressed: commit \(records[place].commit) to \(commit), "
-                    + "applied \(records[place].applied) to \(applied)")
+                "\(process.node.name) regressed: commit \(records[machine].commit) to \(commit), "
+                    + "applied \(records[machine].applied) to \(applied)")
         }
         let first = process.store.log.firstIndex
         let checkpoint = process.store.pages.checkpointState.index
@@ -182,8 +182,8 @@ final class Invariants {
                 "\(process.node.name): log from \(first), checkpoint \(checkpoint), "
                     + "applied \(applied), commit \(commit), last \(last)")
         }
-        records[place].commit = commit
-        records[place].applied = applied
+        records[machine].commit = commit
+        records[machine].applied = applied
         checkEntries(process)
         checkChange(process)
         checkPages(process)
@@ -193,18 +193,18 @@ final class Invariants {
 
     private func checkTerm(_ process: MemberProcess) {
         let term = process.replica.node.term.rawValue
-        let place = process.node.place
-        if term < records[place].term {
+        let machine = process.node.machine
+        if term < records[machine].term {
             world.fail(
                 "terms only grow",
-                "\(process.node.name) went from term \(records[place].term) to \(term)")
+                "\(process.node.name) went from term \(records[machine].term) to \(term)")
         }
-        records[place].term = term
+        records[machine].term = term
         if process.replica.node.role == .candidate {
-            records[place].standing = process.replica.node.membership
+            records[machine].campaignMembership = process.replica.node.membership
         }
         // A term that it was seen to lead in before was looked at then.
-        guard process.replica.node.role == .leader, records[place].leading.term != term else {
+        guard process.replica.node.role == .leader, records[machine].leading.term != term else {
             return
         }
         let member = process.node.identity.memberID
@@ -221,23 +221,23 @@ final class Invariants {
     }
 
     /// A leader commits what a quorum of its members has, and begins with an entry of its own term.
-    private func checkCounting(_ process: MemberProcess) {
-        let place = process.node.place
+    private func checkCommitQuorum(_ process: MemberProcess) {
+        let machine = process.node.machine
         guard process.replica.node.role == .leader else { return }
         let commit = process.replica.node.commit
         let term = process.replica.node.term.rawValue
-        let former = records[place].leading.membership
-        if former == nil || records[place].leading.since != process.replica.node.membershipIndex {
-            records[place].leading.membership = process.replica.node.membership
-            records[place].leading.since = process.replica.node.membershipIndex
+        let previous = records[machine].leading.membership
+        if previous == nil || records[machine].leading.since != process.replica.node.membershipIndex {
+            records[machine].leading.membership = process.replica.node.membership
+            records[machine].leading.since = process.replica.node.membershipIndex
         }
-        guard records[place].leading.term == term else {
+        guard records[machine].leading.term == term else {
             // In the turn in which it won it may have been a follower that heard of a commit.
-            records[place].leading.term = term
-            records[place].leading.from = commit.rawValue
+            records[machine].leading.term = term
+            records[machine].leading.from = commit.rawValue
             return
         }
-        guard commit.rawValue > max(records[place].leading.from, records[place].commit) else {
+        guard commit.rawValue > max(records[machine].leading.from, records[machine].commit) else {
             return
         }
         if commit > process.replica.node.memoryBase.index {
@@ -252,7 +252,7 @@ final class Invariants {
         let membership = process.replica.node.membership
         if JointQuorum(membership).isMet(by: { has($0, process) }) { return }
         let isCounted =
-            former.map { JointQuorum($0).isMet { has($0, process) } } ?? false
+            previous.map { JointQuorum($0).isMet { has($0, process) } } ?? false
         guard !isCounted else { return }
         world.fail(
             "a quorum commits",
@@ -267,35 +267,35 @@ final class Invariants {
         if voter.rawValue == leader.node.identity.memberID {
             return leader.replica.node.durable >= commit
         }
-        guard let place = world.place(of: voter.rawValue), records.indices.contains(place) else {
+        guard let machine = world.machine(of: voter.rawValue), records.indices.contains(machine) else {
             return true
         }
-        let said = records[place].acknowledged
-        return (said.term, said.index) >= (term, commit.rawValue)
+        let acknowledged = records[machine].acknowledged
+        return (acknowledged.term, acknowledged.index) >= (term, commit.rawValue)
     }
 
     private func checkEntries(_ process: MemberProcess) {
-        let place = process.node.place
+        let machine = process.node.machine
         let replica = process.replica
         let commit = replica.node.commit.rawValue
-        guard commit > records[place].checked else { return }
-        let first = max(records[place].checked, replica.node.memoryBase.index.rawValue) + 1
-        records[place].checked = max(commit, records[place].checked)
-        let agreedBefore = newest
-        noteAgreed(commit, in: replica.node.term.rawValue)
+        guard commit > records[machine].checked else { return }
+        let first = max(records[machine].checked, replica.node.memoryBase.index.rawValue) + 1
+        records[machine].checked = max(commit, records[machine].checked)
+        let committedBefore = newest
+        noteCommitted(commit, in: replica.node.term.rawValue)
         guard first <= commit else { return }
         for index in first...commit {
             let entry = replica.node.entry(at: LogIndex(index))
             let hash = Self.hash(entry)
             world.trace.mix(hash)
             // The first member that has it committed is compared with what logs got, the others with that member.
-            if index > agreedBefore, !known.isUnchanged(entry, hash: hash) {
+            if index > committedBefore, !known.isUnchanged(entry, hash: hash) {
                 world.fail(
                     "log matching",
                     "entry \(index) of \(process.node.name), term \(entry.id.term.rawValue), differs from "
                         + "the copy that was first seen")
             }
-            note(hash, of: index, in: &entries, place) { other in
+            note(hash, of: index, in: &entries, machine) { other in
                 world.fail(
                     "committed entries never change",
                     "entry \(index) of \(process.node.name), term \(entry.id.term.rawValue), "
@@ -304,29 +304,29 @@ final class Invariants {
         }
     }
 
-    private func noteAgreed(_ index: UInt64, in term: UInt64) {
+    private func noteCommitted(_ index: UInt64, in term: UInt64) {
         guard index > newest else { return }
         newest = index
         // Terms seldom change: one place for each is enough.
-        if reached.last?.term == term { reached.removeLast() }
-        reached.append((term, index))
+        if commitsByTerm.last?.term == term { commitsByTerm.removeLast() }
+        commitsByTerm.append((term, index))
     }
 
     private func checkPages(_ process: MemberProcess) {
-        let place = process.node.place
+        let machine = process.node.machine
         let state = process.store.pages.committedState
-        guard state.index > 0, state.index != records[place].pages else { return }
-        records[place].pages = state.index
+        guard state.index > 0, state.index != records[machine].pages else { return }
+        records[machine].pages = state.index
         world.trace.mix(state.databaseHash)
         let authRevision = AuthMark(header: state.header).revision
-        if authRevision < records[place].authRevision {
+        if authRevision < records[machine].authRevision {
             world.fail(
                 "auth revisions only grow",
                 "\(process.node.name) went from auth revision "
-                    + "\(records[place].authRevision) to \(authRevision)")
+                    + "\(records[machine].authRevision) to \(authRevision)")
         }
-        records[place].authRevision = authRevision
-        note(state.databaseHash, of: state.index, in: &pages, place) { other in
+        records[machine].authRevision = authRevision
+        note(state.databaseHash, of: state.index, in: &pages, machine) { other in
             world.fail(
                 "equal pages at equal index",
                 "\(process.node.name) and n\(other) differ at entry \(state.index)")
@@ -337,12 +337,12 @@ final class Invariants {
     func hash(at index: UInt64) -> UInt64? { index < pages.count ? pages[Int(index)]?.hash : nil }
 
     /// Whether all pages together had a hash at any entry at which a member was seen.
-    func hasStood(at databaseHash: UInt64) -> Bool {
+    func hadState(at databaseHash: UInt64) -> Bool {
         pages.reversed().contains { $0?.hash == databaseHash }
     }
 
     private func note(
-        _ hash: UInt64, of index: UInt64, in list: inout [Agreed?], _ place: Int,
+        _ hash: UInt64, of index: UInt64, in list: inout [CommittedHash?], _ machine: Int,
         differs: (Int) -> Void
     ) {
         let position = Int(index)
@@ -350,24 +350,24 @@ final class Invariants {
             list.append(contentsOf: repeatElement(nil, count: position + 1 - list.count))
         }
         guard let known = list[position] else {
-            list[position] = Agreed(hash: hash, place: place)
+            list[position] = CommittedHash(hash: hash, machine: machine)
             return
         }
-        if known.hash != hash { differs(known.place) }
+        if known.hash != hash { differs(known.machine) }
     }
 
     static func hash(_ entry: Entry) -> UInt64 {
         var hash = entry.id.term.rawValue &* 0x9E37_79B9_7F4A_7C15
         entry.payload.withUnsafeBytes { bytes in
-            var place = 0
-            while place + 8 <= bytes.count {
-                hash ^= bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self)
+            var offset = 0
+            while offset + 8 <= bytes.count {
+                hash ^= bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
                 hash = (hash &* 0xD6E8_FEB8_6659_FD93) ^ (hash >> 31)
-                place += 8
+                offset += 8
             }
-            while place < bytes.count {
-                hash = (hash ^ UInt64(bytes[place])) &* 0x0000_0100_0000_01B3
-                place += 1
+            while offset < bytes.count {
+                hash = (hash ^ UInt64(bytes[offset])) &* 0x0000_0100_0000_01B3
+                offset += 1
             }
         }
         return hash

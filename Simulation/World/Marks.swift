@@ -47,21 +47,21 @@ public final class Marks {
 
     /// Adds another run's counts.
     public func add(_ other: Marks) {
-        for place in counts.indices { counts[place] += other.counts[place] }
+        for position in counts.indices { counts[position] += other.counts[position] }
     }
 
     func note(_ event: ReplicaEvent) {
         switch event {
         case .becameLeader: reach(.leaderElected)
-        case .handingOver: reach(.leadershipMoved)
+        case .transferringLeadership: reach(.leadershipMoved)
         case .membersChanged: reach(.membersChanged)
         case .removed: reach(.memberRemovedItself)
         case .compacted: reach(.compactionDone)
         case .diskFull(true): reach(.diskWasFull)
         case .quotaReached(true): reach(.quotaUsedUp)
-        case .damaged: reach(.damageFound)
-        case .mended: reach(.pagesMended)
-        case .leaderChanged, .readable, .requestFailed, .stopped, .diskFull, .logDamaged,
+        case .corrupt: reach(.damageFound)
+        case .repaired: reach(.pagesMended)
+        case .leaderChanged, .readable, .requestFailed, .stopped, .diskFull, .logCorrupt,
             .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
             .batchRepeated, .batchExceedsBudget:
             break

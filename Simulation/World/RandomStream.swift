@@ -65,7 +65,7 @@ public struct RandomStream: Sendable {
     public mutating func reordered<Element>(_ elements: [Element]) -> [Element] {
         var result = elements
         guard result.count > 1 else { return result }
-        for place in (1..<result.count).reversed() { result.swapAt(place, below(place + 1)) }
+        for position in (1..<result.count).reversed() { result.swapAt(position, below(position + 1)) }
         return result
     }
 }

@@ -61,15 +61,15 @@ final class Trace {
     func mix(_ bytes: [UInt8]) {
         mix(UInt64(bytes.count))
         bytes.withUnsafeBytes { all in
-            var place = 0
-            while place + 8 <= all.count {
-                mix(all.loadUnaligned(fromByteOffset: place, as: UInt64.self))
-                place += 8
+            var offset = 0
+            while offset + 8 <= all.count {
+                mix(all.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+                offset += 8
             }
             var rest: UInt64 = 0
-            while place < all.count {
-                rest = rest << 8 | UInt64(all[place])
-                place += 1
+            while offset < all.count {
+                rest = rest << 8 | UInt64(all[offset])
+                offset += 1
             }
             mix(rest)
         }

@@ -11,7 +11,7 @@ extension World {
     /// The machine whose member leads in the newest term; nil if none does.
     ///
     /// Another one may still take itself for the leader.
-    public var leader: Int? { clients.operators.leader?.place }
+    public var leader: Int? { clients.operators.leader?.machine }
 
     /// Kills the process of a machine, and starts it again after so many microseconds.
     ///
@@ -22,7 +22,7 @@ extension World {
     public func kill(_ machine: Int, for microseconds: UInt64) -> Bool {
         let node = nodes[machine]
         guard node.process != nil, plan.atlas.mayCrash(node) else { return false }
-        clients.ways.runForNobody { plan.stop(node, .killed, .crash, microseconds) }
+        clients.links.runWithoutClient { plan.stop(node, .killed, .crash, microseconds) }
         return true
     }
 

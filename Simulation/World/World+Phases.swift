@@ -10,15 +10,15 @@ import Storage
 @testable import Member
 
 extension World {
-    private static func founderID(_ place: Int) -> UInt64 { 0xa1 + UInt64(place) }
+    private static func initialMemberID(_ machine: Int) -> UInt64 { 0xa1 + UInt64(machine) }
 
     /// Founds the cluster.
-    func found() {
-        guard !setup.organisesItself else { return organise() }
-        let rows = (0..<setup.members).map { place in
+    func bootstrap() {
+        guard !setup.hasAutomaticMembership else { return startAutomaticMembership() }
+        let rows = (0..<setup.members).map { machine in
             MemberRow(
-                id: Self.founderID(place), name: "n\(place)",
-                peerURLs: [SimulatedNode.peerURL(place)], clientURLs: [], role: .voter)
+                id: Self.initialMemberID(machine), name: "n\(machine)",
+                peerURLs: [SimulatedNode.peerURL(machine)], clientURLs: [], role: .voter)
         }
         for row in rows {
             _ = addNode(
@@ -26,7 +26,7 @@ extension World {
                 initialMembers: setup.comesFromEtcd ? [] : rows,
                 peers: setup.comesFromEtcd ? rows : [])
         }
-        if setup.comesFromEtcd { inherit(rows) }
+        if setup.comesFromEtcd { seedEtcdData(rows) }
         nodes.forEach(start)
     }
 
@@ -38,8 +38,8 @@ extension World {
         plan.begin()
         run(until: now.after(microseconds: setup.safetyMicroseconds))
         guard failure == nil else { return }
-        guard !setup.endsInRuins else { return ruin() }
-        proveLiveness()
+        guard !setup.endsWithUnrepairableCorruption else { return endWithUnrepairableCorruption() }
+        checkLiveness()
         guard failure == nil else { return }
         converge()
     }
@@ -47,63 +47,63 @@ extension World {
     // MARK: liveness
 
     /// Heals a quorum, and wants it to take a new write and to show all that was acknowledged.
-    private func proveLiveness() {
+    private func checkLiveness() {
         note(.phase, -1, 1, 0, "liveness")
         plan.heal()
         clients.operators.raiseQuota()
         plan.keepDisksSlow()
         // Which machines are healed does not depend on how many faults there were.
-        faultDice = RandomStream(seed: setup.seed, .faults, number: 2)
-        let core = chooseCore()
-        var dice = RandomStream(seed: setup.seed, .faults, number: 1)
-        for node in nodes where !core.contains(node.place) && !node.isRetired {
-            plan.breakForGood(node, by: &dice)
+        faultRandom = RandomStream(seed: setup.seed, .faults, number: 2)
+        let quorum = chooseQuorum()
+        var random = RandomStream(seed: setup.seed, .faults, number: 1)
+        for node in nodes where !quorum.contains(node.machine) && !node.isRetired {
+            plan.breakPermanently(node, by: &random)
         }
-        for place in core { start(nodes[place]) }
+        for machine in quorum { start(nodes[machine]) }
         var isServed = false
-        askForWrite(core) { isServed = true }
+        writeUntilSuccess(quorum) { isServed = true }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { isServed }
         guard failure == nil else { return }
-        guard isServed else { return failLiveness("no write succeeded", core) }
+        guard isServed else { return failLiveness("no write succeeded", quorum) }
         // Who is far behind might lag for as long as clients write.
         clients.stop()
-        proveReadable(core)
+        checkReadable(quorum)
     }
 
     /// Wants each healed voter to answer a read of all keys; the checkers judge what it says.
-    private func proveReadable(_ core: [Int]) {
-        var silent = core
-        for place in core { askForRead(place) { silent.removeAll { $0 == place } } }
-        run(until: now.after(microseconds: setup.livenessMicroseconds)) { silent.isEmpty }
-        guard failure == nil, !silent.isEmpty else { return }
-        failLiveness("machines \(silent) did not respond to a read", core)
+    private func checkReadable(_ quorum: [Int]) {
+        var unresponsive = quorum
+        for machine in quorum { readUntilSuccess(machine) { unresponsive.removeAll { $0 == machine } } }
+        run(until: now.after(microseconds: setup.livenessMicroseconds)) { unresponsive.isEmpty }
+        guard failure == nil, !unresponsive.isEmpty else { return }
+        failLiveness("machines \(unresponsive) did not respond to a read", quorum)
     }
 
     /// Reads all keys on a machine, again and again until it answers or turns out to have no vote.
-    private func askForRead(_ place: Int, _ done: @escaping () -> Void) {
-        let node = nodes[place]
+    private func readUntilSuccess(_ machine: Int, _ done: @escaping () -> Void) {
+        let node = nodes[machine]
         let own = MemberID(node.identity.memberID)
         let hasVote = node.process?.replica.node.membership.isVoter(own) ?? true
-        guard hasVote, !node.isRetired, !node.isEmptied else { return done() }
+        guard hasVote, !node.isRetired, !node.isWiped else { return done() }
         let read = Request.range(RangeRead(.everything))
-        clients.run(ClientGroup.prober, place, read, timeout: .seconds(5)) { [self] outcome in
+        clients.run(ClientGroup.prober, machine, read, timeout: .seconds(5)) { [self] outcome in
             if case .answered = outcome { return done() }
-            schedule(after: .milliseconds(200)) { [self] in askForRead(place, done) }
+            schedule(after: .milliseconds(200)) { [self] in readUntilSuccess(machine, done) }
         }
     }
 
     /// Ends the run, for healed machines do not serve; unless they are no quorum any more, by a change of the members
     /// that was under way.
-    private func failLiveness(_ what: String, _ core: [Int]) {
+    private func failLiveness(_ what: String, _ quorum: [Int]) {
         if let membership = newestMembership {
             let isQuorum = JointQuorum(membership).isMet { voter in
-                place(of: voter.rawValue).map { core.contains($0) } ?? false
+                machine(of: voter.rawValue).map { quorum.contains($0) } ?? false
             }
             guard isQuorum else { return }
         }
         fail(
             "liveness",
-            "\(what) in \(setup.livenessMicroseconds / 1_000_000) s after machines \(core) "
+            "\(what) in \(setup.livenessMicroseconds / 1_000_000) s after machines \(quorum) "
                 + "were healed")
     }
 
@@ -111,62 +111,62 @@ extension World {
     private var newestMembership: Membership? {
         var newest: (last: EntryID, membership: Membership)?
         for node in nodes {
-            guard let core = node.process?.replica.node else { continue }
-            if let newest, newest.last.isAtLeastAsUpToDate(as: core.last) { continue }
-            newest = (core.last, core.membership)
+            guard let raft = node.process?.replica.node else { continue }
+            if let newest, newest.last.isAtLeastAsUpToDate(as: raft.last) { continue }
+            newest = (raft.last, raft.membership)
         }
         return newest?.membership
     }
 
     /// A quorum of the members as the newest log has them.
-    func chooseCore() -> [Int] {
+    func chooseQuorum() -> [Int] {
         guard let membership = newestMembership, setup.members > 2 else {
-            return nodes.filter { !$0.isRetired }.map(\.place)
+            return nodes.filter { !$0.isRetired }.map(\.machine)
         }
         // While a change is under way, or a machine is damaged, nobody may be missing.
-        let voters = membership.voters.compactMap { place(of: $0.rawValue) }
+        let voters = membership.voters.compactMap { machine(of: $0.rawValue) }
         // A change that is not committed may be known to those only that are about to be broken.
         let initialMembers = Membership(
-            voters: (0..<setup.members).map { MemberID(Self.founderID($0)) })
+            voters: (0..<setup.members).map { MemberID(Self.initialMemberID($0)) })
         let isDisputed = nodes.contains { node in
             guard !node.isRetired else { return false }
             guard let process = node.process else { return membership != initialMembers }
             return process.replica.node.membership != membership
         }
         let isChanging =
-            membership.isJoint || isDisputed || isFoundingUnclear || organiser?.isShaped == false
+            membership.isJoint || isDisputed || isBootstrapUndecided || membershipOperator?.hasDesiredMembership == false
             || voters.count != membership.voters.count
             || nodes.contains {
                 !$0.isRetired
-                    && (!$0.disk.damagedFiles.isEmpty || $0.process?.replica.damage != nil
-                        || $0.isEmptied)
+                    && (!$0.disk.corruptFiles.isEmpty || $0.process?.replica.corruption != nil
+                        || $0.isWiped)
             }
             || voters.contains { nodes[$0].isRetired }
-        guard !isChanging else { return nodes.filter { !$0.isRetired }.map(\.place) }
-        return faultDice.reordered(voters).prefix(voters.count / 2 + 1).sorted()
+        guard !isChanging else { return nodes.filter { !$0.isRetired }.map(\.machine) }
+        return faultRandom.reordered(voters).prefix(voters.count / 2 + 1).sorted()
     }
 
     /// Whether a founder without data may need the word of one that is about to be broken: of all others, as some can't
     /// say yet if there is a cluster, or of its leader.
-    private var isFoundingUnclear: Bool {
+    private var isBootstrapUndecided: Bool {
         let involved = nodes.filter { !$0.isRetired }
-        let needsWord = involved.contains { $0.initialMembers.count > 1 && !$0.hasTakenPart }
-        guard needsWord else { return false }
+        let needsConfirmation = involved.contains { $0.initialMembers.count > 1 && !$0.hasParticipated }
+        guard needsConfirmation else { return false }
         return involved.contains { node in
-            let answer = node.process?.directory.answer(
+            let response = node.process?.directory.respond(
                 to: BootstrapRequest(memberID: 0), by: node.identity)
-            guard let answer else { return true }
-            return answer.isUndecided || !answer.isFounding
+            guard let response else { return true }
+            return response.isUndecided || !response.isBootstrapping
         }
     }
 
     /// Writes by one of some members, again and again until it is done.
-    func askForWrite(_ core: [Int], _ done: @escaping () -> Void) {
-        guard let place = faultDice.pick(core) else { return }
+    func writeUntilSuccess(_ quorum: [Int], _ done: @escaping () -> Void) {
+        guard let machine = faultRandom.pick(quorum) else { return }
         let put = Put(Array("alive".utf8), Array("\(now.microseconds)".utf8))
-        clients.run(ClientGroup.prober, place, .put(put), timeout: .seconds(5)) { [self] outcome in
+        clients.run(ClientGroup.prober, machine, .put(put), timeout: .seconds(5)) { [self] outcome in
             if case .answered = outcome { return done() }
-            schedule(after: .milliseconds(200)) { [self] in askForWrite(core, done) }
+            schedule(after: .milliseconds(200)) { [self] in writeUntilSuccess(quorum, done) }
         }
     }
 
@@ -176,58 +176,58 @@ extension World {
     private func converge() {
         note(.phase, -1, 2, 0, "convergence")
         clients.stop()
-        plan.mend()
+        plan.healPermanentFaults()
         nodes.forEach(start)
-        organiser?.repeatNumber()
+        membershipOperator?.redeclareCount()
         let end = now.after(microseconds: setup.livenessMicroseconds)
         while now < end, failure == nil {
             run(until: now.after(microseconds: .seconds(1)))
-            let isShaped = organiser?.isShaped ?? true
-            if !clients.isBusy, isShaped, isConverged, isUndamaged { return judge() }
+            let hasDesiredMembership = membershipOperator?.hasDesiredMembership ?? true
+            if !clients.isBusy, hasDesiredMembership, isConverged, areFilesIntact { return runFinalChecks() }
         }
         guard failure == nil else { return }
         // Members that contradict each other never agree: what each of them holds is judged.
-        guard judges != .ownChecks else { return judge() }
-        if let organiser, !organiser.isShaped {
-            return fail("declared number", organiser.state)
+        guard checkScope != .ownChecks else { return runFinalChecks() }
+        if let membershipOperator, !membershipOperator.hasDesiredMembership {
+            return fail("declared number", membershipOperator.state)
         }
-        let places = nodes.filter { !$0.isRetired }.map { node in
+        let states = nodes.filter { !$0.isRetired }.map { node in
             "\(node.name) at \(node.process?.status.applied ?? 0)"
-                + (node.process?.replica.damage.map { ", damaged: \($0)" } ?? "")
+                + (node.process?.replica.corruption.map { ", damaged: \($0)" } ?? "")
         }
         fail(
-            "convergence", "members did not reach the same entry: \(places.joined(separator: ", "))"
+            "convergence", "members did not reach the same entry: \(states.joined(separator: ", "))"
         )
     }
 
     // MARK: judgement
 
     /// Leaves no good copy of many pages: what has changed must not be served, and more is not promised.
-    private func ruin() {
-        plan.ruin()
-        isRuined = true
+    private func endWithUnrepairableCorruption() {
+        plan.corruptAllReplicas()
+        hasUnrepairableCorruption = true
         // Not for long: each call fails at once, and whether it was carried out has to be searched for.
         run(until: now.after(microseconds: .seconds(3)))
-        guard failure == nil, judges == .all else { return }
+        guard failure == nil, checkScope == .all else { return }
         let terms = LeaseTerms(
             driftPerMillion: 2 * setup.clockDriftPerMillion, lateMax: lateMax,
-            answeredFrom: clients.answeredFrom)
+            earliestResponseTimes: clients.earliestResponseTimes)
         // With no last look at the store the search for what lost calls did may have to be given up.
-        let found = HistoryChecker.check(clients.history, terms: terms, shortage: shortage).first {
+        let violation = HistoryChecker.check(clients.history, terms: terms, shortage: shortage).first {
             $0.rule != .undecided
         }
-        if let found { fail(found.rule.rawValue, "\(found)", at: moment(of: found)) }
+        if let violation { fail(violation.rule.rawValue, "\(violation)", at: moment(of: violation)) }
     }
 
     /// Lets what clients did and saw, and what members hold, be judged.
-    private func judge() {
-        guard judges != .ownChecks else { return askChecks(readableContents) }
-        askEveryMember()
+    private func runFinalChecks() {
+        guard checkScope != .ownChecks else { return runHarnessChecks(readableContents) }
+        probeEveryMember()
         guard failure == nil else { return }
-        replaceLeader()
+        checkFailover()
         guard failure == nil else { return }
         let healed = now
-        letLeasesEnd(since: healed)
+        awaitLeaseExpiry(since: healed)
         // What is on its way to watches arrives; leases go on ending meanwhile, so this is repeated.
         var revision: Int64 = -1
         let limit = now.after(microseconds: setup.livenessMicroseconds)
@@ -242,8 +242,8 @@ extension World {
             run(until: now.after(microseconds: .seconds(2)))
         }
         guard failure == nil else { return }
-        askWatches()
-        awaitNotices()
+        checkWatchProgress()
+        awaitProgressNotifications()
         readEverything()
         // The leader's own work may have gone on meanwhile.
         let end = now.after(microseconds: setup.livenessMicroseconds)
@@ -252,16 +252,16 @@ extension World {
             return fail(
                 "convergence", "members of an idle cluster never reach the same entry")
         }
-        clients.settle(revision)
-        var place = 0
+        clients.requireRevision(revision)
+        var machine = 0
         do throws(StorageError) {
             var contents: [FinalContent] = []
-            for node in lasting {
-                place = node.place
+            for node in activeNodes {
+                machine = node.machine
                 if let process = node.process { contents.append(try process.content()) }
             }
             let violations =
-                judges == .allButHistory
+                checkScope == .allButHistory
                 ? []
                 : HistoryChecker.check(
                     clients.history, terms: leaseTerms(since: healed), shortage: shortage,
@@ -273,22 +273,22 @@ extension World {
             if let first = (violations + accesses + trees).first {
                 fail(first.rule.rawValue, "\(first)", at: moment(of: first))
             }
-            askChecks(contents)
+            runHarnessChecks(contents)
             try invariants.checkHashes()
-            clients.archive?.judge()
+            clients.archive?.checkFinalRevision()
         } catch {
-            fail("content", "the content of n\(place) cannot be read at the end: \(error)")
+            fail("content", "the content of n\(machine) cannot be read at the end: \(error)")
         }
     }
 
     /// What leases are judged by: since all is healed and one member leads, each has to end in time.
     private func leaseTerms(since healed: Moment) -> LeaseTerms {
-        let began = max(healed, reignBegan)
+        let began = max(healed, lastElectionTime)
         return LeaseTerms(
             driftPerMillion: 2 * setup.clockDriftPerMillion, lateMax: lateMax,
-            reigns: [
-                LeaseTerms.Reign(from: began.microseconds, until: Moment.never.microseconds)
-            ], answeredFrom: clients.answeredFrom)
+            leaderPeriods: [
+                LeaseTerms.LeaderPeriod(from: began.microseconds, until: Moment.never.microseconds)
+            ], earliestResponseTimes: clients.earliestResponseTimes)
     }
 
     /// By how much a lease may outlive its time: a new leader's grace, its look at deadlines each half second, and the
@@ -296,33 +296,33 @@ extension World {
     private var lateMax: UInt64 { .seconds(3) + delayMax }
 
     /// Waits until no lease may live any more that clients asked for, and asks for all of them.
-    private func letLeasesEnd(since healed: Moment) {
+    private func awaitLeaseExpiry(since healed: Moment) {
         let longest = setup.workloads.filter { $0.kind == .lease }.map { $0["ttl"] }.max()
         guard let longest else { return }
         // A moment more: nothing may depend on the last second.
-        let patience: UInt64 = .seconds(longest + 3) + lateMax
-        outwaitLeases(until: max(healed, reignBegan).after(microseconds: patience))
+        let timeout: UInt64 = .seconds(longest + 3) + lateMax
+        checkLeaseExpiry(until: max(healed, lastElectionTime).after(microseconds: timeout))
     }
 
     var finalRevision: Int64 {
-        lasting.first?.process?.store.pages.committedState.header.revision ?? 0
+        activeNodes.first?.process?.store.pages.committedState.header.revision ?? 0
     }
 
     /// The machines that should agree at the end.
-    var lasting: [SimulatedNode] {
+    var activeNodes: [SimulatedNode] {
         nodes.filter { !$0.isRetired }
     }
 
     /// Whether every page of every file is what it should be; members learn of those that are not.
-    private var isUndamaged: Bool {
+    private var areFilesIntact: Bool {
         // All members look, for each can then see to it.
-        lasting.map { $0.process?.isFileWhole ?? false }.allSatisfy { $0 }
+        activeNodes.map { $0.process?.isFileIntact ?? false }.allSatisfy { $0 }
     }
 
     /// Compares the databases byte by byte, not by the sums that members keep themselves.
     private func comparePages() throws(StorageError) {
         var first: (name: String, pages: [UInt64])?
-        for node in lasting {
+        for node in activeNodes {
             guard let pages = try node.process?.pageSums() else { continue }
             guard let known = first else {
                 first = (node.name, pages)
@@ -338,8 +338,8 @@ extension World {
     }
 
     var isConverged: Bool {
-        guard let first = lasting.first?.process?.store.pages.committedState else { return false }
-        return lasting.allSatisfy { node in
+        guard let first = activeNodes.first?.process?.store.pages.committedState else { return false }
+        return activeNodes.allSatisfy { node in
             guard let process = node.process else { return false }
             return process.store.pages.committedState == first
                 && process.replica.node.commit == process.replica.node.last.index

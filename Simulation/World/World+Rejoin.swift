@@ -12,23 +12,23 @@ import Storage
 
 extension World {
     /// Asks one member after the other, until one has an answer.
-    func askForIdentity(_ node: SimulatedNode) {
+    func requestIdentity(_ node: SimulatedNode) {
         guard node.awaitsIdentity else { return }
         schedule(after: .milliseconds(500)) { [self] in
-            askForIdentity(node)
+            requestIdentity(node)
         }
-        guard let place = processDice.pick(Array(nodes.indices)), place != node.place,
-            nodes[place].isAwake(at: now), let process = nodes[place].process,
-            network.isOpen(from: node.place, to: place), network.isOpen(from: place, to: node.place)
+        guard let machine = processRandom.pick(Array(nodes.indices)), machine != node.machine,
+            nodes[machine].isAwake(at: now), let process = nodes[machine].process,
+            network.isOpen(from: node.machine, to: machine), network.isOpen(from: machine, to: node.machine)
         else { return }
         let request = MemberReplaceRequest(oldID: node.identity.memberID, name: node.name)
-        let delay = network.latency(from: node.place, to: place)
+        let delay = network.latency(from: node.machine, to: machine)
         process.after(microseconds: delay) { [self] process in
-            process.ask(.memberReplace(request, nonce: processDice.next())) {
+            process.submit(.memberReplace(request, nonce: processRandom.next())) {
                 [unowned self, unowned process] content in
-                let delay = network.latency(from: process.node.place, to: node.place)
-                let members = process.answer(to: BootstrapRequest())
-                schedule(after: delay) { [self] in take(content, for: node, members: members) }
+                let delay = network.latency(from: process.node.machine, to: node.machine)
+                let members = process.respond(to: BootstrapRequest())
+                schedule(after: delay) { [self] in handle(content, for: node, members: members) }
             }
         }
     }
@@ -36,7 +36,7 @@ extension World {
     /// The answer for a machine: it starts as the member that it is now.
     ///
     /// - Parameter members: what the member that answers would tell one that joins.
-    func take(
+    func handle(
         _ content: RequestOutcome, for node: SimulatedNode, members: BootstrapResponse?
     ) {
         // Two members may have answered; the first answer counts.
@@ -44,12 +44,12 @@ extension World {
         if case .failure(let status) = content,
             EtcdError(rawValue: status.message) == .memberNotFound
         {
-            return lookForPlace(node, among: members)
+            return rejoinIfReplaced(node, among: members)
         }
         guard case .message(let bytes) = content else { return }
         do throws(WireError) {
-            let answer = try MemberAddResponse(decoding: bytes)
-            begin(node, as: answer.added.id, among: answer.members)
+            let response = try MemberAddResponse(decoding: bytes)
+            begin(node, as: response.added.id, among: response.members)
         } catch {
             fail("codec", "the response to a member without data cannot be read: \(error)")
         }
@@ -58,12 +58,12 @@ extension World {
     /// The old member of a machine is none any more.
     ///
     /// It was replaced, and the answer lost: then its place is one to join. Or it was removed for good.
-    private func lookForPlace(_ node: SimulatedNode, among known: BootstrapResponse?) {
-        guard let known, !known.isFounding else { return }
-        let url = SimulatedNode.peerURL(node.place)
+    private func rejoinIfReplaced(_ node: SimulatedNode, among known: BootstrapResponse?) {
+        guard let known, !known.isBootstrapping else { return }
+        let url = SimulatedNode.peerURL(node.machine)
         guard let row = known.members.first(where: { $0.peerURLs == [url] }) else {
             node.awaitsIdentity = false
-            node.isEmptied = false
+            node.isWiped = false
             node.isRetired = true
             return
         }
@@ -77,9 +77,9 @@ extension World {
         node.initialMembers = []
         node.peers = members.map(MemberRow.init)
         node.awaitsIdentity = false
-        node.isEmptied = false
+        node.isWiped = false
         marks.reach(.diskLossMended)
-        note(.member, node.place, member, 0, "new identity")
+        note(.member, node.machine, member, 0, "new identity")
         start(node)
     }
 }

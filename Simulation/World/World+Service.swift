@@ -11,11 +11,11 @@ extension World {
     /// Asks every voter for one of everything; each question has to be answered at the first attempt.
     ///
     /// But for one before them: it may come before the ports are open, or find out that a connection is broken.
-    func askEveryMember() {
-        let asked = voting
-        var left = asked.count
-        for node in asked {
-            askForWrite([node.place]) { [self] in ask(node, Self.questions(node)) { left -= 1 } }
+    func probeEveryMember() {
+        let voters = votingNodes
+        var left = voters.count
+        for node in voters {
+            writeUntilSuccess([node.machine]) { [self] in probe(node, Self.probeRequests(node)) { left -= 1 } }
         }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { left == 0 }
         guard failure == nil, left > 0 else { return }
@@ -24,9 +24,9 @@ extension World {
 
     /// A client reads all keys: what calls of unknown outcome did shows in their revisions.
     func readEverything() {
-        guard let node = voting.first else { return }
+        guard let node = votingNodes.first else { return }
         var isRead = false
-        ask(node, [.range(RangeRead(.everything))]) { isRead = true }
+        probe(node, [.range(RangeRead(.everything))]) { isRead = true }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { isRead }
         guard failure == nil, !isRead else { return }
         fail("service", "\(node.name) does not serve after all faults were healed")
@@ -36,11 +36,11 @@ extension World {
     /// leave no other trace.
     ///
     /// One more outlives them all: of that one less has to be left by then.
-    func outwaitLeases(until end: Moment) {
-        guard let node = voting.first else { return run(until: end) }
+    func checkLeaseExpiry(until end: Moment) {
+        guard let node = votingNodes.first else { return run(until: end) }
         var long: Int64?
         clients.run(
-            ClientGroup.prober, node.place, .leaseGrant(id: 0, ttl: Self.longLeaseSeconds),
+            ClientGroup.prober, node.machine, .leaseGrant(id: 0, ttl: Self.longLeaseSeconds),
             timeout: .seconds(2) + delayMax
         ) { outcome in
             guard case .answered(_, let response) = outcome,
@@ -50,14 +50,14 @@ extension World {
         }
         run(until: end)
         let granted = clients.history.operations.compactMap { operation -> Int64? in
-            guard case .leaseGrant(let id, _)? = operation.answer?.response.body else { return nil }
+            guard case .leaseGrant(let id, _)? = operation.completion?.response.body else { return nil }
             return id
         }
         var left = granted.count
         for id in granted {
-            var questions: ArraySlice<Request> = [.leaseTimeToLive(id: id)]
-            if id == long { questions.append(.leaseRevoke(id: id)) }
-            ask(node, questions) { left -= 1 }
+            var requests: ArraySlice<Request> = [.leaseTimeToLive(id: id)]
+            if id == long { requests.append(.leaseRevoke(id: id)) }
+            probe(node, requests) { left -= 1 }
         }
         run(until: now.after(microseconds: setup.livenessMicroseconds)) { left == 0 }
         guard failure == nil, left > 0 else { return }
@@ -70,12 +70,12 @@ extension World {
     private static let longLeaseSeconds: Int64 = 60
 
     /// Every watch has caught up by now, and is to be told so.
-    func askWatches() {
+    func checkWatchProgress() {
         var end = now.after(microseconds: .seconds(5) + delayMax)
         repeat {
             let position = clients.watchPosition
             // A member that lags does not answer for a watch that is ahead of it: clients repeat the question (W15).
-            clients.askForProgress(reaching: finalRevision)
+            clients.requestProgress(reaching: finalRevision)
             run(until: min(end, now.after(microseconds: .seconds(1)))) { !clients.awaitsProgress }
             // With the simulator's tiny memory limits, watches catch up by a few revisions at a time.
             if setup.memoryLimits != nil, clients.watchPosition > position {
@@ -87,13 +87,13 @@ extension World {
     }
 
     /// Watches that want that are told the same from time to time, though nobody asks (W14).
-    func awaitNotices() {
-        clients.awaitNotice()
+    func awaitProgressNotifications() {
+        clients.expectProgressNotification()
         // In the first interval they may have had events.
-        let patience: UInt64 =
+        let timeout: UInt64 =
             .milliseconds(4 * setup.progressMilliseconds) + .seconds(1) + delayMax
-        run(until: now.after(microseconds: patience)) { !clients.awaitsNotice }
-        guard failure == nil, clients.awaitsNotice else { return }
+        run(until: now.after(microseconds: timeout)) { !clients.awaitsProgressNotification }
+        guard failure == nil, clients.awaitsProgressNotification else { return }
         fail("service", "a watch on an idle cluster gets no periodic progress notifications")
     }
 
@@ -103,14 +103,14 @@ extension World {
     }
 
     /// Those that clients may ask for anything: a learner answers little.
-    var voting: [SimulatedNode] {
-        lasting.filter { node in
+    var votingNodes: [SimulatedNode] {
+        activeNodes.filter { node in
             node.process?.replica.node.membership.voters.contains(
                 MemberID(node.identity.memberID)) ?? false
         }
     }
 
-    private static func questions(_ node: SimulatedNode) -> ArraySlice<Request> {
+    private static func probeRequests(_ node: SimulatedNode) -> ArraySlice<Request> {
         let key = Array("asked \(node.name)".utf8)
         let put = Put(key, Array("put".utf8))
         var local = RangeRead(KeySpan(key))
@@ -122,31 +122,31 @@ extension World {
     }
 
     /// Asks one question after the other; a lease that is granted is renewed and revoked.
-    private func ask(
-        _ node: SimulatedNode, _ questions: ArraySlice<Request>, _ done: @escaping () -> Void
+    private func probe(
+        _ node: SimulatedNode, _ requests: ArraySlice<Request>, _ done: @escaping () -> Void
     ) {
-        guard let question = questions.first else { return done() }
-        let asked = now
+        guard let request = requests.first else { return done() }
+        let requestedAt = now
         clients.run(
-            ClientGroup.prober, node.place, question, timeout: .seconds(2) + delayMax
+            ClientGroup.prober, node.machine, request, timeout: .seconds(2) + delayMax
         ) { [self] outcome in
             guard case .answered(_, let response) = outcome else {
                 // Leadership may still move once, by what one that was cut off says. An end that was asked for twice
                 // would find nothing.
-                let isLed = nodes.contains { $0.process?.replica.isLeading ?? false }
-                if !isLed || reignBegan.after(microseconds: delayMax) > asked {
-                    if case .leaseRevoke = question { return done() }
-                    return ask(node, questions, done)
+                let hasLeader = nodes.contains { $0.process?.replica.isLeading ?? false }
+                if !hasLeader || lastElectionTime.after(microseconds: delayMax) > requestedAt {
+                    if case .leaseRevoke = request { return done() }
+                    return probe(node, requests, done)
                 }
                 return fail(
                     "service",
-                    "all faults are healed, but \(node.name) failed \(question.method): \(outcome)")
+                    "all faults are healed, but \(node.name) failed \(request.method): \(outcome)")
             }
-            var rest = questions.dropFirst()
+            var rest = requests.dropFirst()
             if case .leaseGrant(let id, _) = response.body {
                 rest += [.leaseKeepAlive(id: id), .leaseRevoke(id: id)]
             }
-            ask(node, rest, done)
+            probe(node, rest, done)
         }
     }
 }

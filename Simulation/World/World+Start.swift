@@ -9,7 +9,7 @@ import Storage
 extension World {
     /// Whether the machine's process may open its store; one that bootstraps gets its identity and its log here.
     func admitsStart(of node: SimulatedNode) -> Bool {
-        guard node.surveysFiles || node.isSuperseded else { return true }
+        guard node.inspectsFiles || node.isSuperseded else { return true }
         node.refusal = nil
         do throws(StorageError) {
             let directory = try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk)
@@ -21,7 +21,7 @@ extension World {
                 return false
             case .askPeers:
                 try directory.markNew()
-                try directory.found(
+                try directory.setIdentity(
                     StoredIdentity(
                         node.identity, initialMembers: node.initialMembers, peers: node.peers))
             default: break
@@ -29,7 +29,7 @@ extension World {
             try directory.createLog(segmentBytes: setup.segmentBytes)
             return true
         } catch {
-            note(.ended, node.place, 1, 0, "cannot open: \(error)")
+            note(.ended, node.machine, 1, 0, "cannot open: \(error)")
             return false
         }
     }

@@ -10,24 +10,24 @@ extension World {
 
     /// Has a process take the steps of a stop, then ends it; `done` follows unless it ends otherwise.
     func stop(_ process: MemberProcess, _ done: @escaping () -> Void) {
-        take(StopStep.order[...], of: process, done)
+        perform(StopStep.order[...], of: process, done)
     }
 
-    private func take(
+    private func perform(
         _ steps: ArraySlice<StopStep>, of process: MemberProcess, _ done: @escaping () -> Void
     ) {
-        let next = { [self] in take(steps.dropFirst(), of: process, done) }
+        let next = { [self] in perform(steps.dropFirst(), of: process, done) }
         switch steps.first {
-        case .handOver:
+        case .transferLeadership:
             if process.leads, !process.status.readsLocally { process.add(.leave) }
-            let patience: UInt64 = .milliseconds(process.settings.electionTimeoutMilliseconds)
-            wait(process, until: now.after(microseconds: patience)) {
+            let timeout: UInt64 = .milliseconds(process.settings.electionTimeoutMilliseconds)
+            wait(process, until: now.after(microseconds: timeout)) {
                 !process.leads || process.status.readsLocally
             } then: {
                 next()
             }
         case .endCalls:
-            process.takesCalls = false
+            process.acceptsCalls = false
             clients.endStreams(on: process)
             wait(process, until: now.after(microseconds: Self.lastCallsMicroseconds)) { [self] in
                 !clients.hasCalls(on: process)

@@ -18,14 +18,14 @@ extension World {
     ///
     /// It may do so if it is about to stop, is a learner, can't rely on its disk, or has no leader for a client that
     /// needs one.
-    func judgeEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
+    func checkEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
         // A compaction may overtake a revision that is streamed.
         if status == WatchHub.transferInterrupted, process.status.compactedRevision > 0 { return }
         // A slow disk may stall a member that has little memory for pages. It stays stalled until it catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
-        if process.status.standsStill, setup.memoryLimits != nil, wasSlow { return }
+        if process.status.isStalled, setup.memoryLimits != nil, wasSlow { return }
         let isLeaderMissing = needsLeader && process.status.leader == 0
-        guard process.takesCalls, !process.status.isLearner, process.node.disk.isSound,
+        guard process.acceptsCalls, !process.status.isLearner, process.node.disk.isHealthy,
             !isLeaderMissing
         else { return }
         fail(
@@ -36,15 +36,15 @@ extension World {
     /// A member has lost its leader: unless one comes, streams have to end whose clients need one.
     func awaitEnds(ofStreamsOn process: MemberProcess) {
         // Servers look by their own clock: late, where it stands still.
-        guard let interregnum = process.status.interregnum,
-            !setup.rules.contains(where: { $0.word == .freeze })
+        guard let leaderlessPeriod = process.status.leaderlessPeriod,
+            !setup.rules.contains(where: { $0.keyword == .freeze })
         else { return }
         let lost = now
         let timeout = process.settings.electionTimeoutMilliseconds
         process.after(microseconds: .milliseconds(Self.leaderlessTimeoutsMax * timeout)) {
             [self] process in
             // After a pause it looks again first.
-            guard process.status.interregnum == interregnum, process.node.pausedUntil <= lost,
+            guard process.status.leaderlessPeriod == leaderlessPeriod, process.node.pausedUntil <= lost,
                 clients.hasWatches(needingLeaderOn: process)
             else { return }
             fail(

@@ -36,7 +36,7 @@ public final class World {
     /// What is left out of the run.
     public let change: RunChange
     /// Virtual time.
-    public private(set) var now = Moment.beginning
+    public private(set) var now = Moment.zero
     private let queue = EventQueue()
     let trace: Trace
     /// What was reached at least once.
@@ -44,12 +44,12 @@ public final class World {
     /// The faults that happened.
     public let faults = FaultCounter()
     /// The points that the seed has switched on.
-    public let chances: Chances
-    var processDice: RandomStream
-    var diskDice: RandomStream
+    public let buggify: Buggify
+    var processRandom: RandomStream
+    var diskRandom: RandomStream
     /// Chance for clients: they draw from nothing else, or a seed would not give the same run again.
-    public var clientDice: RandomStream
-    var faultDice: RandomStream
+    public var clientRandom: RandomStream
+    var faultRandom: RandomStream
     private(set) var nodes: [SimulatedNode] = []
     // Made by `init`. Like all parts of the world they refer to it by `unowned(unsafe)`: it outlives them, for
     // nothing happens but by its `run`, and to count them at each step would cost a tenth of all time.
@@ -69,19 +69,19 @@ public final class World {
     /// What a harness wants to hold at the end, given what each member holds then.
     public var checks: [(World, [FinalContent]) -> Failure?] = []
     /// When a member became the leader last.
-    var reignBegan = Moment.beginning
+    var lastElectionTime = Moment.zero
     /// Since when members may refuse calls for want of space.
     var shortage = Shortage()
     /// Whose word ends the run; a harness sets it before the run begins.
-    public var judges = Judges.all
+    public var checkScope = CheckScope.all
     /// Processes start again by themselves.
     var restarts = true
     /// The quota with which processes start from now on; nil for none.
     var quotaBytes: Int64?
     /// Who founds and scales the cluster, if its members organise themselves.
-    var organiser: MembershipOperator?
+    var membershipOperator: MembershipOperator?
     /// Some pages are bad on every machine: a member may refuse to start on them.
-    var isRuined = false
+    var hasUnrepairableCorruption = false
 
     init(
         setup: WorldSetup, change: RunChange = RunChange(), keepsLines: Bool,
@@ -91,15 +91,15 @@ public final class World {
         self.change = change
         quotaBytes = setup.quotaBytes
         trace = Trace(keepsLines: keepsLines, onLine: onLine)
-        chances = Chances(
-            points: setup.chancePoints, odds: setup.chanceOdds,
-            dice: RandomStream(seed: setup.seed, .process, number: 1))
-        processDice = RandomStream(seed: setup.seed, .process)
-        diskDice = RandomStream(seed: setup.seed, .disk)
-        clientDice = RandomStream(seed: setup.seed, .clients)
-        faultDice = RandomStream(seed: setup.seed, .faults)
+        buggify = Buggify(
+            points: setup.buggifyPoints, probabilityPerMillion: setup.buggifyPerMillion,
+            random: RandomStream(seed: setup.seed, .process, number: 1))
+        processRandom = RandomStream(seed: setup.seed, .process)
+        diskRandom = RandomStream(seed: setup.seed, .disk)
+        clientRandom = RandomStream(seed: setup.seed, .clients)
+        faultRandom = RandomStream(seed: setup.seed, .faults)
         network = Network(
-            world: self, settings: setup.network, dice: RandomStream(seed: setup.seed, .network))
+            world: self, settings: setup.network, random: RandomStream(seed: setup.seed, .network))
         invariants = Invariants(world: self)
         plan = FaultPlan(world: self)
         clients = ClientGroup(world: self)
@@ -109,7 +109,7 @@ public final class World {
 
     /// Has something happen at a moment, or at once if that is past; whatever becomes of who asks.
     public func schedule(at moment: Moment, _ body: @escaping () -> Void) {
-        queue.add(at: max(moment, now), .anything(body))
+        queue.add(at: max(moment, now), .closure(body))
     }
 
     /// Has something happen after so many microseconds.
@@ -117,14 +117,14 @@ public final class World {
     /// A client waits this way: what it waits for comes later if the client stalls then (fault `clientpause`).
     public func schedule(after microseconds: UInt64, _ body: @escaping () -> Void) {
         let moment = now.after(microseconds: microseconds)
-        guard let client = clients.ways.current else {
-            return queue.add(at: moment, .anything(body))
+        guard let client = clients.links.current else {
+            return queue.add(at: moment, .closure(body))
         }
-        queue.add(at: moment, .anything { [self] in clients.ways.run(client, body) })
+        queue.add(at: moment, .closure { [self] in clients.links.run(client, body) })
     }
 
-    func schedule(at moment: Moment, _ happening: consuming EventAction) {
-        queue.add(at: max(moment, now), happening)
+    func schedule(at moment: Moment, _ action: consuming EventAction) {
+        queue.add(at: max(moment, now), action)
     }
 
     /// Whether what comes to a machine now is to be left in `parked`: a paused process finds it when it goes on,
@@ -161,11 +161,11 @@ public final class World {
             }
             trace.mix(next.microseconds)
             switch queue.removeFirst() {
-            case .anything(let body): body()
+            case .closure(let body): body()
             case .process(let node, let number, let body): run(node, number, body)
             case .wake(let node, let number): wake(node, number)
-            case .arrival(let packet, let link, let epoch, let isThere):
-                network.arrive(packet, on: link, epoch: epoch, isThere: isThere)
+            case .arrival(let packet, let link, let epoch, let isOutbound):
+                network.arrive(packet, on: link, epoch: epoch, isOutbound: isOutbound)
             }
         }
         if failure == nil, !isDone() { now = max(now, end) }
@@ -198,7 +198,7 @@ public final class World {
         clients.release()
         checks = []
         for node in nodes {
-            node.process?.forgetNewcomers()
+            node.process?.dropJoinCompletions()
             for loop in node.process?.loops ?? [] { loop.close() }
         }
     }
@@ -213,7 +213,7 @@ public final class World {
 
     /// Ends the run, for a rule of the simulator was broken; not if only the harness judges.
     func fail(_ rule: String, _ text: String, at moment: Moment? = nil) {
-        if judges != .ownChecks {
+        if checkScope != .ownChecks {
             conclude(with: Failure(rule: rule, text: text, at: moment))
         }
     }
@@ -240,7 +240,7 @@ public final class World {
     }
 
     func noteMessage(_ message: Message, _ from: Int, _ to: Int, _ bytes: Int) {
-        note(.message, from, UInt64(to), UInt64(bytes), "to n\(to) \(message.body.word)")
+        note(.message, from, UInt64(to), UInt64(bytes), "to n\(to) \(message.body.traceName)")
     }
 
     // MARK: machines
@@ -249,35 +249,35 @@ public final class World {
     func addNode(
         identity: Identity, initialMembers: [MemberRow], peers: [MemberRow]
     ) -> SimulatedNode {
-        let place = nodes.count
+        let machine = nodes.count
         let disk = SimulatedDisk(
-            dice: RandomStream(seed: setup.seed, .disk, number: UInt64(place + 1)), counter: faults)
+            random: RandomStream(seed: setup.seed, .disk, number: UInt64(machine + 1)), counter: faults)
         disk.faults = setup.disk
-        var dice = RandomStream(seed: setup.seed, .node, number: UInt64(place) << 32)
+        var random = RandomStream(seed: setup.seed, .node, number: UInt64(machine) << 32)
         let width = setup.clockDriftPerMillion
         let clock = NodeClock(
-            startMicroseconds: dice.within(0...UInt64.seconds(1000)),
-            driftPerMillion: Int64(dice.within(0...2 * width)) - Int64(width))
+            startMicroseconds: random.within(0...UInt64.seconds(1000)),
+            driftPerMillion: Int64(random.within(0...2 * width)) - Int64(width))
         let node = SimulatedNode(
-            place: place, disk: disk, clock: clock, identity: identity,
+            machine: machine, disk: disk, clock: clock, identity: identity,
             initialMembers: initialMembers,
             peers: peers)
-        if clock.isWrong { faults.count(.clockDrift) }
+        if clock.drifts { faults.count(.clockDrift) }
         nodes.append(node)
         return node
     }
 
     /// The machine of a member.
-    func place(of member: UInt64) -> Int? {
+    func machine(of member: UInt64) -> Int? {
         nodes.firstIndex { $0.identity.memberID == member }
     }
 
     /// Starts a process on a machine, unless one runs or the machine is to stay down.
     func start(_ node: SimulatedNode) {
         guard node.process == nil, !node.isHeldDown, !node.awaitsIdentity else { return }
-        if let takeover = node.takeover { return takeover.start() }
+        if let migration = node.migration { return migration.start() }
         guard admitsStart(of: node) else { return }
-        guard !node.isRetired, !setup.organisesItself || belongsToMember(node) else { return }
+        guard !node.isRetired, !setup.hasAutomaticMembership || belongsToMember(node) else { return }
         // A snapshot that lies ready needs space to be installed.
         let hasData =
             node.disk.databasePages > 0 && node.disk.files { $0.contains("/incoming/") }.isEmpty
@@ -290,20 +290,20 @@ public final class World {
             case .installed: marks.reach(.snapshotInstalled)
             case .discarded: marks.reach(.snapshotDiscarded)
             }
-            note(.started, node.place, UInt64(node.starts), process.store.log.lastIndex)
+            note(.started, node.machine, UInt64(node.starts), process.store.log.lastIndex)
             invariants.started(process)
             process.start()
         } catch {
             if node.disk.operationsLeft == 0 { return plan.losePowerAtStart(node) }
             marks.reach(.openFailed)
             node.disk.processEnded()
-            note(.ended, node.place, 1, 0, "cannot open: \(error)")
-            let damaged = node.disk.damagedFiles
-            if error.isDamage, node.mayRefuse(damaged) { return giveUp(node) }
+            note(.ended, node.machine, 1, 0, "cannot open: \(error)")
+            let corruptFiles = node.disk.corruptFiles
+            if error.isCorruption, node.mayRefuseToStart(corruptFiles) { return retire(node) }
             if !isExplained(error, by: node.disk, hasData: hasData) {
                 fail(
                     "open",
-                    "\(node.name) cannot open its store: \(error); corrupt files: \(damaged)")
+                    "\(node.name) cannot open its store: \(error); corrupt files: \(corruptFiles)")
             }
             startLater(node, after: .seconds(1))
         }
@@ -321,15 +321,15 @@ public final class World {
         case .disk(.failed(_, "read", _)): return faults.readErrors > 0
         case .disk(.failed): return faults.writeErrors + faults.syncErrors > 0
         // What can't be read counts as damaged.
-        case .corrupt, .corruptPage: return isRuined || faults.readErrors > 0
+        case .corrupt, .corruptPage: return hasUnrepairableCorruption || faults.readErrors > 0
         case .disk, .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .incompatible,
-            .unfinished, .occupied, .apart, .twoHistories, .sqlite:
-            return isRuined || faults.readErrors > 0 || !disk.damagedFiles.isEmpty
+            .unfinished, .occupied, .logDirectoryMismatch, .logDivergence, .sqlite:
+            return hasUnrepairableCorruption || faults.readErrors > 0 || !disk.corruptFiles.isEmpty
         }
     }
 
     /// A member refuses to start on what is left of its data: whoever runs the cluster replaces it.
-    private func giveUp(_ node: SimulatedNode) {
+    private func retire(_ node: SimulatedNode) {
         marks.reach(.refusedOnDamage)
         node.isRetired = true
         clients.operators.replaceLost()
@@ -345,7 +345,7 @@ public final class World {
     /// Ends the process of a machine; who starts it again depends on why it ended.
     func end(_ node: SimulatedNode, _ end: ProcessEnd) {
         guard let process = node.process else { return }
-        note(.ended, node.place, 0, 0, "\(end)")
+        note(.ended, node.machine, 0, 0, "\(end)")
         close(process, end)
         node.process = nil
         // To the next start a checkpoint whose intent is on the disk was begun, whether it has written pages or not.
@@ -359,17 +359,17 @@ public final class World {
         switch end {
         case .powerLost(let loss):
             node.disk.powerLost(loss)
-            network.processEnded(node.place, isHeard: false)
+            network.processEnded(node.machine, closesConnections: false)
         case .killed, .stopped, .failed, .removed, .reinstall:
             node.disk.processEnded()
-            network.processEnded(node.place, isHeard: true)
+            network.processEnded(node.machine, closesConnections: true)
         }
         switch end {
         case .reinstall: startLater(node, after: .milliseconds(10))
         case .failed(let reason):
-            note(.ended, node.place, 2, 0, reason)
-            startLater(node, after: .seconds(1) + processDice.within(0...UInt64.seconds(1)))
-        case .removed where setup.organisesItself: seekAgain(node)
+            note(.ended, node.machine, 2, 0, reason)
+            startLater(node, after: .seconds(1) + processRandom.within(0...UInt64.seconds(1)))
+        case .removed where setup.hasAutomaticMembership: restartSearch(node)
         case .removed: node.isRetired = true
         case .killed, .powerLost, .stopped: break
         }
@@ -381,13 +381,13 @@ extension World {
     private func close(_ process: MemberProcess, _ end: ProcessEnd) {
         switch end {
         case .killed, .powerLost: process.member.stop()
-        case .failed, .removed: process.close(startsAnew: false)
-        case .reinstall: process.close(startsAnew: true)
+        case .failed, .removed: process.close(restarts: false)
+        case .reinstall: process.close(restarts: true)
         case .stopped:
             let node = process.node
             // One that fetches a snapshot writes no checkpoint.
-            let mayBeBehind = !node.disk.isSound || process.fetchPlan.isFetching
-            process.close(startsAnew: false)
+            let mayBeBehind = !node.disk.isHealthy || process.fetchPlan.isFetching
+            process.close(restarts: false)
             guard !mayBeBehind, !process.isFileComplete else { return }
             fail("stop", "\(node.name) shut down, but its database file lacks committed entries")
         }
@@ -396,11 +396,11 @@ extension World {
 
 extension StorageError {
     /// Whether bytes are not what they should be.
-    fileprivate var isDamage: Bool {
+    fileprivate var isCorruption: Bool {
         switch self {
         case .corrupt, .corruptPage: true
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .disk, .incompatible,
-            .unfinished, .occupied, .apart, .sqlite, .twoHistories:
+            .unfinished, .occupied, .logDirectoryMismatch, .sqlite, .logDivergence:
             false
         }
     }
@@ -408,7 +408,7 @@ extension StorageError {
 
 extension Message.Body {
     /// The name of the message, for traces.
-    var word: String {
+    var traceName: String {
         switch self {
         case .preVoteRequest: "preVoteRequest"
         case .preVoteAnswer(let granted): granted ? "preVote yes" : "preVote no"

@@ -34,7 +34,7 @@ struct WorldSetup {
     /// SQLite's cache for the writer, beyond which it spills changed pages.
     var writerCacheBytes = 16 << 20
     /// What a loop holds of the answers in parts that it has read, until they are sent; the rest is read twice.
-    var partsGatheredBytesMax = RouterLimits().partsGatheredBytesMax
+    var partsEncodedBytesMax = RouterLimits().partsEncodedBytesMax
     /// How often each byte of events that an event loop has not taken counts: with much of it the loop is passed
     /// over.
     var eventWeight = 1
@@ -46,12 +46,12 @@ struct WorldSetup {
     /// The machines have an etcd cluster's data, and begin by taking it over.
     var comesFromEtcd = false
     /// The cluster is founded by order, members join by themselves, and their number changes.
-    var organisesItself = false
+    var hasAutomaticMembership = false
     /// The longest wait of a thread before it takes what came in.
     var turnMicroseconds: UInt64 = 50
-    var checkpointLookMicroseconds: UInt64 = .seconds(1)
+    var checkpointPollMicroseconds: UInt64 = .seconds(1)
     var checkpointOverlayBytes = 256 << 10
-    var looksPerCheckpoint = 20
+    var pollsPerCheckpoint = 20
     var checkpointPagesPerStep: UInt64 = 64
     /// Pages of the database file that are compared with their checksums at each look.
     var scrubbedPages = 4
@@ -68,7 +68,7 @@ struct WorldSetup {
     var network = NetworkSettings()
     var disk = DiskFaults()
     /// Each sync takes the usual time, no more and no less.
-    var hasEvenDisks = false
+    var hasConstantSyncTime = false
     /// As `ReplicaSettings` has it.
     var fastFailover = true
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
@@ -80,10 +80,10 @@ struct WorldSetup {
     var slowSync = Scenario().slow
     var rules: [FaultRule] = []
     /// The run ends with pages that are bad on every machine, and without the promises of a healed cluster.
-    var endsInRuins = false
+    var endsWithUnrepairableCorruption = false
     /// Points at which something unusual may happen, and how often it does, of a million visits.
-    var chancePoints: [ChancePoint] = []
-    var chanceOdds: UInt64 = 0
+    var buggifyPoints: [BuggifyPoint] = []
+    var buggifyPerMillion: UInt64 = 0
     var workloads: [Workload] = []
     var safetyMicroseconds: UInt64 = .seconds(20)
     /// How long a healed cluster may take to serve and to converge.
@@ -93,8 +93,8 @@ struct WorldSetup {
     var hasSlowDisks: Bool { disk.syncMicroseconds > .milliseconds(electionMilliseconds) }
 
     /// The memory budget of the member at a place, in whole MiB as members announce it.
-    func memoryBudget(at place: Int) -> MemoryBudget {
-        var random = RandomStream(seed: seed, .swarm, number: 100 + UInt64(place))
+    func memoryBudget(at machine: Int) -> MemoryBudget {
+        var random = RandomStream(seed: seed, .swarm, number: 100 + UInt64(machine))
         return MemoryBudget(
             limitBytes: memoryLimits.map { max(2, Int(random.within($0) >> 20)) << 20 })
     }

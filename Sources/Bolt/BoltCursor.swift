@@ -8,10 +8,10 @@ public final class BoltCursor {
     /// A page on the way from the root to the present entry.
     private struct Level {
         var page: BoltPage
-        var room: BoltBuffer
+        var buffer: BoltBuffer
         var position: Int
         /// The least key that may follow on this page, nil for any.
-        var least: [UInt8]?
+        var keyMin: [UInt8]?
     }
 
     private let database: BoltDatabase
@@ -37,18 +37,18 @@ public final class BoltCursor {
     {
         self.database = database
         visited = []
-        let room = BoltBuffer(byteCount: value.count)
-        room.bytes.copyMemory(from: value)
-        let bytes = UnsafeRawBufferPointer(room.prefix(value.count))
+        let buffer = BoltBuffer(byteCount: value.count)
+        buffer.bytes.copyMemory(from: value)
+        let bytes = UnsafeRawBufferPointer(buffer.prefix(value.count))
         guard bytes.count >= BoltFormat.headerBytes else {
-            throw .damaged(page: page, reason: "a nested bucket is truncated")
+            throw .corrupt(page: page, reason: "a nested bucket is truncated")
         }
         let header = BoltPageHeader(bytes)
         guard header.flags == BoltPageKind.leaf.rawValue, header.overflow == 0 else {
-            throw .damaged(page: page, reason: "a nested bucket has flags \(header.flags)")
+            throw .corrupt(page: page, reason: "a nested bucket has flags \(header.flags)")
         }
         let inline = try BoltPage(bytes, number: page, kind: .leaf, count: Int(header.count))
-        levels = [Level(page: inline, room: room, position: 0, least: nil)]
+        levels = [Level(page: inline, buffer: buffer, position: 0, keyMin: nil)]
     }
 
     /// The key under the cursor.
@@ -73,11 +73,11 @@ public final class BoltCursor {
         entry = nil
         if let root = start {
             start = nil
-            try enter(root, least: nil)
+            try enter(root, keyMin: nil)
         }
         while var level = levels.popLast() {
             guard level.position < level.page.count else {
-                spare.append(level.room)
+                spare.append(level.buffer)
                 continue
             }
             let position = level.position
@@ -85,9 +85,9 @@ public final class BoltCursor {
             if level.page.kind == .branch {
                 let (child, key) = try level.page.child(position)
                 if position > 0 { try checkBranch(level.page, position, key) }
-                let least = Array(key)
+                let keyMin = Array(key)
                 levels.append(level)
-                try enter(child, least: position == 0 ? level.least : least)
+                try enter(child, keyMin: position == 0 ? level.keyMin : keyMin)
                 continue
             }
             let found = try level.page.entry(position)
@@ -102,11 +102,11 @@ public final class BoltCursor {
     /// The entries of the bucket under the cursor.
     public func openBucket() throws(BoltError) -> BoltCursor {
         guard current.isBucket else {
-            throw .damaged(page: pageNumber, reason: "a bucket was expected")
+            throw .corrupt(page: pageNumber, reason: "a bucket was expected")
         }
         let value = current.value
         guard value.count >= BoltFormat.bucketBytes else {
-            throw .damaged(page: pageNumber, reason: "a bucket of \(value.count) bytes")
+            throw .corrupt(page: pageNumber, reason: "a bucket of \(value.count) bytes")
         }
         let root = value.boltInteger(at: 0, as: UInt64.self)
         guard root == 0 else { return BoltCursor(database, root: root) }
@@ -115,22 +115,22 @@ public final class BoltCursor {
             page: pageNumber)
     }
 
-    private func enter(_ number: UInt64, least: [UInt8]?) throws(BoltError) {
+    private func enter(_ number: UInt64, keyMin: [UInt8]?) throws(BoltError) {
         guard levels.count < BoltFormat.depthMax else {
-            throw .damaged(page: number, reason: "the tree is deeper than \(levels.count) pages")
+            throw .corrupt(page: number, reason: "the tree is deeper than \(levels.count) pages")
         }
-        let room = spare.popLast() ?? BoltBuffer(byteCount: database.pageSize)
-        let page = try database.readPage(number, into: room)
+        let buffer = spare.popLast() ?? BoltBuffer(byteCount: database.pageSize)
+        let page = try database.readPage(number, into: buffer)
         let count = page.bytes.count / database.pageSize
         for visit in number..<(number + UInt64(count)) {
             let bit = UInt64(1) << (visit & 63)
             guard visited[Int(visit >> 6)] & bit == 0 else {
-                throw .damaged(page: visit, reason: "it is referenced twice in the tree")
+                throw .corrupt(page: visit, reason: "it is referenced twice in the tree")
             }
             visited[Int(visit >> 6)] |= bit
         }
         pagesRead += UInt64(count)
-        levels.append(Level(page: page, room: room, position: 0, least: least))
+        levels.append(Level(page: page, buffer: buffer, position: 0, keyMin: keyMin))
     }
 
     private func checkBranch(
@@ -140,16 +140,16 @@ public final class BoltCursor {
         // All that came before lies below this key too.
         guard boltIsLess(before, key), !hasKey || lastKey.withUnsafeBytes({ boltIsLess($0, key) })
         else {
-            throw .damaged(
+            throw .corrupt(
                 page: page.number, reason: "key \(position) is not greater than the previous key")
         }
     }
 
     private func checkOrder(_ key: UnsafeRawBufferPointer, _ level: Level) throws(BoltError) {
         let ascends = !hasKey || lastKey.withUnsafeBytes { boltIsLess($0, key) }
-        let isWithin = level.least?.withUnsafeBytes { !boltIsLess(key, $0) } ?? true
+        let isWithin = level.keyMin?.withUnsafeBytes { !boltIsLess(key, $0) } ?? true
         guard ascends, isWithin else {
-            throw .damaged(
+            throw .corrupt(
                 page: level.page.number, reason: "element \(level.position - 1) is out of order")
         }
         lastKey.removeAll(keepingCapacity: true)

@@ -16,29 +16,29 @@ public final class BoltDatabase {
     let source: any BoltSource
     package let meta: BoltMeta
     /// Why the other meta page does not count, if it is damaged: the last write may be missing.
-    public let damagedMeta: BoltError?
+    public let metaCorruption: BoltError?
     let pageSize: Int
 
     /// Finds the newest state.
     ///
-    /// - Throws: `foreign` if neither meta page is one, `damaged` if the file is shorter than it says.
+    /// - Throws: `unrecognizedFormat` if neither meta page is one, `corrupt` if the file is shorter than it says.
     public init(_ source: any BoltSource) throws(BoltError) {
         self.source = source
-        let (found, damage) = try Self.findMeta(source)
+        let (found, corruption) = try Self.findMeta(source)
         meta = found
-        damagedMeta = damage
+        metaCorruption = corruption
         pageSize = Int(found.pageSize)
         let pages = source.byteCount / UInt64(pageSize)
         guard found.highWater <= pages else {
-            throw .damaged(
+            throw .corrupt(
                 page: pages,
                 reason: "the file ends there, but it should have \(found.highWater) pages")
         }
         guard found.highWater >= 3 else {
-            throw .damaged(page: 0, reason: "it has \(found.highWater) pages")
+            throw .corrupt(page: 0, reason: "it has \(found.highWater) pages")
         }
         guard (2..<found.highWater).contains(found.root) else {
-            throw .damaged(page: found.root, reason: "the root lies outside of the file")
+            throw .corrupt(page: found.root, reason: "the root lies outside of the file")
         }
     }
 
@@ -64,18 +64,18 @@ public final class BoltDatabase {
 
     private static func findMeta(
         _ source: any BoltSource
-    ) throws(BoltError) -> (BoltMeta, damage: BoltError?) {
-        var first: Result<BoltMeta, BoltError> = .failure(.foreign(reason: "it is too short"))
+    ) throws(BoltError) -> (BoltMeta, corruption: BoltError?) {
+        var first: Result<BoltMeta, BoltError> = .failure(.unrecognizedFormat(reason: "it is too short"))
         if let found = try readMeta(source, at: 0) { first = found }
         switch first {
         case .success(let meta):
             guard let other = try readMeta(source, at: UInt64(meta.pageSize)) else {
-                throw .damaged(page: 1, reason: "the file ends before it")
+                throw .corrupt(page: 1, reason: "the file ends before it")
             }
             switch other {
             case .success(let second):
                 guard second.pageSize == meta.pageSize else {
-                    return (meta, .damaged(page: 1, reason: "it has a different page size"))
+                    return (meta, .corrupt(page: 1, reason: "it has a different page size"))
                 }
                 return (second.transaction > meta.transaction ? second : meta, nil)
             case .failure(let error): return (meta, error)
@@ -98,54 +98,54 @@ public final class BoltDatabase {
     ) throws(BoltError) -> Result<BoltMeta, BoltError>? {
         let size = BoltFormat.headerBytes + BoltFormat.metaBytes
         guard source.byteCount >= offset + UInt64(size) else { return nil }
-        let room = BoltBuffer(byteCount: size)
-        try source.read(into: room.bytes, at: offset)
-        let header = BoltPageHeader(UnsafeRawBufferPointer(room.bytes))
-        let content = UnsafeRawBufferPointer(rebasing: room.bytes[BoltFormat.headerBytes...])
+        let buffer = BoltBuffer(byteCount: size)
+        try source.read(into: buffer.bytes, at: offset)
+        let header = BoltPageHeader(UnsafeRawBufferPointer(buffer.bytes))
+        let content = UnsafeRawBufferPointer(rebasing: buffer.bytes[BoltFormat.headerBytes...])
         guard case .success(let meta) = BoltMeta.read(content) else {
             return BoltMeta.read(content)
         }
         let number = offset == 0 ? 0 : UInt64(1)
         guard header.flags == BoltPageKind.meta.rawValue, header.id == number else {
-            return .failure(.damaged(page: number, reason: "it is not marked as a meta page"))
+            return .failure(.corrupt(page: number, reason: "it is not marked as a meta page"))
         }
         guard BoltFormat.pageSizes.contains(Int(meta.pageSize)) else {
-            return .failure(.foreign(reason: "pages of \(meta.pageSize) bytes"))
+            return .failure(.unrecognizedFormat(reason: "pages of \(meta.pageSize) bytes"))
         }
         return .success(meta)
     }
 
-    /// Reads a page of a tree with its overflow into `room`, and checks its head.
-    func readPage(_ number: UInt64, into room: BoltBuffer) throws(BoltError) -> BoltPage {
+    /// Reads a page of a tree with its overflow into `buffer`, and checks its head.
+    func readPage(_ number: UInt64, into buffer: BoltBuffer) throws(BoltError) -> BoltPage {
         guard number >= 2, number < pageCount else {
-            throw .damaged(page: number, reason: "it lies outside of the file's \(pageCount) pages")
+            throw .corrupt(page: number, reason: "it lies outside of the file's \(pageCount) pages")
         }
-        room.reserve(pageSize)
-        try source.read(into: room.prefix(pageSize), at: number * UInt64(pageSize))
-        let header = BoltPageHeader(UnsafeRawBufferPointer(room.prefix(pageSize)))
+        buffer.reserve(pageSize)
+        try source.read(into: buffer.prefix(pageSize), at: number * UInt64(pageSize))
+        let header = BoltPageHeader(UnsafeRawBufferPointer(buffer.prefix(pageSize)))
         guard header.id == number else {
-            throw .damaged(page: number, reason: "its header has page number \(header.id)")
+            throw .corrupt(page: number, reason: "its header has page number \(header.id)")
         }
         guard let kind = BoltPageKind(rawValue: header.flags), kind == .branch || kind == .leaf
         else {
-            throw .damaged(
+            throw .corrupt(
                 page: number, reason: "it is not a tree page: flags \(header.flags)")
         }
         guard UInt64(header.overflow) < pageCount - number else {
-            throw .damaged(
+            throw .corrupt(
                 page: number,
                 reason: "\(header.overflow) overflow pages extend past the end of the file")
         }
         let size = (Int(header.overflow) + 1) * pageSize
         guard size <= BoltFormat.pageRunBytesMax else {
-            throw .damaged(page: number, reason: "it has \(size) bytes")
+            throw .corrupt(page: number, reason: "it has \(size) bytes")
         }
         if header.overflow > 0 {
-            room.reserve(size)
-            try source.read(into: room.prefix(size), at: number * UInt64(pageSize))
+            buffer.reserve(size)
+            try source.read(into: buffer.prefix(size), at: number * UInt64(pageSize))
         }
         return try BoltPage(
-            UnsafeRawBufferPointer(room.prefix(size)), number: number, kind: kind,
+            UnsafeRawBufferPointer(buffer.prefix(size)), number: number, kind: kind,
             count: Int(header.count))
     }
 }

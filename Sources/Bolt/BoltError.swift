@@ -4,9 +4,9 @@
 /// What is wrong with a bbolt file.
 public enum BoltError: Error, Equatable, Sendable {
     /// It is no bbolt file at all, or of a version that this reader does not know.
-    case foreign(reason: String)
+    case unrecognizedFormat(reason: String)
     /// A page says something that cannot be.
-    case damaged(page: UInt64, reason: String)
+    case corrupt(page: UInt64, reason: String)
     /// The system could not read it.
     case unreadable(reason: String)
 }
@@ -15,8 +15,8 @@ extension BoltError: CustomStringConvertible {
     /// One sentence with the place.
     public var description: String {
         switch self {
-        case .foreign(let reason): "this is not an etcd database: \(reason)"
-        case .damaged(let page, let reason): "page \(page) is corrupt: \(reason)"
+        case .unrecognizedFormat(let reason): "this is not an etcd database: \(reason)"
+        case .corrupt(let page, let reason): "page \(page) is corrupt: \(reason)"
         case .unreadable(let reason): "it cannot be read: \(reason)"
         }
     }

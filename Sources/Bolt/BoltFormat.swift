@@ -86,14 +86,14 @@ package struct BoltMeta: Equatable, Sendable {
     /// Reads 64 bytes behind a page header; says why they are none.
     static func read(_ bytes: UnsafeRawBufferPointer) -> Result<BoltMeta, BoltError> {
         guard bytes.boltInteger(at: 0, as: UInt32.self) == BoltFormat.magic else {
-            return .failure(.foreign(reason: "no bbolt meta page"))
+            return .failure(.unrecognizedFormat(reason: "no bbolt meta page"))
         }
         let version = bytes.boltInteger(at: 4, as: UInt32.self)
         guard version == BoltFormat.version else {
-            return .failure(.foreign(reason: "bbolt format \(version), only format 2 is supported"))
+            return .failure(.unrecognizedFormat(reason: "bbolt format \(version), only format 2 is supported"))
         }
         guard bytes.boltInteger(at: 56, as: UInt64.self) == checksum(bytes) else {
-            return .failure(.foreign(reason: "a meta page does not match its checksum"))
+            return .failure(.unrecognizedFormat(reason: "a meta page does not match its checksum"))
         }
         var meta = BoltMeta(
             pageSize: bytes.boltInteger(at: 8), root: bytes.boltInteger(at: 16),

@@ -18,11 +18,11 @@ struct BoltPage {
         self.kind = kind
         self.count = count
         guard BoltFormat.headerBytes + count * BoltFormat.elementBytes <= bytes.count else {
-            throw .damaged(
+            throw .corrupt(
                 page: number, reason: "\(count) elements do not fit into \(bytes.count) bytes")
         }
         guard kind == .leaf || count > 0 else {
-            throw .damaged(page: number, reason: "a branch without children")
+            throw .corrupt(page: number, reason: "a branch without children")
         }
     }
 
@@ -38,7 +38,7 @@ struct BoltPage {
         let start = UInt64(element(position)) + UInt64(offset)
         let table = UInt64(BoltFormat.headerBytes + count * BoltFormat.elementBytes)
         guard start >= table, start + bytesCount <= UInt64(bytes.count) else {
-            throw .damaged(
+            throw .corrupt(
                 page: number,
                 reason:
                     "element \(position) lies at \(start) with \(bytesCount) bytes, the page has "
@@ -63,7 +63,7 @@ struct BoltPage {
         let start = element(position)
         let flags = bytes.boltInteger(at: start, as: UInt32.self)
         guard flags == 0 || flags == BoltFormat.bucketFlag else {
-            throw .damaged(page: number, reason: "element \(position) has flags \(flags)")
+            throw .corrupt(page: number, reason: "element \(position) has flags \(flags)")
         }
         let keyBytes = bytes.boltInteger(at: start + 8, as: UInt32.self)
         let valueBytes = bytes.boltInteger(at: start + 12, as: UInt32.self)

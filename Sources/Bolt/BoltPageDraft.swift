@@ -1,6 +1,6 @@
 // BoltPageDraft.swift: a branch or leaf that is being filled, or of which only the size is counted.
 // Belongs here: elements, and when they fill a page. Never here: numbers of pages, trees (BoltWriter.swift).
-// Source: BoltFormat.swift. Both passes of a writer ask the same two rules: `hasRoom` and `byteCount`.
+// Source: BoltFormat.swift. Both passes of a writer ask the same two rules: `hasSpace` and `byteCount`.
 
 /// What goes into one page, or into one with pages behind it.
 struct BoltPageDraft {
@@ -44,7 +44,7 @@ struct BoltPageDraft {
     }
 
     /// Whether another element with so many bytes fits into the page.
-    func hasRoom(for bytes: Int) -> Bool {
+    func hasSpace(for bytes: Int) -> Bool {
         byteCount + BoltFormat.elementBytes + bytes <= BoltWriter.pageSize
     }
 

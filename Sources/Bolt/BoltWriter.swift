@@ -15,7 +15,7 @@ public final class BoltWriter {
     private var nextPage = BoltWriter.firstTreePage
     private var roots: [(name: [UInt8], root: UInt64)] = []
     /// The pages of the file with the one that names the buckets; nil in the first pass.
-    private var plan: (pageCount: UInt64, root: UInt64)?
+    private var layout: (pageCount: UInt64, root: UInt64)?
     /// What is written and not taken yet.
     public var output: [UInt8] = []
 
@@ -23,10 +23,10 @@ public final class BoltWriter {
     public init() {}
 
     /// Whether pages are only counted: the bytes of keys and values are not needed yet.
-    public var isSizing: Bool { plan == nil }
+    public var isSizing: Bool { layout == nil }
 
     /// The length of the file; nil in the first pass.
-    public var byteCount: UInt64? { plan.map { $0.pageCount * UInt64(Self.pageSize) } }
+    public var byteCount: UInt64? { layout.map { $0.pageCount * UInt64(Self.pageSize) } }
 
     /// Begins a bucket; its `finish` has to be called before the next one begins.
     public func bucket(_ name: String) -> BoltTreeWriter {
@@ -48,23 +48,23 @@ public final class BoltWriter {
         }
         let root = tree.finishTree()
         let found = (pageCount: nextPage, root: root)
-        guard let plan else {
-            plan = found
+        guard let layout else {
+            layout = found
             nextPage = Self.firstTreePage
             roots = []
-            writeHead(found)
+            writeMetaAndFreelist(found)
             return true
         }
-        return plan == found
+        return layout == found
     }
 
-    private func writeHead(_ plan: (pageCount: UInt64, root: UInt64)) {
+    private func writeMetaAndFreelist(_ layout: (pageCount: UInt64, root: UInt64)) {
         // Both metas name the same state; the one in page 0 counts.
         for page in [UInt64(0), 1] {
             BoltPageHeader(id: page, kind: .meta, count: 0, overflow: 0).append(to: &output)
             BoltMeta(
-                pageSize: UInt32(Self.pageSize), root: plan.root, freelist: 2,
-                highWater: plan.pageCount, transaction: 2 - page
+                pageSize: UInt32(Self.pageSize), root: layout.root, freelist: 2,
+                highWater: layout.pageCount, transaction: 2 - page
             ).append(to: &output)
             pad(BoltFormat.headerBytes + BoltFormat.metaBytes)
         }
@@ -72,7 +72,7 @@ public final class BoltWriter {
         pad(BoltFormat.headerBytes)
     }
 
-    fileprivate func finished(_ name: [UInt8]?, root: UInt64) {
+    fileprivate func recordRoot(_ name: [UInt8]?, root: UInt64) {
         if let name { roots.append((name, root)) }
     }
 
@@ -128,20 +128,20 @@ public final class BoltTreeWriter {
         isEmpty = false
         lastKey.removeAll(keepingCapacity: true)
         lastKey.append(contentsOf: key.assumingMemoryBound(to: UInt8.self))
-        makeRoom(key.count + value.count)
+        flushIfFull(key.count + value.count)
         levels[0].append(key, value, flags: flags)
     }
 
     /// Counts an entry in the first pass, which needs no more of it.
     public func count(keyBytes: Int, valueBytes: Int) {
         precondition(file.isSizing, "the second pass needs the bytes")
-        makeRoom(keyBytes + valueBytes)
+        flushIfFull(keyBytes + valueBytes)
         levels[0].count(keyBytes: keyBytes, dataBytes: keyBytes + valueBytes)
     }
 
     /// Ends the bucket.
     public func finish() {
-        file.finished(name, root: finishTree())
+        file.recordRoot(name, root: finishTree())
     }
 
     fileprivate func finishTree() -> UInt64 {
@@ -154,8 +154,8 @@ public final class BoltTreeWriter {
         return file.append(levels[level], isLeaf: level == 0)
     }
 
-    private func makeRoom(_ dataBytes: Int) {
-        if levels[0].count > 0, !levels[0].hasRoom(for: dataBytes) { flush(0) }
+    private func flushIfFull(_ dataBytes: Int) {
+        if levels[0].count > 0, !levels[0].hasSpace(for: dataBytes) { flush(0) }
     }
 
     /// Writes a page and names it in the one above, which is written first if it is full.
@@ -170,7 +170,7 @@ public final class BoltTreeWriter {
     private func add(_ child: BoltPageDraft.Child, level: Int) {
         if level == levels.count { levels.append(BoltPageDraft(isSizing: file.isSizing)) }
         // A branch has two children at least: the last one moves on to the next page.
-        if levels[level].count > 2, !levels[level].hasRoom(for: child.keyBytes) {
+        if levels[level].count > 2, !levels[level].hasSpace(for: child.keyBytes) {
             let last = levels[level].removeLastChild()
             flush(level)
             levels[level].append(last)

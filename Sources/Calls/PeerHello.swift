@@ -45,7 +45,7 @@ public struct PeerHistory: Equatable, Sendable {
     /// Whether no member has connected to this process yet.
     ///
     /// Members dial the URLs in their tables, so they never reach a copy of a member that runs somewhere else.
-    public var isUnreached = false
+    public var hasNoInboundPeer = false
     /// Whether, in addition, its own member table lists none of the peer URLs that it advertises.
     public var isURLUnconfirmed = false
     /// Identifies the in-place migration that its data comes from; 0 if there was none, or it is not known.

@@ -19,12 +19,12 @@ public struct RPCMethod: Sendable {
     /// How many messages each side sends.
     public var kind: RPCKind
     /// Whether its calls may wait for ever: a listener that is drained ends them.
-    public var isEndless: Bool
+    public var isLongLived: Bool
 
     /// Describes a method.
-    public init(path: String, kind: RPCKind, isEndless: Bool = false) {
+    public init(path: String, kind: RPCKind, isLongLived: Bool = false) {
         self.path = path
         self.kind = kind
-        self.isEndless = isEndless
+        self.isLongLived = isLongLived
     }
 }

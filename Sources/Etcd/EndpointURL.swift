@@ -24,17 +24,17 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
     /// Reads one URL.
-    package init(_ text: String) throws(ValueProblem) {
-        let form = ValueProblem(
+    package init(_ text: String) throws(ValueError) {
+        let formatError = ValueError(
             expected: "URLs of the form scheme://host:port (http, https, unix or unixs)")
         guard let colon = text.firstRange(of: "://"),
             let scheme = Scheme(rawValue: text[..<colon.lowerBound].lowercased())
-        else { throw form }
+        else { throw formatError }
         let rest = text[colon.upperBound...]
         self.scheme = scheme
         description = "\(scheme.rawValue)://\(rest)"
         guard !rest.isEmpty, rest.allSatisfy({ $0.isASCII && $0 > " " && $0 != "\u{7F}" }) else {
-            throw form
+            throw formatError
         }
         if scheme.isUnix {
             host = String(rest)
@@ -42,9 +42,9 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
             return
         }
         guard !rest.contains(where: { "/?#@".contains($0) }) else {
-            throw ValueProblem(expected: "a URL without a path, query or user name")
+            throw ValueError(expected: "a URL without a path, query or user name")
         }
-        let (parsedHost, parsedPort) = try Self.split(rest, else: form)
+        let (parsedHost, parsedPort) = try Self.split(rest, else: formatError)
         host = parsedHost
         port = parsedPort
     }
@@ -60,26 +60,26 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
 
     /// "host:port", "[v6]:port" or "[host]:port".
     private static func split(
-        _ authority: Substring, else form: ValueProblem
-    ) throws(ValueProblem) -> (String, Int) {
-        guard let colon = authority.lastIndex(of: ":") else { throw form }
+        _ authority: Substring, else formatError: ValueError
+    ) throws(ValueError) -> (String, Int) {
+        guard let colon = authority.lastIndex(of: ":") else { throw formatError }
         var host = authority[..<colon]
         let digits = authority[authority.index(after: colon)...]
         guard digits.allSatisfy(\.isNumber), let port = UInt16(digits) else {
-            throw ValueProblem(expected: "a port between 0 and 65535 after the host")
+            throw ValueError(expected: "a port between 0 and 65535 after the host")
         }
         if host.hasPrefix("["), host.hasSuffix("]") {
             host = host.dropFirst().dropLast()
             let isPlain = !host.isEmpty && !host.contains { ":[]%".contains($0) }
-            guard isPlain || IPAddressText.isV6(host) else { throw form }
+            guard isPlain || IPAddressText.isV6(host) else { throw formatError }
         } else if host.contains(":") {
-            throw ValueProblem(expected: "an IPv6 address in brackets, as in http://[::1]:2379")
+            throw ValueError(expected: "an IPv6 address in brackets, as in http://[::1]:2379")
         }
         return (String(host), Int(port))
     }
 
     /// The host that a certificate has to name; of a Unix socket what stands before the port, if its file is named so.
-    package var certifiedHost: String {
+    package var certificateHost: String {
         guard scheme.isUnix, let colon = host.lastIndex(of: ":") else { return host }
         return String(host[..<colon])
     }
@@ -90,10 +90,10 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Reads a comma-separated list without its repetitions and blanks; an empty text is an empty list.
-    package static func list(_ text: String) throws(ValueProblem) -> [EndpointURL] {
+    package static func list(_ text: String) throws(ValueError) -> [EndpointURL] {
         var urls: [EndpointURL] = []
-        for piece in text.split(separator: ",", omittingEmptySubsequences: false) {
-            var trimmed = piece.drop { $0.isWhitespace }
+        for item in text.split(separator: ",", omittingEmptySubsequences: false) {
+            var trimmed = item.drop { $0.isWhitespace }
             while trimmed.last?.isWhitespace == true { trimmed = trimmed.dropLast() }
             if trimmed.isEmpty, text.allSatisfy(\.isWhitespace) { continue }
             let url = try EndpointURL(String(trimmed))
@@ -103,20 +103,20 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Reads a list of places to listen at.
-    package static func bindList(_ text: String) throws(ValueProblem) -> [EndpointURL] {
+    package static func bindList(_ text: String) throws(ValueError) -> [EndpointURL] {
         let urls = try list(text)
         guard urls.allSatisfy(\.isBindable) else {
-            throw ValueProblem(
+            throw ValueError(
                 expected: "an IP address or localhost as host (0.0.0.0 stands for all addresses)")
         }
         return urls
     }
 
     /// Reads a list of URLs that others connect to.
-    package static func advertisedList(_ text: String) throws(ValueProblem) -> [EndpointURL] {
+    package static func advertisedList(_ text: String) throws(ValueError) -> [EndpointURL] {
         let urls = try list(text)
         guard urls.allSatisfy({ !$0.host.isEmpty }) else {
-            throw ValueProblem(expected: "a host in each URL, so that others can connect to it")
+            throw ValueError(expected: "a host in each URL, so that others can connect to it")
         }
         return urls
     }
@@ -155,8 +155,8 @@ package enum IPAddressText {
         guard !text.isEmpty else { return 0 }
         let groups = text.split(separator: ":", omittingEmptySubsequences: false)
         var count = 0
-        for (place, group) in groups.enumerated() {
-            if mayEndInV4, place == groups.count - 1, isV4(group) {
+        for (index, group) in groups.enumerated() {
+            if mayEndInV4, index == groups.count - 1, isV4(group) {
                 count += 2
                 continue
             }
@@ -178,7 +178,7 @@ extension String {
 extension EndpointURL {
     /// A URL that another member's list has; nil if it is none.
     package init?(valid text: String) {
-        do throws(ValueProblem) {
+        do throws(ValueError) {
             try self.init(text)
         } catch {
             return nil

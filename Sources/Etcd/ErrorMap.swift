@@ -23,7 +23,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case noSpace = "etcdserver: mvcc: database space exceeded"
     case requestTooLarge = "etcdserver: request is too large"
     /// An answer past the bounds of `RangeLimits`: the code, and how the text begins, are those of Go's gRPC.
-    case answerTooLarge = "grpc: trying to send message larger than max: ask for fewer keys"
+    case responseTooLarge = "grpc: trying to send message larger than max: ask for fewer keys"
     /// There was no memory for the response to a write.
     case responseDropped =
         "etcdserver: the request was executed, but its response was dropped for lack of memory"
@@ -85,7 +85,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     /// bcrypt looks at no more of a password, so a longer one is refused rather than cut.
     case passwordTooLong = "bcrypt: password length exceeds 72 bytes"
     /// bcrypt's library takes a NUL for the end of a password.
-    case passwordHoldsNUL = "bcrypt: a password must not hold a NUL"
+    case passwordContainsNUL = "bcrypt: a password must not hold a NUL"
     /// More passwords wait to be hashed than may, or this member is stalled; nothing was done.
     ///
     /// After this text alone does Go's client send Authenticate again (clientv3, isSafeRetryMutableRPC); another code
@@ -140,7 +140,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .duplicateKey, .invalidSortOption, .requestTooLarge, .memberBadURLs,
             .wrongDowngradeVersionFormat, .invalidDowngradeVersion, .userNameEmpty,
             .authRevisionOld, .invalidClientAPIVersion, .roleNameEmpty, .authenticationFailed,
-            .permissionNotGiven, .invalidAuthManagement, .passwordHoldsNUL, .invalidPasswordHash:
+            .permissionNotGiven, .invalidAuthManagement, .passwordContainsNUL, .invalidPasswordHash:
             .invalidArgument
         case .deadlineExceeded, .contextDeadlineExceeded:
             .deadlineExceeded
@@ -148,7 +148,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .notFound
         case .permissionDenied:
             .permissionDenied
-        case .noSpace, .answerTooLarge, .responseDropped:
+        case .noSpace, .responseTooLarge, .responseDropped:
             .resourceExhausted
         case .leaseExists, .memberExists, .peerURLExists, .memberNotLearner, .learnerNotReady,
             .tooManyLearners, .badLeaderTransferee, .clusterVersionUnknown,

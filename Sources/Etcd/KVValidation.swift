@@ -145,19 +145,19 @@ private struct TouchedKeys {
                     return request.bounds.end == .unbounded ? nil : request.bounds
                 }))
         for case .txn(let nested) in operations {
-            var taken = try TouchedKeys(of: nested.success)
+            var nestedKeys = try TouchedKeys(of: nested.success)
             // Both branches of one nested transaction may put the same key: only one of them runs.
-            taken.add(try TouchedKeys(of: nested.failure))
-            guard puts.isDisjoint(with: taken.puts), !deletes.holdAny(of: taken.puts) else {
+            nestedKeys.add(try TouchedKeys(of: nested.failure))
+            guard puts.isDisjoint(with: nestedKeys.puts), !deletes.containsAny(of: nestedKeys.puts) else {
                 throw .duplicateKey
             }
-            add(taken)
+            add(nestedKeys)
         }
         for case .put(let request) in operations {
             #if SIMULATION
                 if ServerBug.twoPutsRefused.isPlanted, !puts.isEmpty { throw .duplicateKey }
             #endif
-            guard puts.insert(request.key).inserted, !deletes.hold(request.key) else {
+            guard puts.insert(request.key).inserted, !deletes.contains(request.key) else {
                 throw .duplicateKey
             }
         }
@@ -191,11 +191,11 @@ private struct GrowingRanges {
         for part in other.parts { add(part) }
     }
 
-    package func hold(_ key: Bytes) -> Bool {
+    package func contains(_ key: Bytes) -> Bool {
         parts.contains { $0.covers(KeyBounds(start: key, end: .single)) }
     }
 
-    package func holdAny(of keys: Set<Bytes>) -> Bool {
-        !parts.isEmpty && keys.contains(where: hold)
+    package func containsAny(of keys: Set<Bytes>) -> Bool {
+        !parts.isEmpty && keys.contains(where: contains)
     }
 }

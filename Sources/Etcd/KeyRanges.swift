@@ -36,7 +36,7 @@ package struct KeyRanges: Equatable {
                 ranges.append(range)
                 continue
             }
-            ranges[ranges.count - 1].end = Range.later(last.end, range.end)
+            ranges[ranges.count - 1].end = Range.maxEnd(last.end, range.end)
         }
     }
 
@@ -54,7 +54,7 @@ package struct KeyRanges: Equatable {
     ///
     /// A range that holds no key asks for its first one all the same: who may not see it learns nothing.
     package func covers(_ bounds: KeyBounds) -> Bool {
-        guard let range = last(notAfter: bounds.start), range.holds(bounds.start) else {
+        guard let range = last(notAfter: bounds.start), range.contains(bounds.start) else {
             return false
         }
         switch bounds.end {
@@ -89,7 +89,7 @@ extension KeyRanges.Range {
         }
     }
 
-    fileprivate func holds(_ key: Bytes) -> Bool {
+    fileprivate func contains(_ key: Bytes) -> Bool {
         !(key < start) && end.map { key < $0 } ?? true
     }
 
@@ -98,7 +98,7 @@ extension KeyRanges.Range {
         end.map { !($0 < start) } ?? true
     }
 
-    fileprivate static func later(_ left: Bytes?, _ right: Bytes?) -> Bytes? {
+    fileprivate static func maxEnd(_ left: Bytes?, _ right: Bytes?) -> Bytes? {
         guard let left, let right else { return nil }
         return left < right ? right : left
     }

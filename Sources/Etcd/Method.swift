@@ -94,7 +94,7 @@ package enum Method: Int, CaseIterable, Sendable {
     }
 
     /// Whether a call lasts until its client ends it, or waits for what other clients do.
-    package var isEndless: Bool {
+    package var isLongLived: Bool {
         switch self {
         case .watch, .leaseKeepAlive, .healthWatch, .observe, .lock, .campaign: true
         default: false
@@ -119,6 +119,6 @@ package enum Method: Int, CaseIterable, Sendable {
 
     /// The table for Transport.
     package static var table: [RPCMethod] {
-        allCases.map { RPCMethod(path: $0.path, kind: $0.kind, isEndless: $0.isEndless) }
+        allCases.map { RPCMethod(path: $0.path, kind: $0.kind, isLongLived: $0.isLongLived) }
     }
 }

@@ -22,7 +22,7 @@ package enum BootClock {
 }
 
 /// The processor time that was used.
-package enum ProcessorClock {
+package enum CPUClock {
     /// That of the calling thread.
     package static var threadMilliseconds: UInt64 {
         var time = timespec()

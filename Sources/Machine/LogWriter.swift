@@ -19,7 +19,7 @@ package final class LogWriter: Sendable {
         self.store = store
         threads = [
             SystemThread { Self.write(store, report) },
-            SystemThread { Self.keepHouse(store, report) },
+            SystemThread { Self.runHousekeeping(store, report) },
         ]
     }
 
@@ -37,7 +37,7 @@ package final class LogWriter: Sendable {
                     return
                 }
                 if let ticket = try store.flush() { report(.saved(through: ticket)) }
-            } catch .disk(let error) where error.isPassing {
+            } catch .disk(let error) where error.isTransient {
                 report(.full(error))
                 guard store.waitForSpace() else { return }
             } catch {
@@ -47,11 +47,11 @@ package final class LogWriter: Sendable {
         }
     }
 
-    private static func keepHouse(_ store: LogStore, _ report: (LogReport) -> Void) {
+    private static func runHousekeeping(_ store: LogStore, _ report: (LogReport) -> Void) {
         while store.waitForHousekeeping() {
             do throws(StorageError) {
                 try store.housekeep()
-            } catch .disk(let error) where error.isPassing {
+            } catch .disk(let error) where error.isTransient {
                 report(.full(error))
             } catch {
                 // The log is shut now, and the writer, which that woke, reports it.

@@ -9,32 +9,32 @@ package final class StopSignal: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var.
     private let monitor = Monitor()
     private let changed = MonitorCondition()
-    private var isGiven = false
+    private var triggered = false
     private var interrupt: (@Sendable () -> Void)?
 
     package init() {}
 
     /// Ends the pause or the work that is under way, and all to come.
-    package func give() {
+    package func trigger() {
         monitor.lock()
-        isGiven = true
+        triggered = true
         changed.signal()
         interrupt?()
         monitor.unlock()
     }
 
     /// Whether it was given; any thread.
-    package var wasGiven: Bool {
+    package var isTriggered: Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        return isGiven
+        return triggered
     }
 
     /// Does work that can't look at the signal; one piece at a time.
     ///
     /// - Parameter interrupt: called once if the signal was given already or comes before the work's end, on
     ///   the thread that gives it.
-    package func ending<Result, Failure: Error>(
+    package func interruptible<Result, Failure: Error>(
         by interrupt: @escaping @Sendable () -> Void, _ work: () throws(Failure) -> Result
     ) throws(Failure) -> Result {
         set(interrupt)
@@ -46,16 +46,16 @@ package final class StopSignal: @unchecked Sendable {
         monitor.lock()
         defer { monitor.unlock() }
         self.interrupt = interrupt
-        if isGiven { interrupt?() }
+        if triggered { interrupt?() }
     }
 
     /// Pauses the thread until a moment of the monotonic clock, in nanoseconds; false once the signal was given.
-    package func pause(until moment: UInt64) -> Bool {
+    package func pause(until deadline: UInt64) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        while !isGiven, MonotonicClock.nanoseconds < moment {
-            changed.wait(monitor, untilNanoseconds: moment)
+        while !triggered, MonotonicClock.nanoseconds < deadline {
+            changed.wait(monitor, untilNanoseconds: deadline)
         }
-        return !isGiven
+        return !triggered
     }
 }

@@ -52,7 +52,7 @@ package final class SystemThread: @unchecked Sendable {
     ///
     /// More work is there by then, also for clients on the same machine, and all of it needs fewer changes of threads.
     /// Whoever runs Martlet may have chosen another policy: it stays.
-    package static func waitForTurns() {
+    package static func useBatchScheduling() {
         guard sched_getscheduler(0) == SCHED_OTHER else { return }
         var parameter = sched_param()
         // Where a sandbox forbids it nothing is lost.
@@ -62,7 +62,7 @@ package final class SystemThread: @unchecked Sendable {
     /// From now on the calling thread gets a tenth of what others get of a processor that they want as well.
     ///
     /// No less: while it holds a lock, others wait for it.
-    package static func leaveProcessorsToOthers() {
+    package static func lowerPriority() {
         // Linux takes 0 for the calling thread.
         _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10)
     }

@@ -7,25 +7,25 @@ package struct Command: Sendable {
     package let words: [String]
     /// Other one-word names, which the list of commands does not show.
     package let aliases: [String]
-    package let form: CommandForm
+    package let spec: CommandSpec
     /// The exit status of any error, for a command whose other statuses have meanings of their own.
     private let failureStatus: Int32?
     let run: @Sendable (CommandFlags) throws(OfflineError) -> Void
 
     package init(
-        words: [String], aliases: [String] = [], form: CommandForm, failureStatus: Int32? = nil,
+        words: [String], aliases: [String] = [], spec: CommandSpec, failureStatus: Int32? = nil,
         run: @escaping @Sendable (CommandFlags) throws(OfflineError) -> Void
     ) {
-        (self.words, self.form, self.run) = (words, form, run)
+        (self.words, self.spec, self.run) = (words, spec, run)
         (self.aliases, self.failureStatus) = (aliases, failureStatus)
     }
 
     /// Runs it; returns the process's exit status.
-    package func status(_ arguments: [String]) -> Int32 {
+    package func execute(_ arguments: [String]) -> Int32 {
         do throws(OfflineError) {
-            let flags = try CommandFlags(arguments, form: form)
+            let flags = try CommandFlags(arguments, spec: spec)
             if flags.wantsHelp {
-                Console.say(form.help)
+                Console.printLine(spec.help)
                 return 0
             }
             try run(flags)

@@ -31,7 +31,7 @@ package struct CommandFlag: Sendable {
 }
 
 /// What a command takes.
-package struct CommandForm: Sendable {
+package struct CommandSpec: Sendable {
     /// "snapshot restore FILE".
     package let usage: String
     /// A few words for the list of commands.
@@ -92,13 +92,13 @@ package struct CommandForm: Sendable {
 package struct CommandFlags {
     package let files: [String]
     let wantsHelp: Bool
-    private let form: CommandForm
+    private let spec: CommandSpec
     private var texts: [String: String] = [:]
     /// The flags of the server that were given, each as --name=value.
     package private(set) var sharedArguments: [String] = []
 
-    init(_ arguments: [String], form: CommandForm) throws(OfflineError) {
-        self.form = form
+    init(_ arguments: [String], spec: CommandSpec) throws(OfflineError) {
+        self.spec = spec
         var files: [String] = []
         var wantsHelp = false
         var rest = arguments[...]
@@ -112,12 +112,12 @@ package struct CommandFlags {
                 wantsHelp = true
                 continue
             }
-            let own = form.flags.first { $0.name == name || $0.short == name }
+            let own = spec.flags.first { $0.name == name || $0.short == name }
             let full = own?.name ?? name
             let server = own == nil ? FlagTable.flag(named: name) : nil
-            let isShared = server.map { form.shared.contains($0.name) } ?? false
+            let isShared = server.map { spec.shared.contains($0.name) } ?? false
             guard own != nil || isShared else {
-                throw .usage("unknown flag --\(name); see martlet \(form.name) --help")
+                throw .usage("unknown flag --\(name); see martlet \(spec.name) --help")
             }
             let text: String
             if let given {
@@ -140,14 +140,14 @@ package struct CommandFlags {
         }
         self.files = files
         self.wantsHelp = wantsHelp
-        let isTooMany = files.count > form.fileCount && !form.takesMoreFiles
-        guard wantsHelp || files.count >= form.fileCount && !isTooMany else {
-            throw .usage("usage: martlet \(form.usage) [flags]; see --help")
+        let isTooMany = files.count > spec.fileCount && !spec.takesMoreFiles
+        guard wantsHelp || files.count >= spec.fileCount && !isTooMany else {
+            throw .usage("usage: martlet \(spec.usage) [flags]; see --help")
         }
     }
 
     package func text(_ name: String) -> String {
-        guard let flag = form.flags.first(where: { $0.name == name }) else {
+        guard let flag = spec.flags.first(where: { $0.name == name }) else {
             preconditionFailure("no flag \(name)")
         }
         return texts[name] ?? flag.defaultText
@@ -166,20 +166,20 @@ package struct CommandFlags {
 
     /// Ends the command if one of these flags asks for anything, and says what they are for.
     func refuse(_ names: [String], _ reason: String) throws(OfflineError) {
-        guard let name = names.first(where: asks) else { return }
+        guard let name = names.first(where: isNonDefault) else { return }
         throw .usage("--\(name) \(reason)")
     }
 
     /// Says that these flags change nothing, if they ask for anything.
-    func warnOf(_ names: [String], _ reason: String) {
-        for name in names where asks(name) {
+    func warnIneffective(_ names: [String], _ reason: String) {
+        for name in names where isNonDefault(name) {
             Console.warn("martlet: --\(name) has no effect: \(reason)")
         }
     }
 
     /// Whether a flag is given, and not as it is without.
-    private func asks(_ name: String) -> Bool {
-        guard let flag = form.flags.first(where: { $0.name == name }) else { return false }
+    private func isNonDefault(_ name: String) -> Bool {
+        guard let flag = spec.flags.first(where: { $0.name == name }) else { return false }
         let text = text(name)
         return flag.isBoolean
             ? FlagValue.boolean(text) != FlagValue.boolean(flag.defaultText)
@@ -220,7 +220,7 @@ package struct CommandFlags {
     func settings() throws(OfflineError) -> (configuration: Configuration, given: [String]) {
         let environment = ProcessArguments.environment
         let other = Configuration.flagOfAnotherMember(in: sharedArguments, environment: environment)
-        let variables = (form.shared + ["config-file"]).map(Flag.variable)
+        let variables = (spec.shared + ["config-file"]).map(Flag.variable)
         let ignored = variables.filter { environment[$0]?.isEmpty == false }
         if let other, !ignored.isEmpty {
             Console.warn(
@@ -230,10 +230,10 @@ package struct CommandFlags {
         do throws(ConfigurationError) {
             let (configuration, inherited) = try Configuration.load(
                 shared: sharedArguments, environment: other == nil ? environment : [:],
-                only: form.shared)
-            let labels = form.shared.compactMap { inherited[$0] }
+                only: spec.shared)
+            let labels = spec.shared.compactMap { inherited[$0] }
             if !labels.isEmpty { Console.warn("martlet: using \(labels.joined(separator: ", "))") }
-            return (configuration, form.shared.filter { isGiven($0) || inherited[$0] != nil })
+            return (configuration, spec.shared.filter { isGiven($0) || inherited[$0] != nil })
         } catch {
             throw .usage("\(error)")
         }

@@ -5,7 +5,7 @@
 internal import Glibc
 
 /// How a result is shown: -w.
-enum OutputForm: String, CaseIterable {
+enum WriteOutFormat: String, CaseIterable {
     case simple, table, json
 }
 
@@ -29,8 +29,8 @@ struct OutputRow {
 
     let fields: [Field]
 
-    func rendered(_ form: OutputForm) -> String {
-        switch form {
+    func rendered(_ format: WriteOutFormat) -> String {
+        switch format {
         case .simple: fields.map(\.value.text).joined(separator: ", ")
         case .json:
             "{" + fields.map { "\"\($0.key)\":\($0.value.json)" }.joined(separator: ",") + "}"
@@ -100,7 +100,7 @@ package func readableSize(_ bytes: UInt64) -> String {
 
 /// Writes lines to standard output or standard error.
 package enum Console {
-    package static func say(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
+    package static func printLine(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
         write(Array("\(text)\n".utf8), to: descriptor)
     }
 
@@ -121,12 +121,12 @@ package enum Console {
     }
 
     package static func warn(_ text: String) {
-        say(text, to: STDERR_FILENO)
+        printLine(text, to: STDERR_FILENO)
     }
 
     /// Asks a question on standard error; true for "yes".
-    package static func confirms(_ question: String) -> Bool {
-        let bytes = Array("\(question) [yes/no] ".utf8)
+    package static func confirm(_ prompt: String) -> Bool {
+        let bytes = Array("\(prompt) [yes/no] ".utf8)
         _ = write(bytes, to: STDERR_FILENO)
         return readLine()?.filter { !$0.isWhitespace }.lowercased() == "yes"
     }

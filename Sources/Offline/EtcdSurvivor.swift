@@ -21,7 +21,7 @@ struct EtcdSurvivor {
         layout = try DataLayout(path)
         etcd = EtcdFiles(layout, walDirectory: configuration.walDirectory)
         guard InputFile.isDirectory(etcd.snap) else { return nil }
-        try layout.checkSettled()
+        try layout.checkConsistent()
         let found = try layout.survey(etcd: etcd, logFolder: nil)
         switch StartDecision(StartFacts(store: found.store, etcd: found.etcd, joins: false)) {
         case .migrate: member = try etcd.open()
@@ -45,24 +45,24 @@ struct EtcdSurvivor {
     /// Makes the directory a member's of Martlet, with all that etcd had written down here.
     ///
     /// - Returns: what is worth a word.
-    func takeOver() throws(OfflineError) -> [String] {
+    func migrate() throws(OfflineError) -> [String] {
         let directory = try layout.open(logFolder: nil, on: layout.disk())
         let files = MigrationFiles(directory)
         var state =
-            try storing(in: path) { () throws(StorageError) in try files.state() }
+            try withStorageErrors(in: path) { () throws(StorageError) in try files.state() }
             ?? MigrationState(member.outline)
         // Pages of another member have more than this one's log, and a cluster may have begun with them.
         let image = if let held = state.image { held } else { try files.makeImage(of: member) }
-        (state.image, state.founded) = (image, image.digest)
-        try storing(in: path) { () throws(StorageError) in try files.save(state) }
+        (state.image, state.finalDigest) = (image, image.digest)
+        try withStorageErrors(in: path) { () throws(StorageError) in try files.save(state) }
         var generator = SystemRandomNumberGenerator()
         try files.install(
             image, identity: member.identity, termMin: member.term, seed: generator.next())
-        let command = try onFiles(of: path) { () throws(DiskError) in
-            try etcd.putAside(on: directory.disk)
+        let command = try withDiskErrors(of: path) { () throws(DiskError) in
+            try etcd.moveAside(on: directory.disk)
         }
-        try storing(in: path) { () throws(StorageError) in try files.dropImages() }
+        try withStorageErrors(in: path) { () throws(StorageError) in try files.dropImages() }
         let rollback = command.map { "migrated etcd's data; this command rolls back to it: \($0)" }
-        return [member.oldKeys.remark, rollback].compactMap(\.self)
+        return [member.v2Outcome.note, rollback].compactMap(\.self)
     }
 }

@@ -9,7 +9,7 @@ internal import Storage
 package enum ExportCommand {
     package static let command = Command(
         words: ["export"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "export SOURCE... --output FILE",
             purpose: "write a snapshot for etcd",
             summary: """
@@ -27,31 +27,31 @@ package enum ExportCommand {
                 CommandFlag("output", default: "", "Output file. It must not exist yet."),
                 CommandFlag("v2", default: "false", "Export only the API v2 keys, as JSON."),
                 ImportCommand.logFolder,
-            ] + KineChoices.flags,
+            ] + KineOptions.flags,
             shared: []),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let target = flags.text("output")
         let source = flags.files[0]
-        let choices = try KineChoices(flags)
+        let options = try KineOptions(flags)
         let isV2 = try flags.boolean("v2")
-        guard !target.isEmpty || choices.isDryRun || isV2 else {
+        guard !target.isEmpty || options.isDryRun || isV2 else {
             throw .usage("--output is required")
         }
         let isDirectory = InputFile.isDirectory(source)
         let member = isDirectory ? nil : try MemberDatabase.lock(source)
         defer { withExtendedLifetime(member) {} }
         guard !isV2 else {
-            try choices.refuse()
+            try options.rejectIfSet()
             return try exportV2(source, flags, to: target)
         }
         try flags.refuse(["source-wal-dir"], "requires --v2")
-        let hasStore = isDirectory ? try StoppedStore.lies(in: source) : false
-        if member == nil, !hasStore, let found = try choices.open(beside: target) {
-            return try export(found, choices, to: target)
+        let hasStore = isDirectory ? try StoppedStore.exists(in: source) : false
+        if member == nil, !hasStore, let kineSource = try options.open(beside: target) {
+            return try export(kineSource, options, to: target)
         }
-        try choices.refuse()
+        try options.rejectIfSet()
         guard isDirectory else {
             let snapshot = try SnapshotFile(path: source)
             if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: false) }
@@ -70,7 +70,7 @@ package enum ExportCommand {
         _ source: String, _ flags: CommandFlags, to target: String
     ) throws(OfflineError) {
         let isDirectory = InputFile.isDirectory(source)
-        let isEtcd = isDirectory ? try !StoppedStore.lies(in: source) : false
+        let isEtcd = isDirectory ? try !StoppedStore.exists(in: source) : false
         if !isEtcd {
             try flags.refuse(
                 ["source-wal-dir"], "requires an etcd data directory, and \(source) is not one")
@@ -101,33 +101,33 @@ package enum ExportCommand {
         in source: String, _ body: (Connection) throws(OfflineError) -> Void
     ) throws(OfflineError) {
         let store = try StoppedStore(source, writes: false)
-        _ = try store.applyRest()
+        _ = try store.applyUncommitted()
         try store.checkPages()
-        let reader = try storing(in: source) { () throws(StorageError) in
+        let reader = try withStorageErrors(in: source) { () throws(StorageError) in
             try store.opened.pages.openReader()
         }
         try body(reader.connection)
-        try warnOfOthers(store, at: source)
+        try warnIfMultiMember(store, at: source)
     }
 
     /// Exports the keys of k8s-dqlite or kine, by way of the tables that an import makes.
     private static func export(
-        _ source: KineSource, _ choices: KineChoices, to target: String
+        _ source: KineSource, _ options: KineOptions, to target: String
     ) throws(OfflineError) {
         // A name that is taken is told before the work, not after it.
-        let output = choices.isDryRun ? nil : try OutputFile(target, disk: PosixDisk())
-        let made = try choices.copy(source) { () throws(OfflineError) in
+        let output = options.isDryRun ? nil : try OutputFile(target, disk: PosixDisk())
+        let copied = try options.copy(source) { () throws(OfflineError) in
             try ScratchTables(for: source.path, beside: target)
         }
-        guard let made, let output else { return }
-        if let bump = made.bump {
-            try made.tables.write { (connection) throws(StorageError) in
+        guard let copied, let output else { return }
+        if let bump = copied.bump {
+            try copied.tables.write { (connection) throws(StorageError) in
                 try bump.write(on: connection)
             }
         }
-        try export(made.tables.openConnection(), from: source.path, to: output)
-        if made.bump != nil { Console.say(RevisionBump.effect) }
-        Console.say(KineSteps(server: .etcd(target), source: source).text)
+        try export(copied.tables.openConnection(), from: source.path, to: output)
+        if copied.bump != nil { Console.printLine(RevisionBump.effect) }
+        Console.printLine(KineNextSteps(server: .etcd(target), source: source).text)
     }
 
     /// A snapshot that is etcd's already stays as it is, once all of it was looked at.
@@ -135,17 +135,17 @@ package enum ExportCommand {
         _ = try EtcdStore(snapshot.file).verify(isQuiet: false)
         let output = try OutputFile(target, disk: PosixDisk())
         let size = snapshot.file.byteCount
-        try snapshot.file.forEachPart(upTo: size) { (part, offset) throws(OfflineError) in
-            try reading(target) { () throws(BoltError) in
-                try output.write(Array(part), at: offset)
+        try snapshot.file.forEachChunk(upTo: size) { (chunk, offset) throws(OfflineError) in
+            try withFileErrors(target) { () throws(BoltError) in
+                try output.write(Array(chunk), at: offset)
             }
         }
         try output.finish(byteCount: size)
-        Console.say("wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
+        Console.printLine("wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
     }
 
     /// Says what a member of several can't know: whether the others went on without it.
-    private static func warnOfOthers(
+    private static func warnIfMultiMember(
         _ store: StoppedStore, at path: String
     ) throws(OfflineError) {
         let count = try store.read { (connection) throws(StorageError) in
@@ -168,33 +168,33 @@ package enum ExportCommand {
     ) throws(OfflineError) {
         let target = output.path
         let exporter = EtcdExporter(connection)
-        let total = try storing(in: source) { () throws(StorageError) in
+        let total = try withStorageErrors(in: source) { () throws(StorageError) in
             try StoreCheck(connection: connection).changeCount()
         }
         // Every change is read twice.
         let progress = Progress("exporting", total: UInt64(2 * total))
         var size: UInt64 = 0
-        var part: [UInt8] = []
-        var isMore = true
-        while isMore {
-            isMore = try storing(in: source) { () throws(StorageError) in try exporter.step() }
-            part.removeAll(keepingCapacity: true)
-            exporter.takeOutput(into: &part)
-            try reading(target) { () throws(BoltError) in try output.write(part, at: size) }
-            size += UInt64(part.count)
+        var chunk: [UInt8] = []
+        var hasMore = true
+        while hasMore {
+            hasMore = try withStorageErrors(in: source) { () throws(StorageError) in try exporter.step() }
+            chunk.removeAll(keepingCapacity: true)
+            exporter.takeOutput(into: &chunk)
+            try withFileErrors(target) { () throws(BoltError) in try output.write(chunk, at: size) }
+            size += UInt64(chunk.count)
             let done = exporter.changeCount + (size > 0 ? Int(total) : 0)
             progress.update(UInt64(done), "\(exporter.changeCount) revisions")
         }
         precondition(size == exporter.byteCount, "\(size) bytes of \(exporter.byteCount ?? 0)")
         progress.finish("\(exporter.changeCount) revisions")
         try output.finish(byteCount: size)
-        Console.say(
+        Console.printLine(
             "wrote \(target): \(exporter.changeCount) revisions, \(size) bytes and their checksum")
         if let warning = quotaWarning(byteCount: size) { Console.warn("martlet: \(warning)") }
-        let remark = try storing(in: source) { () throws(StorageError) in
-            try V2Export.remark(onLeavingOut: connection)
+        let note = try withStorageErrors(in: source) { () throws(StorageError) in
+            try V2Export.note(onSkippedKeysIn: connection)
         }
-        if let remark { Console.warn("martlet: \(remark)") }
+        if let note { Console.warn("martlet: \(note)") }
     }
 
     /// What etcd has to be told to write into a database of some size; nil if it does so by default.

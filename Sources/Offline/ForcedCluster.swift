@@ -28,45 +28,45 @@ package enum ForcedCluster {
         guard cluster != 0, cluster != store.identity.identity.clusterID else { return nil }
         let recovery = try Recovery(store, name: nil, peerURLs: nil)
         let stored = try recovery.finish()
-        try settle(in: directory)
+        try markApplied(in: directory)
         return stored.identity.clusterID
     }
 
     /// Drops all other members from a directory that this process has locked.
     ///
     /// Pages are not compared with their checksums before, which can take minutes: whoever needs this has no copy.
-    package static func drop(
+    package static func dropOtherMembers(
         in directory: DataDirectory
     ) throws(OfflineError) -> (dropped: [String], cluster: UInt64) {
         let recovery = try Recovery(StoppedStore(directory), name: nil, peerURLs: nil)
-        let dropped = recovery.others
-        try recovery.takeRest()
+        let dropped = recovery.otherMembers
+        try recovery.applyUncommitted()
         try recovery.run(.advised)
         let stored = try recovery.finish()
         // Last: until then a crash leaves what the next start does again.
-        try settle(in: directory)
+        try markApplied(in: directory)
         return (dropped, stored.identity.clusterID)
     }
 
     // MARK: once
 
     /// Whether the flag was heeded, and given at each start since.
-    package static func isSettled(in directory: DataDirectory) throws(OfflineError) -> Bool {
+    package static func isApplied(in directory: DataDirectory) throws(OfflineError) -> Bool {
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.exists(directory.forcedMark)
         }
     }
 
     /// Notes that the flag was heeded: members that are there from now on stay.
-    package static func settle(in directory: DataDirectory) throws(OfflineError) {
+    package static func markApplied(in directory: DataDirectory) throws(OfflineError) {
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.replace(directory.forcedMark, with: markText)
         }
     }
 
     /// A start without the flag: the next one with it is meant anew.
-    package static func forget(in directory: DataDirectory) throws(OfflineError) {
-        guard try isSettled(in: directory) else { return }
+    package static func clearMark(in directory: DataDirectory) throws(OfflineError) {
+        guard try isApplied(in: directory) else { return }
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.remove(directory.forcedMark)
             try disk.syncDirectory(directory.path)

@@ -18,7 +18,7 @@ final class HistoryBatches {
 
     init(_ tables: any TableTarget) throws(OfflineError) {
         self.tables = tables
-        writer = try storing(in: tables.path) { () throws(StorageError) in
+        writer = try withStorageErrors(in: tables.path) { () throws(StorageError) in
             try HistoryWriter(connection: tables.openConnection())
         }
         try tables.begin()
@@ -35,7 +35,7 @@ final class HistoryBatches {
             try tables.begin()
             (changes, bytes) = (0, 0)
         }
-        try storing(in: tables.path) { () throws(StorageError) in try change(writer) }
+        try withStorageErrors(in: tables.path) { () throws(StorageError) in try change(writer) }
         changes += 1
         bytes += byteCount
         count += 1

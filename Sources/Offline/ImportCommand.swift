@@ -8,7 +8,7 @@ internal import Storage
 package enum ImportCommand {
     package static let command = Command(
         words: ["import"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "import SOURCE...",
             purpose: "create a data directory from the data of etcd or kine",
             summary: """
@@ -25,9 +25,9 @@ package enum ImportCommand {
                 --initial-cluster, and with that member's --name and --initial-advertise-peer-urls.
                 """,
             fileCount: 1, takesMoreFiles: true,
-            flags: [logFolder, RestoreCommand.skipHashCheck] + KineChoices.flags
+            flags: [logFolder, RestoreCommand.skipHashCheck] + KineOptions.flags
                 + CommandFlags.bumpFlags(default: 0),
-            shared: CommandForm.clusterFlags),
+            shared: CommandSpec.clusterFlags),
         run: run)
 
     /// Import and export have it.
@@ -37,7 +37,7 @@ package enum ImportCommand {
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let plan = try StorePlan(flags)
         let source = flags.files[0]
-        let choices = try KineChoices(flags)
+        let options = try KineOptions(flags)
         let isDirectory = InputFile.isDirectory(source)
         if !isDirectory {
             try flags.refuse(
@@ -45,41 +45,41 @@ package enum ImportCommand {
         }
         let member = isDirectory ? nil : try MemberDatabase.lock(source)
         defer { withExtendedLifetime(member) {} }
-        if member == nil, let found = try choices.open(beside: plan.directory) {
-            return try make(plan, of: found, choices, hasBump: flags.isGiven("bump-revision"))
+        if member == nil, let kineSource = try options.open(beside: plan.directory) {
+            return try make(plan, of: kineSource, options, hasBump: flags.isGiven("bump-revision"))
         }
-        try choices.refuse()
+        try options.rejectIfSet()
         guard isDirectory else {
             let snapshot = try SnapshotFile(path: source)
             // A database of etcd that was copied has none.
-            let mayLack = snapshot.kind == .etcd && snapshot.checksum == nil
+            let mayLackChecksum = snapshot.kind == .etcd && snapshot.checksum == nil
             let skipsCheck = try flags.boolean("skip-hash-check")
-            if !mayLack, !skipsCheck { try snapshot.checkIntegrity(isQuiet: false) }
+            if !mayLackChecksum, !skipsCheck { try snapshot.checkIntegrity(isQuiet: false) }
             return try plan.make(of: snapshot)
         }
-        flags.warnOf(["skip-hash-check"], "a data directory has no checksum to skip")
+        flags.warnIneffective(["skip-hash-check"], "a data directory has no checksum to skip")
         let disk = PosixDisk()
         let layout = try EtcdDirectory(
             source, logFolder: flags.text("source-wal-dir"), disk: disk)
-        try DataLayout(source).warnOfOtherStore(reading: "etcd")
+        try DataLayout(source).warnIfBothStores(reading: "etcd")
         let store = try layout.openStore()
-        var old = EtcdV2Outcome.taken(keys: 0)
+        var v2Outcome = EtcdV2Outcome.imported(keys: 0)
         try plan.make(of: store, replay: try layout.replay(after: store, disk: disk)) {
             (builder) throws(OfflineError) in
-            old = try EtcdV2Content(beside: store, logFolder: layout.logFolder, disk: disk)
+            v2Outcome = try EtcdV2Content(beside: store, logFolder: layout.logFolder, disk: disk)
                 .copy(into: builder)
         }
-        if let remark = old.remark { Console.warn("martlet: \(remark)") }
+        if let note = v2Outcome.note { Console.warn("martlet: \(note)") }
     }
 
     /// - Parameter hasBump: whether the command line says how far the revision is to be raised.
     private static func make(
-        _ plan: StorePlan, of source: KineSource, _ choices: KineChoices, hasBump: Bool
+        _ plan: StorePlan, of source: KineSource, _ options: KineOptions, hasBump: Bool
     ) throws(OfflineError) {
-        guard let copy = try choices.copy(source, into: plan.begin) else { return }
+        guard let copy = try options.copy(source, into: plan.begin) else { return }
         var plan = plan
         if let bump = copy.bump, !hasBump { plan.bump = bump }
-        try plan.finish(copy.tables, madeFrom: copy.content, hasAllRevisions: true)
-        Console.say(KineSteps(server: .martlet, source: source).text)
+        try plan.finish(copy.tables, madeFrom: copy.fingerprint, hasAllRevisions: true)
+        Console.printLine(KineNextSteps(server: .martlet, source: source).text)
     }
 }

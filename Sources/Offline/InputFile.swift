@@ -46,12 +46,12 @@ package final class InputFile: BoltSource {
     }
 
     deinit {
-        dropName()
+        unlinkTemporaryName()
         close(descriptor)
     }
 
     /// Removes the name that is for this alone: nobody has to open the file once more.
-    func dropName() {
+    func unlinkTemporaryName() {
         guard ownsName else { return }
         ownsName = false
         // Nobody is told: it is a copy.
@@ -115,14 +115,14 @@ package final class InputFile: BoltSource {
     }
 
     /// Numbers of which one is another once the file was written: its present length, and when that was.
-    var changeMark: [Int] {
+    var changeStamp: [Int] {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { return [] }
         return [Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec]
     }
 
     /// Leaves out what lies behind `end`.
-    func cut(at end: UInt64) {
+    func truncateView(at end: UInt64) {
         precondition(end <= byteCount, "\(end) is past \(byteCount)")
         byteCount = end
     }
@@ -145,35 +145,35 @@ package final class InputFile: BoltSource {
         }
     }
 
-    /// The bytes at an offset, in `room` until that is used again.
-    func part(
-        at offset: UInt64, _ count: Int, in room: BoltBuffer
+    /// The bytes at an offset, in `buffer` until that is used again.
+    func chunk(
+        at offset: UInt64, _ count: Int, in buffer: BoltBuffer
     ) throws(OfflineError) -> UnsafeRawBufferPointer {
-        room.reserve(count)
-        let part = room.prefix(count)
-        try reading(path) { () throws(BoltError) in try read(into: part, at: offset) }
-        return UnsafeRawBufferPointer(part)
+        buffer.reserve(count)
+        let chunk = buffer.prefix(count)
+        try withFileErrors(path) { () throws(BoltError) in try read(into: chunk, at: offset) }
+        return UnsafeRawBufferPointer(chunk)
     }
 
     /// A copy of the bytes at an offset.
     func bytes(at offset: UInt64, _ count: Int) throws(OfflineError) -> [UInt8] {
-        let room = BoltBuffer(byteCount: count)
-        defer { withExtendedLifetime(room) {} }
-        return Array(try part(at: offset, count, in: room))
+        let buffer = BoltBuffer(byteCount: count)
+        defer { withExtendedLifetime(buffer) {} }
+        return Array(try chunk(at: offset, count, in: buffer))
     }
 
     /// Passes all bytes from `start` to `end` to `body`, in order, with the offset of each part.
-    func forEachPart(
+    func forEachChunk(
         from start: UInt64 = 0, upTo end: UInt64,
         _ body: (UnsafeRawBufferPointer, UInt64) throws(OfflineError) -> Void
     ) throws(OfflineError) {
-        let room = BoltBuffer(byteCount: 1 << 20)
+        let buffer = BoltBuffer(byteCount: 1 << 20)
         var offset = start
         while offset < end {
-            let part = room.prefix(Int(min(UInt64(room.bytes.count), end - offset)))
-            try reading(path) { () throws(BoltError) in try read(into: part, at: offset) }
-            try body(UnsafeRawBufferPointer(part), offset)
-            offset += UInt64(part.count)
+            let chunk = buffer.prefix(Int(min(UInt64(buffer.bytes.count), end - offset)))
+            try withFileErrors(path) { () throws(BoltError) in try read(into: chunk, at: offset) }
+            try body(UnsafeRawBufferPointer(chunk), offset)
+            offset += UInt64(chunk.count)
         }
     }
 }

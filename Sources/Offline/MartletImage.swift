@@ -31,20 +31,20 @@ package final class MartletImage {
     /// - Parameter opened: a connection to a file that has no name any more.
     init(_ file: InputFile, connection opened: Connection?) throws(OfflineError) {
         self.file = file
-        let room = BoltBuffer(byteCount: 100)
-        let head = UnsafeRawBufferPointer(room.prefix(100))
-        try reading(file.path) { () throws(BoltError) in
-            try file.read(into: room.prefix(100), at: 0)
+        let buffer = BoltBuffer(byteCount: 100)
+        let header = UnsafeRawBufferPointer(buffer.prefix(100))
+        try withFileErrors(file.path) { () throws(BoltError) in
+            try file.read(into: buffer.prefix(100), at: 0)
         }
-        let pageBytes = UInt16(bigEndian: head.loadUnaligned(fromByteOffset: 16, as: UInt16.self))
+        let pageBytes = UInt16(bigEndian: header.loadUnaligned(fromByteOffset: 16, as: UInt16.self))
         guard Int(pageBytes) == PageLimits.pageBytes else {
-            throw .damaged(file: file.path, reason: "an SQLite file, but not a Martlet database")
+            throw .corrupt(file: file.path, reason: "an SQLite file, but not a Martlet database")
         }
-        let pages = UInt32(bigEndian: head.loadUnaligned(fromByteOffset: 28, as: UInt32.self))
+        let pages = UInt32(bigEndian: header.loadUnaligned(fromByteOffset: 28, as: UInt32.self))
         guard UInt64(pages) * UInt64(PageLimits.pageBytes) == file.byteCount, pages > 0,
             pages <= PageLimits.pagesMax
         else {
-            throw .damaged(
+            throw .corrupt(
                 file: file.path,
                 reason: "it has \(file.byteCount) bytes, but should have \(pages) pages of "
                     + "\(PageLimits.pageBytes): it is truncated, or was copied while it was being written"
@@ -58,15 +58,15 @@ package final class MartletImage {
                 }
             try connection.execute("PRAGMA trusted_schema = OFF; PRAGMA query_only = ON")
             try connection.execute("PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON")
-            file.dropName()
+            file.unlinkTemporaryName()
         } catch {
-            throw .damaged(file: file.path, reason: "\(error)")
+            throw .corrupt(file: file.path, reason: "\(error)")
         }
     }
 
     /// Has SQLite look at every page, and compares the tables with each other.
     func verify() throws(OfflineError) {
-        try ask { () throws(StorageError) in
+        try query { () throws(StorageError) in
             let check = self.connection.statement("PRAGMA integrity_check(1)")
             guard try check.step(), check.text(0) == "ok" else {
                 throw .corrupt(file: self.file.path, offset: 0, reason: check.text(0))
@@ -76,14 +76,14 @@ package final class MartletImage {
                 throw .incompatible(file: self.file.path, found: "no Martlet tables")
             }
             // Neither is ever made here; either would run by itself on the first write.
-            let foreign = try self.connection.integer(
+            let unexpectedObjects = try self.connection.integer(
                 "SELECT count(*) FROM sqlite_master WHERE type NOT IN ('table', 'index')")
-            guard foreign == 0 else {
+            guard unexpectedObjects == 0 else {
                 throw .incompatible(file: self.file.path, found: "triggers or views")
             }
             let tables = StoreCheck(connection: self.connection)
             try tables.verifyValues()
-            let lost = try tables.lostKeyCount()
+            let lost = try tables.danglingKeyCount()
             guard lost == 0 else {
                 throw .corrupt(
                     file: self.file.path, offset: 0,
@@ -95,26 +95,26 @@ package final class MartletImage {
     /// `verify` that fails soon once a signal is given.
     package func verify(until signal: StopSignal) throws(OfflineError) {
         // SQLite forgets an interruption that finds no statement under way: this one is until the end.
-        let witness = try ask { () throws(StorageError) in
-            let witness = self.connection.statement("SELECT 1 UNION ALL SELECT 2")
-            _ = try witness.step()
-            return witness
+        let pendingStatement = try query { () throws(StorageError) in
+            let pendingStatement = self.connection.statement("SELECT 1 UNION ALL SELECT 2")
+            _ = try pendingStatement.step()
+            return pendingStatement
         }
-        defer { witness.reset() }
-        try signal.ending(by: connection.interrupter) { () throws(OfflineError) in try verify() }
+        defer { pendingStatement.reset() }
+        try signal.interruptible(by: connection.interrupter) { () throws(OfflineError) in try verify() }
     }
 
     /// What the tables say of the state.
     func header() throws(OfflineError) -> StateHeader {
-        try ask { () throws(StorageError) in try StateHeader(storedOn: self.connection) }
+        try query { () throws(StorageError) in try StateHeader(storedOn: self.connection) }
     }
 
     func summary() throws(OfflineError) -> Summary {
         var hash: UInt32 = 0
-        try file.forEachPart(upTo: file.byteCount) { part, _ in
-            hash = martlet_crc32c(hash, part.baseAddress, part.count)
+        try file.forEachChunk(upTo: file.byteCount) { chunk, _ in
+            hash = martlet_crc32c(hash, chunk.baseAddress, chunk.count)
         }
-        let (revision, keys) = try ask { () throws(StorageError) in
+        let (revision, keys) = try query { () throws(StorageError) in
             let reader = KeyReader(connection: self.connection)
             let all = UnsafeRawBufferPointer(start: nil, count: 0)
             return (
@@ -127,13 +127,13 @@ package final class MartletImage {
             version: Product.storageVersion)
     }
 
-    private func ask<Result>(
+    private func query<Result>(
         _ body: () throws(StorageError) -> Result
     ) throws(OfflineError) -> Result {
         do throws(StorageError) {
             return try body()
         } catch {
-            throw .damaged(file: file.path, reason: "\(error)")
+            throw .corrupt(file: file.path, reason: "\(error)")
         }
     }
 }

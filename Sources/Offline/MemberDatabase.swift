@@ -32,7 +32,7 @@ enum MemberDatabase {
                 "cannot tell whether the log beside \(path) has newer writes: \(error). To ignore the log, copy only "
                     + "the db file elsewhere and pass the copy")
         }
-        guard !opened.hasNewsInLog else {
+        guard !opened.hasChangesInLog else {
             let root = try DataLayout(directory).root
             throw .refused(
                 "the log beside \(path) has newer writes than the file: nothing was changed. \"martlet export \(root) "
@@ -47,7 +47,7 @@ enum MemberDatabase {
     private static func folder(of path: String) throws(OfflineError) -> String? {
         for name in [path, Paths.resolved(path) ?? path] where "/\(name)".hasSuffix("/db") {
             let layout = try DataLayout(DataDirectory.parent(of: name))
-            try layout.checkSettled()
+            try layout.checkConsistent()
             let folder = layout.folder
             // What was copied away has `db.meta` at the most.
             if Paths.resolved("\(folder)/db") == Paths.resolved(path),

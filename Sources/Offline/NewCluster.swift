@@ -17,7 +17,7 @@ struct NewCluster: Equatable {
         do throws(BootstrapError) {
             let own = try configuration.ownInitialMember()
             try configuration.checkAdvertisedURLs(of: own)
-            members = configuration.foundingMembers
+            members = configuration.initialMemberRows
             identity = Identity(
                 clusterID: ClusterIdentity.clusterID(memberIDs: members.map(\.id)),
                 memberID: ClusterIdentity.memberID(
@@ -66,7 +66,7 @@ struct NewCluster: Equatable {
     /// something else, or begin empty, would meet this one as its own, and whoever is in the majority would "repair"
     /// the others' data away.
     /// - Parameter content: tells the source, and what was done to it; the same on each member, whatever SQLite it has.
-    func beginning(with content: [UInt64]) -> NewCluster {
+    func seeded(with content: [UInt64]) -> NewCluster {
         let id = ClusterIdentity.clusterID(memberIDs: members.map(\.id), content: content)
         return NewCluster(
             members: members, identity: Identity(clusterID: id, memberID: identity.memberID))

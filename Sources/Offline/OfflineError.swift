@@ -11,14 +11,14 @@ package enum OfflineError: Error, Equatable, CustomStringConvertible {
     /// The command must not do what it was asked for.
     case refused(String)
     /// A file holds what it cannot hold.
-    case damaged(file: String, reason: String)
+    case corrupt(file: String, reason: String)
     /// The store that is read or written failed.
     case store(StorageError, directory: String)
 
     package var description: String {
         switch self {
         case .usage(let text), .refused(let text): text
-        case .damaged(let file, let reason): "\(file): \(reason)"
+        case .corrupt(let file, let reason): "\(file): \(reason)"
         case .store(let error, let directory):
             error.advice(on: directory)
         }
@@ -31,7 +31,7 @@ package enum OfflineError: Error, Equatable, CustomStringConvertible {
 }
 
 /// Runs a piece of Storage for a command.
-package func storing<Result>(
+package func withStorageErrors<Result>(
     in directory: String, _ body: () throws(StorageError) -> Result
 ) throws(OfflineError) -> Result {
     do throws(StorageError) {
@@ -42,12 +42,12 @@ package func storing<Result>(
 }
 
 /// Runs a piece of a reader or writer of one file for a command.
-package func reading<Result, Failure: Error>(
+package func withFileErrors<Result, Failure: Error>(
     _ file: String, _ body: () throws(Failure) -> Result
 ) throws(OfflineError) -> Result {
     do throws(Failure) {
         return try body()
     } catch {
-        throw .damaged(file: file, reason: "\(error)")
+        throw .corrupt(file: file, reason: "\(error)")
     }
 }

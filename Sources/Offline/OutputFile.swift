@@ -72,11 +72,11 @@ package final class OutputFile {
         if hasChecksum {
             let written = try InputFile(scratch)
             let digest = SHA256()
-            try written.forEachPart(upTo: byteCount) { (part, _) throws(OfflineError) in
+            try written.forEachChunk(upTo: byteCount) { (chunk, _) throws(OfflineError) in
                 try proceed()
-                digest.update(part)
+                digest.update(chunk)
             }
-            try reading(path) { () throws(BoltError) in try write(digest.finish(), at: byteCount) }
+            try withFileErrors(path) { () throws(BoltError) in try write(digest.finish(), at: byteCount) }
         }
         do throws(DiskError) {
             try file.sync()

@@ -12,8 +12,8 @@ package struct OutputFormat: Sendable {
     package let isJSON: Bool
 
     /// Prints text for people, which goes to standard error if standard output is for the document.
-    package func say(_ text: String) {
-        if isJSON { Console.warn(text) } else { Console.say(text) }
+    package func printLine(_ text: String) {
+        if isJSON { Console.warn(text) } else { Console.printLine(text) }
     }
 
     /// Prints the document, if one was asked for.

@@ -12,12 +12,12 @@ package final class Progress {
     private let total: UInt64
     private let isTerminal: Bool
     private let isQuiet: Bool
-    private let began = MonotonicClock.nanoseconds
-    private var nextLook: UInt64
+    private let startTime = MonotonicClock.nanoseconds
+    private var nextUpdate: UInt64
     private var lastTenth = 0
 
     private static let barWidth = 30
-    private static let lookNanoseconds: UInt64 = 100_000_000
+    private static let updateNanoseconds: UInt64 = 100_000_000
     /// Without a terminal, steps shorter than this say nothing before their end.
     private static let lineNanoseconds: UInt64 = 2_000_000_000
 
@@ -29,40 +29,40 @@ package final class Progress {
         self.total = max(1, total)
         self.isQuiet = isQuiet
         isTerminal = isatty(STDERR_FILENO) == 1
-        nextLook = began
+        nextUpdate = startTime
     }
 
     /// So much is done.
     package func update(_ done: UInt64, _ detail: @autoclosure () -> String = "") {
         guard !isQuiet else { return }
         let now = MonotonicClock.nanoseconds
-        guard now >= nextLook else { return }
-        nextLook = now + Self.lookNanoseconds
-        let share = min(1, Double(done) / Double(total))
+        guard now >= nextUpdate else { return }
+        nextUpdate = now + Self.updateNanoseconds
+        let fraction = min(1, Double(done) / Double(total))
         if isTerminal {
-            let filled = Int(share * Double(Self.barWidth))
+            let filled = Int(fraction * Double(Self.barWidth))
             let bar =
                 String(repeating: "#", count: filled)
                 + String(repeating: ".", count: Self.barWidth - filled)
-            tell("\r\(label) [\(bar)] \(Int(share * 100)) % \(detail())\u{1b}[K")
-        } else if now - began > Self.lineNanoseconds, Int(share * 10) > lastTenth {
-            lastTenth = Int(share * 10)
-            tell("\(label): \(Int(share * 100)) % \(detail())\n")
+            emit("\r\(label) [\(bar)] \(Int(fraction * 100)) % \(detail())\u{1b}[K")
+        } else if now - startTime > Self.lineNanoseconds, Int(fraction * 10) > lastTenth {
+            lastTenth = Int(fraction * 10)
+            emit("\(label): \(Int(fraction * 100)) % \(detail())\n")
         }
     }
 
     /// All is done.
     package func finish(_ detail: String = "") {
         guard !isQuiet else { return }
-        let seconds = Double(MonotonicClock.nanoseconds - began) / 1e9
+        let seconds = Double(MonotonicClock.nanoseconds - startTime) / 1e9
         let tenths = Int((seconds * 10).rounded())
         let suffix = detail.isEmpty ? "" : ": \(detail)"
-        tell(
+        emit(
             "\(isTerminal ? "\r" : "")\(label)\(suffix) (\(tenths / 10).\(tenths % 10) s)"
                 + "\(isTerminal ? "\u{1b}[K" : "")\n")
     }
 
-    private func tell(_ text: String) {
+    private func emit(_ text: String) {
         let bytes = Array(text.utf8)
         _ = bytes.withUnsafeBytes { write(STDERR_FILENO, $0.baseAddress, $0.count) }
     }

@@ -11,7 +11,7 @@ internal import Settings
 package enum RecoverCommand {
     package static let command = Command(
         words: ["recover"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "recover",
             purpose: "recover from the permanent loss of a quorum",
             summary: """
@@ -34,43 +34,43 @@ package enum RecoverCommand {
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
         let (configuration, given) = try flags.settings()
         let bump = try flags.bump()
-        let isDry = try flags.boolean("dry-run")
+        let isDryRun = try flags.boolean("dry-run")
         var isConfirmed = try flags.boolean("yes")
         let path = try DefaultDataDirectory.path(configuration)
         if let survivor = try EtcdSurvivor(path, configuration) {
-            Console.say(survivor.report)
-            guard !isDry else { return }
+            Console.printLine(survivor.report)
+            guard !isDryRun else { return }
             isConfirmed =
                 isConfirmed
-                || Console.confirms("Migrate its data and make this the only member?")
+                || Console.confirm("Migrate its data and make this the only member?")
             guard isConfirmed else { throw .refused("nothing was changed") }
-            for word in try survivor.takeOver() { Console.say(word) }
+            for line in try survivor.migrate() { Console.printLine(line) }
         }
         let recovery = try Recovery(
-            StoppedStore(path, writes: !isDry, logFolder: configuration.logFolder),
+            StoppedStore(path, writes: !isDryRun, logFolder: configuration.logFolder),
             name: given.contains("name") ? configuration.name : nil,
             peerURLs: given.contains("initial-advertise-peer-urls")
                 ? configuration.initialAdvertisePeerURLs.map(\.description) : nil)
-        if recovery.isInterrupted, !isDry {
-            Console.say("an earlier recovery was interrupted: finishing it")
-            Console.say(recovery.advice(try recovery.finish()))
+        if recovery.isInterrupted, !isDryRun {
+            Console.printLine("an earlier recovery was interrupted: finishing it")
+            Console.printLine(recovery.advice(try recovery.finish()))
             return try checkNothingIgnored(flags)
         }
         try recovery.inspect()
-        Console.say(recovery.report)
-        guard !isDry else { return }
-        Console.say(recovery.plan(bump))
-        guard isConfirmed || Console.confirms("Make this the only member?") else {
+        Console.printLine(recovery.report)
+        guard !isDryRun else { return }
+        Console.printLine(recovery.plan(bump))
+        guard isConfirmed || Console.confirm("Make this the only member?") else {
             throw .refused("nothing was changed")
         }
         try recovery.run(bump)
-        Console.say(recovery.advice(try recovery.finish()))
+        Console.printLine(recovery.advice(try recovery.finish()))
     }
 
     /// Fails if flags ask for what an interrupted recovery settled before its end.
     private static func checkNothingIgnored(_ flags: CommandFlags) throws(OfflineError) {
-        let settled = ["name", "initial-advertise-peer-urls", "bump-revision", "mark-compacted"]
-        let ignored = settled.filter { flags.isGiven($0) }
+        let fixedFlags = ["name", "initial-advertise-peer-urls", "bump-revision", "mark-compacted"]
+        let ignored = fixedFlags.filter { flags.isGiven($0) }
         guard !ignored.isEmpty else { return }
         throw .refused(
             ignored.map { "--\($0)" }.joined(separator: ", ")

@@ -15,7 +15,7 @@ final class Recovery {
     let isInterrupted: Bool
     private let name: String
     private let peerURLs: [String]
-    private var entriesTaken = 0
+    private var uncommittedEntries = 0
     private var state: StoreState
     private var revision: Int64 = 0
     private var keys = 0
@@ -50,14 +50,14 @@ final class Recovery {
     }
 
     /// The members that are dropped.
-    var others: [String] {
+    var otherMembers: [String] {
         members.filter { $0.id != own.id }.map { $0.name.isEmpty ? $0.id.idText : $0.name }
     }
 
     /// Looks at everything before anything is changed.
     func inspect() throws(OfflineError) {
         try store.checkPages()
-        try takeRest()
+        try applyUncommitted()
         (revision, keys) = try store.read { (connection) throws(StorageError) in
             let reader = KeyReader(connection: connection)
             let all = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -69,8 +69,8 @@ final class Recovery {
     }
 
     /// Applies what the log has beyond what is known to be committed.
-    func takeRest() throws(OfflineError) {
-        entriesTaken = try store.applyRest()
+    func applyUncommitted() throws(OfflineError) {
+        uncommittedEntries = try store.applyUncommitted()
         state = store.opened.pages.committedState
     }
 
@@ -86,9 +86,9 @@ final class Recovery {
             "  last entry: term \(state.term), index \(state.index)",
             "  revision \(revision), \(keys) keys",
         ]
-        if entriesTaken > 0 {
+        if uncommittedEntries > 0 {
             lines.append(
-                "  the last \(entriesTaken) entries were not known to be committed; they are kept, because "
+                "  the last \(uncommittedEntries) entries were not known to be committed; they are kept, because "
                     + "they may have been acknowledged to clients")
         }
         lines.append(
@@ -150,7 +150,7 @@ final class Recovery {
         }
         let stored = StoredIdentity(
             Identity(clusterID: clusterID, memberID: member.id), peers: rows)
-        try storing(in: path) { () throws(StorageError) in try store.directory.found(stored) }
+        try withStorageErrors(in: path) { () throws(StorageError) in try store.directory.setIdentity(stored) }
         return stored
     }
 
@@ -170,7 +170,7 @@ final class Recovery {
     private static func cluster(
         in directory: DataDirectory
     ) throws(OfflineError) -> ([MemberRow], UInt64) {
-        try storing(in: directory.path) { () throws(StorageError) in
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in
             let opened = try OpenedStore(directory: directory, disk: directory.disk, seed: 0)
             let reader = try opened.pages.openReader()
             let cluster = try MetaTable(connection: reader.connection).value(.clusterID) ?? 0

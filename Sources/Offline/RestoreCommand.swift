@@ -13,7 +13,7 @@ package enum RestoreCommand {
     /// Lists the archive in a directory or a bucket.
     package typealias ArchiveOpener = @Sendable (String) throws(OfflineError) -> ArchiveCatalog
 
-    private static let form = CommandForm(
+    private static let spec = CommandSpec(
         usage: "snapshot restore [FILE]",
         purpose: "create a new cluster from a snapshot, a backup or an archive",
         summary: """
@@ -30,13 +30,13 @@ package enum RestoreCommand {
                 "from", default: "", "Directory or s3://BUCKET/PREFIX of a continuous backup."),
             CommandFlag(
                 "to", default: "",
-                "The point to restore from it: \(HistoryPoint.forms). Defaults to the newest."),
+                "The point to restore from it: \(HistoryPoint.acceptedFormats). Defaults to the newest."),
             ArchiveCatalog.timelineFlag, skipHashCheck, OutputFormat.flag,
         ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
-        shared: CommandForm.clusterFlags)
+        shared: CommandSpec.clusterFlags)
 
     package static func command(openArchive: @escaping ArchiveOpener) -> Command {
-        Command(words: ["snapshot", "restore"], form: form) { (flags) throws(OfflineError) in
+        Command(words: ["snapshot", "restore"], spec: spec) { (flags) throws(OfflineError) in
             let sources = flags.operands + [flags.text("from")].filter { !$0.isEmpty }
             guard sources.count == 1, let source = sources.first else {
                 throw .usage(
@@ -58,9 +58,9 @@ package enum RestoreCommand {
         var catalog = try open()
         let named = try catalog.timeline(named: flags.text("timeline"))
         let target = try catalog.resolve(point, on: named)
-        let understood =
+        let pointText =
             point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
-        plan.output.say("restoring \(understood) of timeline \(target.chain.name.timeline.idText)")
+        plan.output.printLine("restoring \(pointText) of timeline \(target.chain.name.timeline.idText)")
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
         // An earlier attempt has raised the revision by as much, and its clients have seen those numbers.
         let distance = catalog.highestRevision(around: target.chain.name.timeline) - target.revision
@@ -85,7 +85,7 @@ package enum RestoreCommand {
     private static func plan(_ flags: CommandFlags) throws(OfflineError) -> StorePlan {
         var plan = try StorePlan(flags)
         plan.output = try OutputFormat(flags)
-        try DataLayout(plan.directory).checkFree()
+        try DataLayout(plan.directory).checkUnoccupied()
         return plan
     }
 
@@ -146,7 +146,7 @@ struct StorePlan {
             try finish(builder, madeFrom: [try builder.databaseHash()])
         case .etcd:
             if snapshot.checksum == nil {
-                try EtcdDirectory.checkAlone(snapshot.file, disk: PosixDisk())
+                try EtcdDirectory.checkStandalone(snapshot.file, disk: PosixDisk())
             }
             try make(of: try EtcdStore(snapshot.file), replay: nil)
         }
@@ -178,26 +178,26 @@ struct StorePlan {
         _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
         point: JSON = .null
     ) throws(OfflineError) {
-        let begun = cluster.beginning(
+        let seededCluster = cluster.seeded(
             with: source + [UInt64(bump.amount), bump.marksCompacted ? 1 : 0])
         var revision: Int64 = 0
         try builder.write { (connection) throws(StorageError) in
-            try begun.write(on: connection)
+            try seededCluster.write(on: connection)
             try FormatTable(connection: connection).beginCluster()
             try bump.write(on: connection)
             revision = try KeyReader(connection: connection).currentRevision()
         }
         var generator = SystemRandomNumberGenerator()
-        try builder.finish(begun.stored, seed: generator.next())
-        let identity = begun.identity
-        output.say(
+        try builder.finish(seededCluster.stored, seed: generator.next())
+        let identity = seededCluster.identity
+        output.printLine(
             "made \(directory): member \(identity.memberID.idText) of cluster "
                 + "\(identity.clusterID.idText) with \(cluster.members.count) member"
                 + "\(cluster.members.count == 1 ? "" : "s"), revision \(revision)")
         if bump.amount > 0 {
-            output.say(RevisionBump.effect)
+            output.printLine(RevisionBump.effect)
         } else if !hasAllRevisions {
-            output.say(RevisionBump.advice)
+            output.printLine(RevisionBump.advice)
         }
         try output.finish([
             ("data_dir", JSON(directory)), ("cluster_id", JSON(identity.clusterID.idText)),

@@ -9,22 +9,22 @@ internal import Member
 /// A file under construction; confined to its thread.
 package final class ScratchFile {
     /// The place of commands that have no output file to put it beside.
-    package static let systemPlace = "/var/tmp/martlet"
+    package static let systemSiblingPath = "/var/tmp/martlet"
 
     /// What is unpacked into it, for messages.
     private let source: String
     private let descriptor: Int32
     /// Nil if it has none any more.
     private let name: String?
-    private var isRead = false
+    private var isHandedOff = false
 
     /// - Parameters:
     ///   - place: beside which it lies, unless TMPDIR says another folder.
     ///   - keepsName: whether it can be opened by its name once it is read, until that is dropped.
     init(
-        for source: String, beside place: String, keepsName: Bool = false
+        for source: String, beside siblingPath: String, keepsName: Bool = false
     ) throws(OfflineError) {
-        let (descriptor, name) = try Self.create(for: source, beside: place)
+        let (descriptor, name) = try Self.create(for: source, beside: siblingPath)
         if !keepsName { unlink(name) }
         self.source = source
         self.descriptor = descriptor
@@ -32,17 +32,17 @@ package final class ScratchFile {
     }
 
     deinit {
-        guard !isRead else { return }
+        guard !isHandedOff else { return }
         close(descriptor)
         if let name { unlink(name) }
     }
 
     /// A new file: in TMPDIR if that is set, else beside `place` or where the system keeps such files.
     package static func create(
-        for source: String, beside place: String, stem: String = ".martlet"
+        for source: String, beside siblingPath: String, stem: String = ".martlet"
     ) throws(OfflineError) -> (descriptor: Int32, name: String) {
         let folders =
-            variable("TMPDIR").map { [$0] } ?? [DataDirectory.parent(of: place)] + systemFolders
+            environmentValue("TMPDIR").map { [$0] } ?? [DataDirectory.parent(of: siblingPath)] + systemFolders
         var reason = ""
         for folder in folders {
             var name = Array("\(folder)/\(stem)-XXXXXX".utf8CString)
@@ -63,22 +63,22 @@ package final class ScratchFile {
     /// The last is the data volume, which is all that a container with a read-only root file system may have.
     private static var systemFolders: [String] {
         ["/var/tmp", "/tmp"]
-            + (variable("ETCD_DATA_DIR").map { [DataDirectory.parent(of: $0)] } ?? [])
+            + (environmentValue("ETCD_DATA_DIR").map { [DataDirectory.parent(of: $0)] } ?? [])
     }
 
-    private static func variable(_ name: String) -> String? {
+    private static func environmentValue(_ name: String) -> String? {
         getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Writes all of `bytes` at an offset.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(OfflineError) {
-        guard let place = off_t(exactly: offset) else {
-            throw .damaged(file: source, reason: "it puts a page at offset \(offset)")
+        guard let position = off_t(exactly: offset) else {
+            throw .corrupt(file: source, reason: "it puts a page at offset \(offset)")
         }
         var done = 0
         while done < bytes.count {
             let count = pwrite(
-                descriptor, bytes.baseAddress.map { $0 + done }, bytes.count - done, place + done)
+                descriptor, bytes.baseAddress.map { $0 + done }, bytes.count - done, position + done)
             guard count > 0 || errno == EINTR else {
                 throw .refused(
                     "\(source) cannot be decompressed: \(String(cString: strerror(errno))). Set TMPDIR to a directory "
@@ -89,13 +89,13 @@ package final class ScratchFile {
     }
 
     /// The file as it is now, to be read while more is written.
-    func file() throws(OfflineError) -> InputFile {
+    func reader() throws(OfflineError) -> InputFile {
         try InputFile(dup(descriptor), of: source, reopeningPath: source)
     }
 
     /// The file, to be read from now on.
-    consuming func reading() throws(OfflineError) -> InputFile {
-        isRead = true
+    consuming func intoInputFile() throws(OfflineError) -> InputFile {
+        isHandedOff = true
         return try InputFile(descriptor, of: source, reopeningPath: name ?? source)
     }
 }

@@ -25,23 +25,23 @@ package struct SnapshotFile {
     private static let sectorBytes: UInt64 = 512
 
     package init(path: String) throws(OfflineError) {
-        file = try InputFile.unpacked(path)
+        file = try InputFile.decompressed(path)
         var trailer: [UInt8]?
         if file.byteCount % Self.sectorBytes == UInt64(Self.checksumBytes) {
             let end = file.byteCount - UInt64(Self.checksumBytes)
             trailer = try file.bytes(at: end, Self.checksumBytes)
-            file.cut(at: end)
+            file.truncateView(at: end)
         }
         checksum = trailer
         guard file.byteCount >= Self.sectorBytes else {
-            throw .damaged(file: path, reason: "it is too short for a snapshot")
+            throw .corrupt(file: path, reason: "it is too short for a snapshot")
         }
         if try file.bytes(at: 0, Self.sqliteMagic.count) == Self.sqliteMagic {
             kind = .martlet
         } else {
             // Whether it is one is for the reader to say, page by page.
             kind = .etcd
-            file.dropName()
+            file.unlinkTemporaryName()
         }
     }
 
@@ -61,13 +61,13 @@ package struct SnapshotFile {
         }
         let digest = SHA256()
         let progress = Progress("comparing checksums", total: file.byteCount, isQuiet: isQuiet)
-        try file.forEachPart(upTo: file.byteCount) { (part, offset) throws(OfflineError) in
+        try file.forEachChunk(upTo: file.byteCount) { (chunk, offset) throws(OfflineError) in
             try proceed()
-            digest.update(part)
+            digest.update(chunk)
             progress.update(offset)
         }
         guard digest.finish() == checksum else {
-            throw .damaged(
+            throw .corrupt(
                 file: path,
                 reason:
                     "expected sha256 \(SHA256.text(checksum)), but the file has a different checksum: it is "

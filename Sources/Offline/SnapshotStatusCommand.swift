@@ -6,7 +6,7 @@
 package enum SnapshotStatusCommand {
     package static let command = Command(
         words: ["snapshot", "status"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "snapshot status FILE",
             purpose: "describe and verify a snapshot",
             summary: """
@@ -22,7 +22,7 @@ package enum SnapshotStatusCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(OfflineError) {
-        guard let form = OutputForm(rawValue: flags.text("write-out")) else {
+        guard let format = WriteOutFormat(rawValue: flags.text("write-out")) else {
             throw .usage("--write-out: expected simple, table or json")
         }
         let snapshot = try SnapshotFile(path: flags.files[0])
@@ -43,6 +43,6 @@ package enum SnapshotStatusCommand {
             .init(key: "totalSize", title: "TOTAL SIZE", value: .size(summary.totalSize)),
             .init(key: "version", title: "VERSION", value: .text(summary.version)),
         ])
-        Console.say(row.rendered(form))
+        Console.printLine(row.rendered(format))
     }
 }

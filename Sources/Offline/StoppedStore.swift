@@ -12,7 +12,7 @@ final class StoppedStore {
     let opened: OpenedStore
 
     /// Whether a directory has a store, or the beginnings of one.
-    static func lies(in directory: String) throws(OfflineError) -> Bool {
+    static func exists(in directory: String) throws(OfflineError) -> Bool {
         let layout = try DataLayout(directory)
         return layout.hasStore || layout.isUnmounted
     }
@@ -27,7 +27,7 @@ final class StoppedStore {
     {
         guard InputFile.isDirectory(path) else { throw .refused("\(path) is not a directory") }
         let layout = try DataLayout(path)
-        try layout.checkSettled()
+        try layout.checkConsistent()
         let folder = layout.hasStore ? layout.folder : path
         // Looked for first: a directory that is none of ours gets no lock file.
         guard
@@ -39,7 +39,7 @@ final class StoppedStore {
                     ? "\(BootstrapError.identityMissing(directory: folder))"
                     : "\(path) is not a Martlet data directory")
         }
-        layout.warnOfOtherStore(reading: "Martlet")
+        layout.warnIfBothStores(reading: "Martlet")
         try self.init(try layout.openStopped(writes: writes, logFolder: logFolder))
     }
 
@@ -47,7 +47,7 @@ final class StoppedStore {
     init(_ directory: DataDirectory) throws(OfflineError) {
         self.directory = directory
         let path = directory.path
-        (identity, opened) = try storing(in: path) { () throws(StorageError) in
+        (identity, opened) = try withStorageErrors(in: path) { () throws(StorageError) in
             guard let identity = try directory.identity() else {
                 throw .unfinished(directory: path)
             }
@@ -64,8 +64,8 @@ final class StoppedStore {
     /// Applies entries of the log that are not known to be committed; returns how many.
     ///
     /// Whoever wrote them may have been told that they are: this member cannot know.
-    func applyRest() throws(OfflineError) -> Int {
-        try storing(in: directory.path) { () throws(StorageError) in try opened.applyRest() }
+    func applyUncommitted() throws(OfflineError) -> Int {
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in try opened.applyRest() }
     }
 
     /// Compares every page with its checksum.
@@ -77,7 +77,7 @@ final class StoppedStore {
     func read<Result>(
         _ body: (Connection) throws(StorageError) -> Result
     ) throws(OfflineError) -> Result {
-        try storing(in: directory.path) { () throws(StorageError) in
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try body(try opened.pages.openReader().connection)
         }
     }
@@ -93,10 +93,10 @@ extension PageStore {
         let progress = Progress("checking pages", total: total)
         var next: UInt32? = total > 0 ? 1 : nil
         while let page = next {
-            let result = try storing(in: directory) { () throws(StorageError) in
+            let result = try withStorageErrors(in: directory) { () throws(StorageError) in
                 try scrub(from: page, count: 1 << 14)
             }
-            if let bad = result.badPages.first {
+            if let bad = result.corruptPages.first {
                 throw .store(
                     .corruptPage(page: bad, reason: "its bytes do not match their checksum"),
                     directory: directory)

@@ -15,7 +15,7 @@ final class StoppedTables: TableTarget {
     private var index: UInt64
     private let term: UInt64
 
-    private static let pieceBytes = 512 << 10
+    private static let chunkBytes = 512 << 10
 
     /// - Parameter store: everything that its log has was applied.
     init(_ store: StoppedStore) {
@@ -35,13 +35,13 @@ final class StoppedTables: TableTarget {
     }
 
     func begin() throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             try openConnection().execute("BEGIN IMMEDIATE")
         }
     }
 
     func commit() throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             let connection = try openConnection()
             let header = try StateHeader(storedOn: connection)
             try connection.execute("COMMIT")
@@ -55,15 +55,15 @@ final class StoppedTables: TableTarget {
     /// Puts the store in the place of the one on the disk, durably.
     func finish() throws(OfflineError) {
         writer = nil
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             let disk = store.directory.disk
             // What another member had begun to send is of the former state.
             try SnapshotStaging.discard(disk: disk, directory: path)
             let staging = try SnapshotStaging.open(
                 disk: disk, directory: path, base: pages.checkpointState)
             try staging.begin(pages.committedState)
-            let source = try pages.openSnapshotSource(for: staging.have)
-            while let piece = try source.next(bytesMax: Self.pieceBytes) { try staging.add(piece) }
+            let source = try pages.openSnapshotSource(for: staging.baseline)
+            while let chunk = try source.next(bytesMax: Self.chunkBytes) { try staging.add(chunk) }
             _ = try staging.finish()
             let result = try SnapshotStaging.installIfComplete(
                 disk: disk, directory: path, log: store.opened.log)

@@ -40,7 +40,7 @@ final class StoreBuilder: TableTarget {
         self.segmentBytes = segmentBytes
         isQuiet = false
         self.disk = disk
-        directory = try storing(in: path) { () throws(StorageError) in
+        directory = try withStorageErrors(in: path) { () throws(StorageError) in
             try DataDirectory(unfinished: path, logFolder: logFolder, disk: disk)
         }
     }
@@ -54,7 +54,7 @@ final class StoreBuilder: TableTarget {
         isQuiet = true
         self.segmentBytes = segmentBytes
         self.directory = directory
-        try storing(in: path) { () throws(StorageError) in try directory.removeStore() }
+        try withStorageErrors(in: path) { () throws(StorageError) in try directory.removeStore() }
     }
 
     /// Copies a database that was checked.
@@ -80,7 +80,7 @@ final class StoreBuilder: TableTarget {
         pageCount: UInt32, header: StateHeader, at start: LogStart = .first,
         read: (UnsafeMutableRawBufferPointer, UInt64) throws(StorageError) -> Void
     ) throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             try PageStore.create(
                 disk: disk, directory: path, pageCount: pageCount, header: header,
                 index: start.index, term: start.term, read: read)
@@ -107,14 +107,14 @@ final class StoreBuilder: TableTarget {
 
     /// Begins a transaction.
     func begin() throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             try open().1.execute("BEGIN IMMEDIATE")
         }
     }
 
     /// Ends a transaction; what it wrote becomes one step of the store's history.
     func commit() throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             let (pages, connection) = try open()
             let header = try StateHeader(storedOn: connection)
             try connection.execute("COMMIT")
@@ -122,21 +122,21 @@ final class StoreBuilder: TableTarget {
             index += 1
             pages.seal(index: index, term: term)
             pages.publish(through: index, term: term)
-            if pages.overlayBytes > Self.overlayBytesMax { try pages.foldEverything() }
+            if pages.overlayBytes > Self.overlayBytesMax { try pages.checkpointWithoutLog() }
         }
     }
 
     /// The hash of all pages as they are now.
     func databaseHash() throws(OfflineError) -> UInt64 {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             try open().0.committedState.databaseHash
         }
     }
 
     /// Makes the file of the database whole by itself, and closes it.
     func closeDatabase() throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
-            try open().0.foldEverything()
+        try withStorageErrors(in: path) { () throws(StorageError) in
+            try open().0.checkpointWithoutLog()
             // The connection goes before the pages beneath it.
             writer = nil
             pages = nil
@@ -152,7 +152,7 @@ final class StoreBuilder: TableTarget {
         _ identity: StoredIdentity, seed: UInt64, termMin: UInt64 = 0
     ) throws(OfflineError) {
         try closeDatabase()
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             let (log, _) = try LogStore.open(
                 disk: disk, directory: directory.logPath,
                 options: LogOptions(salt: seed, segmentBytes: segmentBytes))
@@ -162,8 +162,8 @@ final class StoreBuilder: TableTarget {
                     [], hardState: LogHardState(term: termMin, vote: 0, commit: index))
                 while try log.flush() != nil {}
             }
-            try directory.found(identity)
-            try directory.finished()
+            try directory.setIdentity(identity)
+            try directory.markFinished()
         }
     }
 }

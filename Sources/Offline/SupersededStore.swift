@@ -10,19 +10,19 @@ package enum SupersededStore {
     ///
     /// - Returns: the new path of the file; nil if the store was empty.
     package static func setAside(in directory: DataDirectory) throws(OfflineError) -> String? {
-        let hasTables = try storing(in: directory.path) { () throws(StorageError) in
+        let hasTables = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             guard try directory.identity() != nil else { return false }
             let opened = try OpenedStore(directory: directory, disk: directory.disk, seed: 0)
             return opened.pages.committedState.pageCount > 0
         }
         if hasTables { try complete(StoppedStore(directory)) }
-        return try storing(in: directory.path) { () throws(StorageError) in
+        return try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try directory.setSupersededStoreAside()
         }
     }
 
     private static func complete(_ store: StoppedStore) throws(OfflineError) {
-        _ = try store.applyRest()
+        _ = try store.applyUncommitted()
         let pages = store.opened.pages
         guard pages.committedState.databaseHash != pages.checkpointState.databaseHash else {
             return

@@ -20,7 +20,7 @@ extension TableTarget {
         _ body: (Connection) throws(StorageError) -> Void
     ) throws(OfflineError) {
         try begin()
-        try storing(in: path) { () throws(StorageError) in try body(try openConnection()) }
+        try withStorageErrors(in: path) { () throws(StorageError) in try body(try openConnection()) }
         try commit()
     }
 }
@@ -32,13 +32,13 @@ package final class ScratchTables: TableTarget {
 
     /// - Parameters:
     ///   - source: what is read into them, for messages.
-    ///   - place: beside which they lie, unless TMPDIR says another folder.
-    package init(for source: String, beside place: String) throws(OfflineError) {
-        let (descriptor, name) = try ScratchFile.create(for: source, beside: place)
+    ///   - siblingPath: beside which they lie, unless TMPDIR says another folder.
+    package init(for source: String, beside siblingPath: String) throws(OfflineError) {
+        let (descriptor, name) = try ScratchFile.create(for: source, beside: siblingPath)
         close(descriptor)
         defer { unlink(name) }
-        path = place
-        connection = try storing(in: place) { () throws(StorageError) in
+        path = siblingPath
+        connection = try withStorageErrors(in: siblingPath) { () throws(StorageError) in
             let connection = try Connection(path: name)
             try connection.execute(
                 """
@@ -56,6 +56,6 @@ package final class ScratchTables: TableTarget {
     func commit() throws(OfflineError) { try execute("COMMIT") }
 
     private func execute(_ sql: String) throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in try connection.execute(sql) }
+        try withStorageErrors(in: path) { () throws(StorageError) in try connection.execute(sql) }
     }
 }

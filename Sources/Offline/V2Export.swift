@@ -19,22 +19,22 @@ enum V2Export {
     ///
     /// - Parameter source: the store, for messages.
     func write(_ connection: Connection, from source: String) throws(OfflineError) {
-        var dump = try storing(in: source) { () throws(StorageError) in
+        var dump = try withStorageErrors(in: source) { () throws(StorageError) in
             try V2Dump(KeyReader(connection: connection).tree)
         }
         var size: UInt64 = 0
-        while let part = try storing(in: source, { () throws(StorageError) in try dump.next() }) {
+        while let chunk = try withStorageErrors(in: source, { () throws(StorageError) in try dump.next() }) {
             switch self {
             case .standardOutput:
-                guard Console.write(part) else { throw .refused("standard output was closed") }
+                guard Console.write(chunk) else { throw .refused("standard output was closed") }
             case .file(let file):
-                try reading(file.path) { () throws(BoltError) in try file.write(part, at: size) }
+                try withFileErrors(file.path) { () throws(BoltError) in try file.write(chunk, at: size) }
             }
-            size += UInt64(part.count)
+            size += UInt64(chunk.count)
         }
         guard case .file(let file) = self else { return }
         try file.finish(byteCount: size, hasChecksum: false)
-        Console.say("wrote \(file.path): \(dump.keyCount) API v2 keys, \(size) bytes")
+        Console.printLine("wrote \(file.path): \(dump.keyCount) API v2 keys, \(size) bytes")
     }
 
     /// Writes what the data directory of an etcd has, by way of the tables that an import makes.
@@ -51,7 +51,7 @@ enum V2Export {
     }
 
     /// What an export for etcd says of keys that its format has no place for; nil if there are none.
-    static func remark(onLeavingOut connection: Connection) throws(StorageError) -> String? {
+    static func note(onSkippedKeysIn connection: Connection) throws(StorageError) -> String? {
         let tables = KeyReader(connection: connection).tree
         guard try tables.exist() else { return nil }
         let count = try tables.countKeys(below: V2Path.Root.keys.rawValue)

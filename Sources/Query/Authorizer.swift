@@ -7,7 +7,7 @@ internal import Storage
 
 /// Looks at one statement while it is compiled.
 final class Authorizer {
-    static let onlyReads =
+    static let readOnlyMessage =
         "SQL is read-only: change keys through the etcd API, for example with etcdctl"
 
     /// Sources without a column that is asked for: tables, or names that WITH gives.
@@ -16,7 +16,7 @@ final class Authorizer {
     private(set) var refusal: String?
 
     /// Runs `body`, which compiles a statement of somebody else's.
-    func watch<Result>(_ connection: OpaquePointer, _ body: () -> Result) -> Result {
+    func authorizing<Result>(_ connection: OpaquePointer, _ body: () -> Result) -> Result {
         sqlite3_set_authorizer(
             connection,
             { context, action, first, second, _, _ in
@@ -37,7 +37,7 @@ final class Authorizer {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return true
         case SQLITE_READ:
             // Without a name it is a subquery.
-            guard let name = first, !name.isEmpty, !Self.tables.contains(name.lowercased()) else {
+            guard let name = first, !name.isEmpty, !Self.allowedTables.contains(name.lowercased()) else {
                 return true
             }
             guard second?.isEmpty == false else {
@@ -46,10 +46,10 @@ final class Authorizer {
             }
             refuse(table: name)
         case SQLITE_FUNCTION:
-            guard let name = second, Self.functions.contains(name) else { return true }
+            guard let name = second, Self.deniedFunctions.contains(name) else { return true }
             refusal = refusal ?? "\(name)() is not allowed here"
         default:
-            refusal = refusal ?? Self.onlyReads
+            refusal = refusal ?? Self.readOnlyMessage
         }
         return false
     }
@@ -61,8 +61,8 @@ final class Authorizer {
     /// Functions that reach outside of the statement, or that take hours on long JSON.
     ///
     /// The member does not depend on this list: it kills a worker that crashes or runs too long.
-    private static let functions = Set(
+    private static let deniedFunctions = Set(
         ["load_extension", "fts3_tokenizer", "noting", "json_patch", "jsonb_patch"]
             + StoredValueSQL.functionNames)
-    private static let tables = Set(Query.tables.map(\.name) + ["json_each", "json_tree"])
+    private static let allowedTables = Set(Query.tables.map(\.name) + ["json_each", "json_tree"])
 }

@@ -23,7 +23,7 @@ enum Functions {
                     let key = Functions.bytes(values?[0])
                     let length = Functions.prefixLength(
                         of: key, parts: Int(sqlite3_value_int64(values?[1])))
-                    Functions.give(UnsafeRawBufferPointer(rebasing: key[..<length]), to: context)
+                    Functions.setResult(UnsafeRawBufferPointer(rebasing: key[..<length]), to: context)
                 }, nil, nil, nil),
             // readable(bytes): as text, which LIKE can search: it stops at a zero byte.
             sqlite3_create_function_v2(
@@ -32,19 +32,19 @@ enum Functions {
                     guard sqlite3_value_type(values?[0]) != SQLITE_NULL else { return }
                     let bytes = Functions.bytes(values?[0])
                     // Most are plain: nothing is built for them.
-                    let others = bytes.count { !(0x20..<0x7f).contains($0) }
-                    guard others > 0 else { return Functions.give(bytes, to: context) }
+                    let unprintableCount = bytes.count { !(0x20..<0x7f).contains($0) }
+                    guard unprintableCount > 0 else { return Functions.setResult(bytes, to: context) }
                     // Each may take four; SQLite does not count this memory.
-                    guard bytes.count + 3 * others <= Functions.valueBytesMax else {
+                    guard bytes.count + 3 * unprintableCount <= Functions.valueBytesMax else {
                         return sqlite3_result_error_toobig(context)
                     }
                     ReadableText.of(bytes, keepsLines: true).withUnsafeBytes {
-                        Functions.give($0, to: context)
+                        Functions.setResult($0, to: context)
                     }
                 }, nil, nil, nil),
         ]
         precondition(codes == [SQLITE_OK, SQLITE_OK], "adding functions: results \(codes)")
-        addText(to: connection)
+        addTextFunctions(to: connection)
     }
 
     static func bytes(_ value: OpaquePointer?) -> UnsafeRawBufferPointer {
@@ -53,7 +53,7 @@ enum Functions {
         return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(value)))
     }
 
-    static func give(_ text: UnsafeRawBufferPointer, to context: OpaquePointer?) {
+    static func setResult(_ text: UnsafeRawBufferPointer, to context: OpaquePointer?) {
         // Without a place for its bytes SQLite takes a text for NULL.
         guard let start = text.baseAddress else { return sqlite3_result_text(context, "", 0, nil) }
         sqlite3_result_text64(

@@ -15,21 +15,21 @@ protocol QueryExecution: AnyObject {
 package final class QuerySlots: Sendable {
     fileprivate let taken = Atomic<Int>(0)
     fileprivate let makeWorker: (@Sendable () -> any QueryWorker)?
-    fileprivate let figures: @Sendable () -> MemberFigures
+    fileprivate let statistics: @Sendable () -> MemberStatistics
     /// What SQLite may allocate for one query.
     package let memoryBytesMax: Int
 
     /// - Parameters:
     ///   - makeWorker: returns a worker that is not started yet. Without it SQL runs unisolated on the calling thread,
     ///     which is meant for the simulator and for tests.
-    ///   - figures: called on the threads that read.
+    ///   - statistics: called on the threads that read.
     package init(
         makeWorker: (@Sendable () -> any QueryWorker)? = nil,
         memoryBytesMax: Int = Query.memoryBytesMax,
-        figures: @escaping @Sendable () -> MemberFigures = { MemberFigures() }
+        statistics: @escaping @Sendable () -> MemberStatistics = { MemberStatistics() }
     ) {
         self.memoryBytesMax = memoryBytesMax
-        (self.makeWorker, self.figures) = (makeWorker, figures)
+        (self.makeWorker, self.statistics) = (makeWorker, statistics)
     }
 
     /// Whether no query is running.
@@ -40,7 +40,7 @@ package final class QuerySlots: Sendable {
 ///
 /// Its messages may be requested on any thread, on one at a time.
 package final class Query: @unchecked Sendable {
-    // @unchecked Sendable: its owner requests one message at a time; `stop` and `keepsTooMuch` use only constants.
+    // @unchecked Sendable: its owner requests one message at a time; `stop` and `pinsTooMuchMemory` use only constants.
 
     /// Queries that a member runs at one time.
     package static let openMax = 4
@@ -52,7 +52,7 @@ package final class Query: @unchecked Sendable {
     private let sql: String
     private let memoryBytesMax: Int
     private let pages: PinnedPages
-    private let places: QuerySlots
+    private let slots: QuerySlots
     private let worker: (any QueryWorker)?
     private let isStopped = Atomic<Bool>(false)
     private var execution: (any QueryExecution)?
@@ -63,23 +63,23 @@ package final class Query: @unchecked Sendable {
 
     /// Takes a slot and pins the committed state, which is the state that the query will read.
     package init(
-        _ sql: String, on store: PageStore, in places: QuerySlots,
+        _ sql: String, on store: PageStore, in slots: QuerySlots,
         memoryBytesMax: Int = memoryBytesMax
     ) throws(QueryFailure) {
-        pages = try Self.admit(to: places, store)
-        (self.sql, self.places, self.memoryBytesMax) = (sql, places, memoryBytesMax)
-        worker = places.makeWorker?()
+        pages = try Self.admit(to: slots, store)
+        (self.sql, self.slots, self.memoryBytesMax) = (sql, slots, memoryBytesMax)
+        worker = slots.makeWorker?()
     }
 
     private static func admit(
-        to places: QuerySlots, _ store: PageStore
+        to slots: QuerySlots, _ store: PageStore
     ) throws(QueryFailure) -> PinnedPages {
-        let open = places.taken.wrappingAdd(1, ordering: .relaxed).oldValue
+        let open = slots.taken.wrappingAdd(1, ordering: .relaxed).oldValue
         do throws(QueryFailure) {
             guard open < openMax else { throw .tooMany }
             return try PinnedPages(store)
         } catch {
-            places.taken.wrappingSubtract(1, ordering: .relaxed)
+            slots.taken.wrappingSubtract(1, ordering: .relaxed)
             throw error
         }
     }
@@ -95,7 +95,7 @@ package final class Query: @unchecked Sendable {
     }
 
     /// Whether its pinned state keeps too many page versions in memory; any thread.
-    package func keepsTooMuch() -> Bool {
+    package func pinsTooMuchMemory() -> Bool {
         pages.isTooOld
     }
 
@@ -116,7 +116,7 @@ package final class Query: @unchecked Sendable {
     private func start() throws(QueryFailure) -> any QueryExecution {
         let job = QueryJob(
             sql: sql, pageCount: pages.pageCount, memoryBytesMax: memoryBytesMax,
-            figures: places.figures())
+            statistics: slots.statistics())
         if let worker { return try WorkerSession(job, on: pages, in: worker) }
         return QueryEngine(job, on: pages) { [unowned self] in !isStopped.load(ordering: .relaxed) }
     }
@@ -125,21 +125,21 @@ package final class Query: @unchecked Sendable {
         isFinished = true
         execution = nil
         worker?.reap()
-        places.taken.wrappingSubtract(1, ordering: .relaxed)
+        slots.taken.wrappingSubtract(1, ordering: .relaxed)
     }
 }
 
 extension Query {
     /// What SQL may read, for people.
     package static let tables: [(name: String, summary: String, columns: [String])] =
-        View.all.map { ($0.name, $0.summary, $0.columns.map(\.name)) } + MemberFigures.tables
+        View.all.map { ($0.name, $0.summary, $0.columns.map(\.name)) } + MemberStatistics.tables
 
     /// Reads the rows of table `kine` from a store that lies in a file of plain SQLite.
     package static let kineRows =
         "SELECT \(View.kine.columns.map(\.expression).joined(separator: ", ")) FROM \(View.kine.source)"
 
     /// Whether a text ends where a statement does, and not within a name, a text or a comment.
-    package static func isWhole(_ sql: String) -> Bool { sqlite3_complete(sql + ";") != 0 }
+    package static func endsAtStatementBoundary(_ sql: String) -> Bool { sqlite3_complete(sql + ";") != 0 }
 
     /// Whether a text ends with the semicolon of a statement.
     package static func isComplete(_ sql: String) -> Bool { sqlite3_complete(sql) != 0 }

@@ -62,7 +62,7 @@ final class QueryEngine: QueryExecution {
                 for column in 0..<sqlite3_column_count(statement) {
                     write(column, &writer)
                     guard writer.count <= min(Query.partBytesMax, job.memoryBytesMax) else {
-                        throw .tooDear("a result row is too long: select fewer columns")
+                        throw .limitExceeded("a result row is too long: select fewer columns")
                     }
                 }
                 continue
@@ -106,7 +106,7 @@ extension QueryEngine {
             values = StoredValueSQL(connection: connection)
             ViewModule.add(to: connection.handle)
             Functions.add(to: connection.handle)
-            limit(connection.handle)
+            applyLimits(connection.handle)
             // Keys are bytes: upper and lower case differ, and only then can LIKE use their index. SQLite declares a
             // virtual table when it is first named, which the authorizer would take for a change.
             try connection.execute(
@@ -114,7 +114,7 @@ extension QueryEngine {
                 PRAGMA temp_store = MEMORY; PRAGMA cache_size = -\(cacheKiB); PRAGMA case_sensitive_like = ON; \
                 BEGIN; SELECT 1 FROM meta LIMIT 1; SELECT 1 FROM \(Self.virtualTables) LIMIT 0
                 """)
-            try job.figures.add(to: connection, for: sql)
+            try job.statistics.add(to: connection, for: sql)
         } catch {
             guard case .sqlite(let code, _) = error else { throw .store(error) }
             throw failure(code)
@@ -122,7 +122,7 @@ extension QueryEngine {
         try compile(on: connection.handle)
     }
 
-    private func limit(_ connection: OpaquePointer) {
+    private func applyLimits(_ connection: OpaquePointer) {
         sqlite3_limit(connection, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, Self.patternBytesMax)
         sqlite3_limit(connection, SQLITE_LIMIT_LENGTH, Int32(Functions.valueBytesMax))
         sqlite3_progress_handler(
@@ -137,7 +137,7 @@ extension QueryEngine {
 
     private func compile(on connection: OpaquePointer) throws(QueryFailure) {
         let authorizer = Authorizer()
-        let (code, isAlone) = authorizer.watch(connection) {
+        let (code, isSingleStatement) = authorizer.authorizing(connection) {
             sql.withCString { text in
                 var rest: UnsafePointer<CChar>?
                 let code = sqlite3_prepare_v3(connection, text, -1, 0, &statement, &rest)
@@ -151,8 +151,8 @@ extension QueryEngine {
         }
         if let refusal = authorizer.refusal { throw .refused(refusal) }
         guard code == SQLITE_OK else { throw failure(code) }
-        guard isAlone else { throw .refused("one statement at a time") }
-        guard sqlite3_stmt_readonly(statement) != 0 else { throw .refused(Authorizer.onlyReads) }
+        guard isSingleStatement else { throw .refused("one statement at a time") }
+        guard sqlite3_stmt_readonly(statement) != 0 else { throw .refused(Authorizer.readOnlyMessage) }
         for name in authorizer.sources.sorted() where isBuiltIn(name, connection) {
             authorizer.refuse(table: name)
         }
@@ -204,7 +204,7 @@ extension QueryEngine {
         switch code & 0xff {
         case SQLITE_INTERRUPT: return .stopped
         case SQLITE_NOMEM:
-            return .tooDear(
+            return .limitExceeded(
                 "the query exceeds its memory limit: sort and group fewer rows, or shorter ones"
             )
         default:

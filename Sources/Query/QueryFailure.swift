@@ -8,7 +8,7 @@ package enum QueryFailure: Error, Equatable {
     /// SQLite rejects the statement, or the statement does more than read the views.
     case refused(String)
     /// It exceeds a limit.
-    case tooDear(String)
+    case limitExceeded(String)
     /// All slots of the member are taken.
     case tooMany
     /// It was cancelled.

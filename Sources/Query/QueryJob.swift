@@ -9,7 +9,7 @@ struct QueryJob {
     /// Pages of the pinned state.
     var pageCount: UInt32 = 0
     var memoryBytesMax = Query.memoryBytesMax
-    var figures = MemberFigures()
+    var statistics = MemberStatistics()
 }
 
 extension QueryJob {
@@ -18,9 +18,9 @@ extension QueryJob {
         writer.string(1, sql)
         writer.uint64(2, UInt64(pageCount))
         writer.int64(3, Int64(memoryBytesMax))
-        writer.int64(4, figures.revision)
-        writer.uint64(5, figures.seconds.bitPattern, keepsDefault: true)
-        for (client, counts) in figures.clients {
+        writer.int64(4, statistics.revision)
+        writer.uint64(5, statistics.seconds.bitPattern, keepsDefault: true)
+        for (client, counts) in statistics.clients {
             let open = writer.openMessage(6)
             for index in counts.indices { writer.int64(index + 1, counts[index]) }
             writer.string(5, client.address)
@@ -38,8 +38,8 @@ extension QueryJob {
             case 1: sql = try reader.string(field)
             case 2: pageCount = UInt32(truncatingIfNeeded: try reader.uint64(field))
             case 3: memoryBytesMax = Int(try reader.int64(field))
-            case 4: figures.revision = try reader.int64(field)
-            case 5: figures.seconds = Double(bitPattern: try reader.uint64(field))
+            case 4: statistics.revision = try reader.int64(field)
+            case 5: statistics.seconds = Double(bitPattern: try reader.uint64(field))
             case 6:
                 try reader.nested(field) { (reader) throws(WireError) in try addClient(&reader) }
             default: try reader.skip(field)
@@ -48,7 +48,7 @@ extension QueryJob {
     }
 
     private mutating func addClient(_ reader: inout ProtoReader) throws(WireError) {
-        var (address, user, counts) = ("", "", MemberFigures.Counts.zero)
+        var (address, user, counts) = ("", "", MemberStatistics.Counts.zero)
         while let field = try reader.nextField() {
             switch field.number {
             case 1...4: counts[Int(field.number) - 1] = try reader.int64(field)
@@ -57,6 +57,6 @@ extension QueryJob {
             default: try reader.skip(field)
             }
         }
-        figures.clients[MemberFigures.Client(address: address, user: user)] = counts
+        statistics.clients[MemberStatistics.Client(address: address, user: user)] = counts
     }
 }

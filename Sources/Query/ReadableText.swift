@@ -12,7 +12,7 @@ package enum ReadableText {
         text.reserveCapacity(bytes.count)
         var parser = UTF8.ForwardParser()
         var source = bytes.makeIterator()
-        var place = 0
+        var offset = 0
         while true {
             let length: Int
             let isPlain: Bool
@@ -21,17 +21,17 @@ package enum ReadableText {
             case .error(let count): (length, isPlain) = (count, false)
             case .valid(let encoded):
                 let scalar = UTF8.decode(encoded)
-                let isLine = scalar == "\n" || scalar == "\r" || scalar == "\t"
-                (length, isPlain) = (encoded.count, isLine ? keepsLines : !steers(scalar))
+                let isLineBreakOrTab = scalar == "\n" || scalar == "\r" || scalar == "\t"
+                (length, isPlain) = (encoded.count, isLineBreakOrTab ? keepsLines : !isControl(scalar))
             }
-            for byte in bytes[place..<(place + length)] {
+            for byte in bytes[offset..<(offset + length)] {
                 if isPlain {
                     text.append(byte)
                 } else {
                     text += Array("\\x\(hexadecimal(byte))".utf8)
                 }
             }
-            place += length
+            offset += length
         }
     }
 
@@ -40,7 +40,7 @@ package enum ReadableText {
         (byte < 16 ? "0" : "") + String(byte, radix: 16)
     }
 
-    private static func steers(_ scalar: Unicode.Scalar) -> Bool {
+    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         // Control characters; directions of writing; separators of lines and paragraphs.
         case 0..<0x20, 0x7f...0x9f, 0x200e, 0x200f, 0x2028...0x202e, 0x2066...0x2069: true

@@ -10,10 +10,10 @@ extension Functions {
     private typealias Values = UnsafeMutablePointer<OpaquePointer?>
 
     /// So many bytes may be looked for.
-    private static let wantedBytesMax: Int32 = 1000
+    private static let needleBytesMax: Int32 = 1000
 
     /// Puts them in the place of SQLite's own.
-    static func addText(to connection: OpaquePointer) {
+    static func addTextFunctions(to connection: OpaquePointer) {
         let flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC
         var codes = [
             sqlite3_create_function_v2(
@@ -34,20 +34,20 @@ extension Functions {
     }
 
     private static func find(_ context: OpaquePointer?, _ values: Values?) {
-        guard let values, isFit(context, values, 2) else { return }
+        guard let values, validateArguments(context, values, 2) else { return }
         // Bytes are counted in bytes, all else in characters.
         let isBytes = (0..<2).allSatisfy { sqlite3_value_type(values[$0]) == SQLITE_BLOB }
         let text = bytes(values[0])
-        guard let place = place(of: bytes(values[1]), in: text) else {
+        guard let offset = firstOffset(of: bytes(values[1]), in: text) else {
             return sqlite3_result_int64(context, 0)
         }
-        let before = isBytes ? place : text[..<place].count { isFirst($0) }
+        let before = isBytes ? offset : text[..<offset].count { isLeadByte($0) }
         sqlite3_result_int64(context, Int64(before + 1))
     }
 
     private static func replace(_ context: OpaquePointer?, _ values: Values?) {
-        guard let values, isFit(context, values, 3) else { return }
-        let (part, other) = (bytes(values[1]), bytes(values[2]))
+        guard let values, validateArguments(context, values, 3) else { return }
+        let (part, replacement) = (bytes(values[1]), bytes(values[2]))
         guard !part.isEmpty else { return sqlite3_result_value(context, values[0]) }
         // It knows how long a text may be, and its memory counts as SQLite's.
         let result = sqlite3_str_new(sqlite3_context_db_handle(context))
@@ -57,71 +57,71 @@ extension Functions {
                 result, start.assumingMemoryBound(to: CChar.self), Int32(bytes.count))
         }
         var rest = bytes(values[0])
-        while let place = place(of: part, in: rest) {
-            append(UnsafeRawBufferPointer(rebasing: rest[..<place]))
-            append(other)
-            rest = UnsafeRawBufferPointer(rebasing: rest[(place + part.count)...])
+        while let offset = firstOffset(of: part, in: rest) {
+            append(UnsafeRawBufferPointer(rebasing: rest[..<offset]))
+            append(replacement)
+            rest = UnsafeRawBufferPointer(rebasing: rest[(offset + part.count)...])
         }
         append(rest)
         let (code, count) = (sqlite3_str_errcode(result), sqlite3_str_length(result))
         let text = sqlite3_str_finish(result)
         defer { sqlite3_free(text) }
         guard code == SQLITE_OK else { return sqlite3_result_error_code(context, code) }
-        give(UnsafeRawBufferPointer(start: text, count: Int(count)), to: context)
+        setResult(UnsafeRawBufferPointer(start: text, count: Int(count)), to: context)
     }
 
     private static func trim(_ context: OpaquePointer?, _ values: Values?) {
-        guard let values, isFit(context, values, 2) else { return }
+        guard let values, validateArguments(context, values, 2) else { return }
         let ends = Int(bitPattern: sqlite3_user_data(context))
         var (text, rest) = (bytes(values[0])[...], bytes(values[1])[...])
-        var unwanted: Set<[UInt8]> = []
+        var trimSet: Set<[UInt8]> = []
         while !rest.isEmpty {
-            let end = rest.dropFirst().firstIndex(where: isFirst) ?? rest.endIndex
-            unwanted.insert(Array(rest[..<end]))
+            let end = rest.dropFirst().firstIndex(where: isLeadByte) ?? rest.endIndex
+            trimSet.insert(Array(rest[..<end]))
             rest = rest[end...]
         }
         while ends & 1 != 0, !text.isEmpty {
-            let end = text.dropFirst().firstIndex(where: isFirst) ?? text.endIndex
-            guard unwanted.contains(Array(text[..<end])) else { break }
+            let end = text.dropFirst().firstIndex(where: isLeadByte) ?? text.endIndex
+            guard trimSet.contains(Array(text[..<end])) else { break }
             text = text[end...]
         }
-        while ends & 2 != 0, let start = text.lastIndex(where: isFirst),
-            unwanted.contains(Array(text[start...]))
+        while ends & 2 != 0, let start = text.lastIndex(where: isLeadByte),
+            trimSet.contains(Array(text[start...]))
         { text = text[..<start] }
-        give(UnsafeRawBufferPointer(rebasing: text), to: context)
+        setResult(UnsafeRawBufferPointer(rebasing: text), to: context)
     }
 
     /// Whether there is something to do: with NULL the answer is NULL.
-    private static func isFit(_ context: OpaquePointer?, _ values: Values, _ count: Int) -> Bool {
+    private static func validateArguments(_ context: OpaquePointer?, _ values: Values, _ count: Int) -> Bool {
         guard (0..<count).allSatisfy({ sqlite3_value_type(values[$0]) != SQLITE_NULL }) else {
             return false
         }
         // A number has few digits, and has to stay one until its type was asked for.
         let type = sqlite3_value_type(values[1])
         guard type == SQLITE_TEXT || type == SQLITE_BLOB,
-            sqlite3_value_bytes(values[1]) > wantedBytesMax
+            sqlite3_value_bytes(values[1]) > needleBytesMax
         else { return true }
         sqlite3_result_error(
-            context, "instr, replace and trim look for at most \(wantedBytesMax) bytes", -1)
+            context, "instr, replace and trim look for at most \(needleBytesMax) bytes", -1)
         return false
     }
 
     /// Whether a character of UTF-8 begins with this byte.
-    private static func isFirst(_ byte: UInt8) -> Bool { byte & 0xc0 != 0x80 }
+    private static func isLeadByte(_ byte: UInt8) -> Bool { byte & 0xc0 != 0x80 }
 
     /// Where a part first stands in a text.
-    private static func place(
+    private static func firstOffset(
         of part: UnsafeRawBufferPointer, in text: UnsafeRawBufferPointer
     ) -> Int? {
-        guard let wanted = part.baseAddress, let first = part.first else { return 0 }
+        guard let needle = part.baseAddress, let first = part.first else { return 0 }
         guard let start = text.baseAddress else { return nil }
-        var place = 0
-        while text.count - place >= part.count,
-            let found = memchr(start + place, Int32(first), text.count - place - part.count + 1)
+        var firstOffset = 0
+        while text.count - firstOffset >= part.count,
+            let found = memchr(start + firstOffset, Int32(first), text.count - firstOffset - part.count + 1)
         {
-            place = start.distance(to: UnsafeRawPointer(found))
-            if memcmp(found, wanted, part.count) == 0 { return place }
-            place += 1
+            firstOffset = start.distance(to: UnsafeRawPointer(found))
+            if memcmp(found, needle, part.count) == 0 { return firstOffset }
+            firstOffset += 1
         }
         return nil
     }

@@ -9,7 +9,7 @@ internal import Storage
 /// A table that SQL may read.
 struct View: Sendable {
     /// How a condition on a column becomes one that an index of the stored tables serves.
-    enum Search: Sendable {
+    enum IndexLookup: Sendable {
         /// On a key, whose bytes count.
         case key
         /// On a revision, by the packed one of this name.
@@ -23,23 +23,23 @@ struct View: Sendable {
         let type: String
         /// The same of the stored tables.
         let expression: String
-        let search: Search?
+        let lookup: IndexLookup?
         /// A table that older releases do not create; without it the column is NULL.
         let neededTable: String?
 
         init(
-            _ name: String, _ type: String, _ expression: String, by search: Search? = nil,
+            _ name: String, _ type: String, _ expression: String, by lookup: IndexLookup? = nil,
             needs neededTable: String? = nil
         ) {
             self.neededTable = neededTable
-            (self.name, self.type, self.expression, self.search) = (name, type, expression, search)
+            (self.name, self.type, self.expression, self.lookup) = (name, type, expression, lookup)
         }
     }
 
     /// A condition that SQLite passes to a view.
     struct Condition {
         let column: Int
-        let sign: String
+        let comparison: String
     }
 
     let name: String
@@ -58,24 +58,24 @@ struct View: Sendable {
 
     /// The statement that reads some columns of the rows for which conditions hold, whose operands are its parameters.
     ///
-    /// - Parameter wanted: a bit for each column; the others are NULL, and cost nothing.
-    func statement(_ wanted: UInt64, where conditions: [Condition], _ direction: String?) -> String
+    /// - Parameter columnMask: a bit for each column; the others are NULL, and cost nothing.
+    func statement(_ columnMask: UInt64, where conditions: [Condition], _ direction: String?) -> String
     {
         let expressions = columns.enumerated().map { index, column in
-            wanted >> UInt64(index) & 1 == 0 ? "NULL" : column.expression
+            columnMask >> UInt64(index) & 1 == 0 ? "NULL" : column.expression
         }
         var terms = [filter]
         var keys: [String] = []
         for (index, condition) in conditions.enumerated() {
             let operand = "?\(index + 1)"
-            switch columns[condition.column].search {
-            case .key: keys.append("c.key \(condition.sign) CAST(\(operand) AS BLOB)")
+            switch columns[condition.column].lookup {
+            case .key: keys.append("c.key \(condition.comparison) CAST(\(operand) AS BLOB)")
             case .revision(let name):
                 // A few rows more than asked for: SQLite looks at them once more.
-                if !condition.sign.hasPrefix("<") {
+                if !condition.comparison.hasPrefix("<") {
                     terms.append("\(name) >= \(operand) * \(Self.unit)")
                 }
-                if !condition.sign.hasPrefix(">") {
+                if !condition.comparison.hasPrefix(">") {
                     terms.append("\(name) < (\(operand) + 1) * \(Self.unit)")
                 }
             case .number(let name): terms.append("\(name) = \(operand)")

@@ -118,14 +118,14 @@ enum ViewModule {
             open.deallocate()
             return SQLITE_OK
         }
-        methods.xBestIndex = { table, question in
-            guard let question else { return SQLITE_ERROR }
-            return ViewModule.plan(OpenView.of(table).pointee, question)
+        methods.xBestIndex = { table, indexInfo in
+            guard let indexInfo else { return SQLITE_ERROR }
+            return ViewModule.plan(OpenView.of(table).pointee, indexInfo)
         }
-        methods.xOpen = { table, place in
+        methods.xOpen = { table, output in
             let cursor = UnsafeMutablePointer<Cursor>.allocate(capacity: 1)
             cursor.initialize(to: Cursor(connection: OpenView.of(table).pointee.connection))
-            place?.pointee = UnsafeMutableRawPointer(cursor).assumingMemoryBound(
+            output?.pointee = UnsafeMutableRawPointer(cursor).assumingMemoryBound(
                 to: sqlite3_vtab_cursor.self)
             return SQLITE_OK
         }
@@ -160,60 +160,60 @@ enum ViewModule {
     // MARK: planning
 
     /// Says which conditions the view looks after, what that is worth, and by which statement.
-    private static func plan(_ open: OpenView, _ question: UnsafeMutablePointer<sqlite3_index_info>)
+    private static func plan(_ open: OpenView, _ indexInfo: UnsafeMutablePointer<sqlite3_index_info>)
         -> Int32
     {
         let view = open.view
-        var conditions = conditions(on: view, question)
+        var conditions = conditions(on: view, indexInfo)
         func isOnKey(_ condition: View.Condition) -> Bool {
-            if case .key = view.columns[condition.column].search { true } else { false }
+            if case .key = view.columns[condition.column].lookup { true } else { false }
         }
-        let hasKey = conditions.contains { isOnKey($0.1) && $0.1.sign == "=" }
+        let hasKey = conditions.contains { isOnKey($0.1) && $0.1.comparison == "=" }
         // Changes of some revisions are read faster than those of many keys.
         if view.isHistory, !hasKey, conditions.contains(where: { !isOnKey($0.1) }) {
             conditions.removeAll { isOnKey($0.1) }
         }
-        for (index, (place, condition)) in conditions.enumerated() {
-            question.pointee.aConstraintUsage[place].argvIndex = Int32(index + 1)
+        for (index, (constraintIndex, condition)) in conditions.enumerated() {
+            indexInfo.pointee.aConstraintUsage[constraintIndex].argvIndex = Int32(index + 1)
             // A text and a blob of the same bytes are the same key, other than for SQLite.
-            if isOnKey(condition) { question.pointee.aConstraintUsage[place].omit = 1 }
+            if isOnKey(condition) { indexInfo.pointee.aConstraintUsage[constraintIndex].omit = 1 }
         }
         var direction: String?
-        if question.pointee.nOrderBy == 1, question.pointee.aOrderBy[0].iColumn == 0 {
-            direction = question.pointee.aOrderBy[0].desc == 0 ? "ASC" : "DESC"
-            question.pointee.orderByConsumed = 1
+        if indexInfo.pointee.nOrderBy == 1, indexInfo.pointee.aOrderBy[0].iColumn == 0 {
+            direction = indexInfo.pointee.aOrderBy[0].desc == 0 ? "ASC" : "DESC"
+            indexInfo.pointee.orderByConsumed = 1
         }
         // A guess, by which SQLite chooses the order in which it joins.
-        let isExact = conditions.contains { $0.1.sign == "=" }
-        question.pointee.estimatedRows = isExact ? 10 : conditions.isEmpty ? 1_000_000 : 10_000
-        question.pointee.estimatedCost = Double(question.pointee.estimatedRows) * 2
+        let isExact = conditions.contains { $0.1.comparison == "=" }
+        indexInfo.pointee.estimatedRows = isExact ? 10 : conditions.isEmpty ? 1_000_000 : 10_000
+        indexInfo.pointee.estimatedCost = Double(indexInfo.pointee.estimatedRows) * 2
         let text = view.statement(
-            question.pointee.colUsed & open.availableColumns, where: conditions.map(\.1), direction)
+            indexInfo.pointee.colUsed & open.availableColumns, where: conditions.map(\.1), direction)
         guard let copy = sqlite3_malloc64(UInt64(text.utf8.count + 1)) else { return SQLITE_NOMEM }
         text.withCString { copy.copyMemory(from: $0, byteCount: text.utf8.count + 1) }
-        question.pointee.idxStr = copy.assumingMemoryBound(to: CChar.self)
-        question.pointee.needToFreeIdxStr = 1
+        indexInfo.pointee.idxStr = copy.assumingMemoryBound(to: CChar.self)
+        indexInfo.pointee.needToFreeIdxStr = 1
         return SQLITE_OK
     }
 
     /// The conditions that the view can look after, with their places among all.
     private static func conditions(
-        on view: View, _ question: UnsafeMutablePointer<sqlite3_index_info>
+        on view: View, _ indexInfo: UnsafeMutablePointer<sqlite3_index_info>
     ) -> [(Int, View.Condition)] {
-        (0..<Int(question.pointee.nConstraint)).compactMap { place in
-            let constraint = question.pointee.aConstraint[place]
+        (0..<Int(indexInfo.pointee.nConstraint)).compactMap { constraintIndex in
+            let constraint = indexInfo.pointee.aConstraint[constraintIndex]
             // Stored keys are ordered by their bytes.
-            guard constraint.usable != 0, constraint.iColumn >= 0, let sign = sign(constraint.op),
-                let search = view.columns[Int(constraint.iColumn)].search,
-                strcmp(sqlite3_vtab_collation(question, Int32(place)), "BINARY") == 0
+            guard constraint.usable != 0, constraint.iColumn >= 0, let comparison = comparisonOperator(constraint.op),
+                let lookup = view.columns[Int(constraint.iColumn)].lookup,
+                strcmp(sqlite3_vtab_collation(indexInfo, Int32(constraintIndex)), "BINARY") == 0
             else { return nil }
-            if case .number = search, sign != "=" { return nil }
-            return (place, View.Condition(column: Int(constraint.iColumn), sign: sign))
+            if case .number = lookup, comparison != "=" { return nil }
+            return (constraintIndex, View.Condition(column: Int(constraint.iColumn), comparison: comparison))
         }
     }
 
     /// LIKE and GLOB come as these, too, if their pattern begins with a text.
-    private static func sign(_ code: UInt8) -> String? {
+    private static func comparisonOperator(_ code: UInt8) -> String? {
         switch Int32(code) {
         case SQLITE_INDEX_CONSTRAINT_EQ: "="
         case SQLITE_INDEX_CONSTRAINT_GT: ">"

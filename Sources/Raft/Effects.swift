@@ -78,7 +78,7 @@ public struct Effects: Equatable, Sendable {
     ///
     /// They may hear it, and wait for more: break the connections with them, for that needs no answer, and tells them
     /// at once (`Input.peerDisconnected`).
-    public var silent: [MemberID] = []
+    public var unresponsive: [MemberID] = []
 
     /// Asks for nothing.
     public init() {}

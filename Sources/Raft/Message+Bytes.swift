@@ -61,10 +61,10 @@ extension Message {
             default: break
             }
         }
-        return fields.message(entryCount: entries.count) { place in
-            let entry = entries[place]
+        return fields.message(entryCount: entries.count) { position in
+            let entry = entries[position]
             return fields.entry(
-                at: place, term: entry.term, kind: entry.kind, payload: Array(entry.payload))
+                at: position, term: entry.term, kind: entry.kind, payload: Array(entry.payload))
         }
     }
 }

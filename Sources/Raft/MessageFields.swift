@@ -73,12 +73,12 @@ extension MessageFields {
     }
 
     private mutating func set(
-        _ kind: Kind, _ place: EntryID = .zero, commit: LogIndex = .zero, flag: Bool = false,
+        _ kind: Kind, _ entryID: EntryID = .zero, commit: LogIndex = .zero, flag: Bool = false,
         round: ReadRound = .zero, number: UInt64 = 0
     ) {
         self.kind = kind.rawValue
-        index = place.index.rawValue
-        indexTerm = place.term.rawValue
+        index = entryID.index.rawValue
+        indexTerm = entryID.term.rawValue
         self.commit = commit.rawValue
         self.flag = flag
         self.round = round.rawValue
@@ -105,11 +105,11 @@ extension MessageFields {
     }
 
     /// An entry, whose index is not sent: entries follow `previous` without a gap.
-    package func entry(at place: Int, term: UInt64, kind: UInt64, payload: [UInt8]) -> Entry? {
+    package func entry(at position: Int, term: UInt64, kind: UInt64, payload: [UInt8]) -> Entry? {
         guard term <= Self.countMax, let number = UInt8(exactly: kind),
             let kind = Entry.Kind(rawValue: number)
         else { return nil }
-        let id = EntryID(term: Term(term), index: LogIndex(index + 1 + UInt64(place)))
+        let id = EntryID(term: Term(term), index: LogIndex(index + 1 + UInt64(position)))
         return Entry(id: id, kind: kind, payload: payload)
     }
 
@@ -126,23 +126,23 @@ extension MessageFields {
         return all <= Self.countMax
     }
 
-    private var place: EntryID { EntryID(term: Term(indexTerm), index: LogIndex(index)) }
+    private var entryID: EntryID { EntryID(term: Term(indexTerm), index: LogIndex(index)) }
 
     private func body(
         _ kind: Kind, _ entryCount: Int, _ entry: (Int) -> Entry?
     ) -> Message.Body? {
         switch kind {
-        case .preVoteRequest: .preVoteRequest(last: place)
+        case .preVoteRequest: .preVoteRequest(last: entryID)
         case .preVoteAnswer: .preVoteAnswer(granted: flag)
-        case .voteRequest: .voteRequest(last: place, isTransfer: flag)
+        case .voteRequest: .voteRequest(last: entryID, isTransfer: flag)
         case .voteAnswer: .voteAnswer(granted: flag)
-        case .append where flag && entryCount == 0: .committed(last: place)
+        case .append where flag && entryCount == 0: .committed(last: entryID)
         case .append:
             Self.entries(entryCount, entry).map {
-                .append(previous: place, entries: $0, commit: LogIndex(commit))
+                .append(previous: entryID, entries: $0, commit: LogIndex(commit))
             }
         case .appendAccepted: .appendAccepted(match: LogIndex(index))
-        case .appendRejected: .appendRejected(previous: LogIndex(number), hint: place)
+        case .appendRejected: .appendRejected(previous: LogIndex(number), hint: entryID)
         case .heartbeat: .heartbeat(commit: LogIndex(commit), round: ReadRound(number))
         case .heartbeatAnswer: .heartbeatAnswer(round: ReadRound(number))
         case .readIndexRequest:
@@ -152,15 +152,15 @@ extension MessageFields {
                 context: ReadContext(number), index: flag ? LogIndex(index) : nil,
                 round: ReadRound(round))
         case .timeoutNow: .timeoutNow
-        case .snapshotOffer: .snapshotOffer(last: place)
+        case .snapshotOffer: .snapshotOffer(last: entryID)
         }
     }
 
     private static func entries(_ count: Int, _ entry: (Int) -> Entry?) -> [Entry]? {
         var result: [Entry] = []
         result.reserveCapacity(count)
-        for place in 0..<count {
-            guard let next = entry(place) else { return nil }
+        for position in 0..<count {
+            guard let next = entry(position) else { return nil }
             result.append(next)
         }
         return result

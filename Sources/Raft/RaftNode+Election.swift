@@ -27,14 +27,14 @@ extension RaftNode {
         detector.observe(.ticksPassed(1))
         if case .leader = state { return tickLeader() }
         // A leader that made us the sole voter may still have to tell others of it.
-        let isFirstOfSoleVoter =
-            isAlone && configuration.soleVoterCampaignsAtFirstTick && role == .follower
+        let campaignsAsSoleVoter =
+            isSoleVoter && configuration.soleVoterCampaignsAtFirstTick && role == .follower
             && leader == nil
-        let isOver = electionElapsed >= electionTimeout
-        if mayStand, isFirstOfSoleVoter || isOver { return campaign(isHinted: false) }
+        let hasTimedOut = electionElapsed >= electionTimeout
+        if mayCampaign, campaignsAsSoleVoter || hasTimedOut { return campaign(isAfterDisconnect: false) }
         // One that has no vote can't ask for an election, but must not take for its leader for ever who leads
         // no more: the next one may be a member that it does not know yet, and takes in only without a leader.
-        if isOver, leader != nil { return follow(nil, term: term) }
+        if hasTimedOut, leader != nil { return becomeFollower(nil, term: term) }
         tickSuspicion()
     }
 
@@ -47,30 +47,30 @@ extension RaftNode {
         #endif
     }
 
-    mutating func campaignAtOnce() {
-        if mayStand, role != .leader { campaign(isHinted: false) }
+    mutating func campaignNow() {
+        if mayCampaign, role != .leader { campaign(isAfterDisconnect: false) }
     }
 
     /// Campaigns, first asking whether that could succeed.
-    private mutating func campaign(isHinted: Bool) {
+    private mutating func campaign(isAfterDisconnect: Bool) {
         resetElectionTimer()
         guard isVoteSaved else {
             // The disk has not even taken the last vote: a new term would only add to its queue, and make that vote
             // void, which may be all that its candidate lacks.
-            if leader != nil { follow(nil, term: term) }
+            if leader != nil { becomeFollower(nil, term: term) }
             return
         }
         guard configuration.preVote else { return beginElection() }
         let votes: Ballot? =
             switch state {
             case .candidate(let current): current
-            case .preCandidate(_, isHinted: _, votes: let earlier): earlier
+            case .preCandidate(_, isAfterDisconnect: _, votes: let earlier): earlier
             case .follower, .leader: nil
             }
         var ballot = Ballot()
-        ballot.note(id, granted: true)
-        state = .preCandidate(ballot, isHinted: isHinted, votes: votes)
-        if quorum.result(of: ballot.answer) == .won { return beginElection() }
+        ballot.record(id, granted: true)
+        state = .preCandidate(ballot, isAfterDisconnect: isAfterDisconnect, votes: votes)
+        if quorum.result(of: ballot.vote) == .won { return beginElection() }
         sendToVoters(.preVoteRequest(last: log.last), term: term.next, afterSave: false)
     }
 
@@ -83,8 +83,8 @@ extension RaftNode {
     ///
     /// - Parameter isTransfer: whether the leader itself asked us to campaign (thesis §3.10).
     mutating func beginElection(isTransfer: Bool = false) {
-        hard.term = hard.term.next
-        hard.vote = id
+        hardState.term = hardState.term.next
+        hardState.vote = id
         resetElectionTimer()
         state = .candidate(Ballot())
         sendToVoters(
@@ -111,14 +111,14 @@ extension RaftNode {
     ///
     /// The timer goes on unless there was a leader: a candidate that asks in vain must not keep
     /// others from campaigning.
-    mutating func follow(_ leader: MemberID?, term newTerm: Term) {
+    mutating func becomeFollower(_ leader: MemberID?, term newTerm: Term) {
         precondition(
             newTerm >= term, "term falls from \(term.rawValue) to \(newTerm.rawValue)")
         failReads()
         if self.leader != nil || leader != nil { resetElectionTimer() }
         if newTerm > term {
-            hard.term = newTerm
-            hard.vote = nil
+            hardState.term = newTerm
+            hardState.vote = nil
         }
         state = .follower(leader: leader)
     }
@@ -129,22 +129,22 @@ extension RaftNode {
     }
 
     mutating func receivePreVoteRequest(_ message: Message, last: EntryID) {
-        if hasLiveLeader { return reassure(message.from) }
-        if suspectsLeader, inquiry != nil, message.term == term.next {
-            guard outranks(message.from, last: last) else { return insist(against: message) }
-            inquiry = nil
+        if hasLiveLeader { return respondToProbe(message.from) }
+        if suspectsLeader, suspicionPoll != nil, message.term == term.next {
+            guard outranks(message.from, last: last) else { return rejectAndResendPreVote(against: message) }
+            suspicionPoll = nil
         }
-        if case .preCandidate(_, isHinted: true, votes: _) = state, message.term == term.next {
-            guard outranks(message.from, last: last) else { return insist(against: message) }
-            follow(nil, term: term)
+        if case .preCandidate(_, isAfterDisconnect: true, votes: _) = state, message.term == term.next {
+            guard outranks(message.from, last: last) else { return rejectAndResendPreVote(against: message) }
+            becomeFollower(nil, term: term)
         }
         let mayVote =
             message.term > term
-            || (message.term == term && (hard.vote == nil || hard.vote == message.from))
+            || (message.term == term && (hardState.vote == nil || hardState.vote == message.from))
         let granted = mayVote && last.isAtLeastAsUpToDate(as: log.last)
         // Our vote would wait behind the one that the disk has yet to take, and make that one void.
         if granted, !isVoteSaved { return }
-        if granted, suspectsLeader { agreed = (message.from, message.term) }
+        if granted, suspectsLeader { grantedPreVote = (message.from, message.term) }
         // A grant names the term it is for. A refusal names ours, for the sender to catch up.
         // Nothing is promised, so nothing need be saved.
         effects.sendNow.append(
@@ -163,7 +163,7 @@ extension RaftNode {
     }
 
     /// Refuses, and asks again: the member may have still followed the leader when we asked first.
-    private mutating func insist(against message: Message) {
+    private mutating func rejectAndResendPreVote(against message: Message) {
         reply(to: message, .preVoteAnswer(granted: false), afterSave: false)
         effects.sendNow.append(
             Message(
@@ -184,31 +184,31 @@ extension RaftNode {
         #endif
         #if SIMULATION
             if RaftBug.votesForShorterLog.isPlanted, leader == nil,
-                hard.vote == nil || hard.vote == message.from
+                hardState.vote == nil || hardState.vote == message.from
             {
-                hard.vote = message.from
+                hardState.vote = message.from
                 return reply(to: message, .voteAnswer(granted: true), afterSave: true)
             }
         #endif
-        let mayVote = leader == nil && (hard.vote == nil || hard.vote == message.from)
+        let mayVote = leader == nil && (hardState.vote == nil || hardState.vote == message.from)
         let granted =
             message.term == term && mayVote && last.isAtLeastAsUpToDate(as: log.last)
         if granted {
-            hard.vote = message.from
+            hardState.vote = message.from
             resetElectionTimer()
         }
         reply(to: message, .voteAnswer(granted: granted), afterSave: true)
     }
 
-    mutating func receivePreVoteAnswer(_ message: Message, granted: Bool) {
-        if suspectsLeader { return receiveAgreement(message, granted: granted) }
-        guard case .preCandidate(var ballot, let isHinted, let votes) = state else { return }
+    mutating func receivePreVoteResponse(_ message: Message, granted: Bool) {
+        if suspectsLeader { return receiveSuspicionVote(message, granted: granted) }
+        guard case .preCandidate(var ballot, let isAfterDisconnect, let votes) = state else { return }
         guard !granted || message.term == term.next else { return }
-        ballot.note(message.from, granted: granted)
-        state = .preCandidate(ballot, isHinted: isHinted, votes: votes)
-        switch quorum.result(of: ballot.answer) {
+        ballot.record(message.from, granted: granted)
+        state = .preCandidate(ballot, isAfterDisconnect: isAfterDisconnect, votes: votes)
+        switch quorum.result(of: ballot.vote) {
         case .won: beginElection()
-        case .lost: follow(nil, term: term)
+        case .lost: becomeFollower(nil, term: term)
         case .pending: break
         }
     }
@@ -216,16 +216,16 @@ extension RaftNode {
     /// Counts a vote, also one that comes after the timeout: the voter's disk may be slower than that.
     ///
     /// Nothing in our log has changed since we asked for it: who is sent entries in this term follows.
-    mutating func receiveVoteAnswer(_ message: Message, granted: Bool) {
+    mutating func receiveVoteResponse(_ message: Message, granted: Bool) {
         switch state {
         case .candidate(var votes):
-            votes.note(message.from, granted: granted)
+            votes.record(message.from, granted: granted)
             state = .candidate(votes)
             decideElection()
-        case .preCandidate(let ballot, let isHinted, var votes?):
-            votes.note(message.from, granted: granted)
-            state = .preCandidate(ballot, isHinted: isHinted, votes: votes)
-            if quorum.result(of: votes.answer) == .won { lead() }
+        case .preCandidate(let ballot, let isAfterDisconnect, var votes?):
+            votes.record(message.from, granted: granted)
+            state = .preCandidate(ballot, isAfterDisconnect: isAfterDisconnect, votes: votes)
+            if quorum.result(of: votes.vote) == .won { becomeLeader() }
         case .preCandidate, .follower, .leader:
             break
         }
@@ -237,7 +237,7 @@ extension RaftNode {
     /// Counts our own vote once it is on the disk.
     mutating func countOwnVote() {
         guard case .candidate(var votes) = state, isVoteSaved else { return }
-        votes.note(id, granted: true)
+        votes.record(id, granted: true)
         state = .candidate(votes)
         decideElection()
     }
@@ -249,14 +249,14 @@ extension RaftNode {
     private mutating func decideElection() {
         #if SIMULATION
             if RaftBug.leadsBeforeOwnVote.isPlanted, case .candidate(var early) = state {
-                early.note(id, granted: true)
-                if quorum.result(of: early.answer) == .won { return lead() }
+                early.record(id, granted: true)
+                if quorum.result(of: early.vote) == .won { return becomeLeader() }
             }
         #endif
         guard case .candidate(let votes) = state else { return }
-        switch quorum.result(of: votes.answer) {
-        case .won: if isVoteSaved { lead() }
-        case .lost: follow(nil, term: term)
+        switch quorum.result(of: votes.vote) {
+        case .won: if isVoteSaved { becomeLeader() }
+        case .lost: becomeFollower(nil, term: term)
         case .pending: break
         }
     }
@@ -265,7 +265,7 @@ extension RaftNode {
     mutating func disconnect(_ member: MemberID) {
         switch state {
         case .leader:
-            withPeer(member) { peer in peer.doubt() }
+            withPeer(member) { peer in peer.resetMatch() }
             abortTransfer(to: member)
         case .follower(let leader):
             #if SIMULATION
@@ -274,7 +274,7 @@ extension RaftNode {
             // Without pre-vote a mere broken connection would depose a live leader.
             guard leader == member, configuration.preVote else { return }
             state = .follower(leader: nil)
-            if mayStand { campaign(isHinted: true) }
+            if mayCampaign { campaign(isAfterDisconnect: true) }
         case .preCandidate, .candidate:
             break
         }

@@ -7,12 +7,12 @@ extension RaftNode {
         guard message.to == id, message.from != id else { return }
         if message.term > term { guard acceptHigherTerm(of: message) else { return } }
         if message.term < term { return refuseLowerTerm(message) }
-        noteLife(of: message.from)
+        recordContact(of: message.from)
         switch message.body {
         case .preVoteRequest(let last): receivePreVoteRequest(message, last: last)
-        case .preVoteAnswer(let granted): receivePreVoteAnswer(message, granted: granted)
+        case .preVoteAnswer(let granted): receivePreVoteResponse(message, granted: granted)
         case .voteRequest(let last, _): receiveVoteRequest(message, last: last)
-        case .voteAnswer(let granted): receiveVoteAnswer(message, granted: granted)
+        case .voteAnswer(let granted): receiveVoteResponse(message, granted: granted)
         case .append(let previous, let entries, let commit):
             receiveAppend(message, previous: previous, entries: entries, commit: commit)
         case .committed(let last): receiveCommitted(message, last: last)
@@ -21,12 +21,12 @@ extension RaftNode {
         case .appendAccepted(let match): receiveAccepted(message.from, match: match)
         case .appendRejected(let previous, let hint):
             receiveRejected(message.from, previous: previous, hint: hint)
-        case .heartbeatAnswer(let round): receiveHeartbeatAnswer(message.from, round: round)
+        case .heartbeatAnswer(let round): receiveHeartbeatResponse(message.from, round: round)
         case .readIndexRequest(let context, let round):
             receiveReadRequest(message.from, context: context, heard: round)
         case .readIndexAnswer(let context, let index, let round):
-            if message.from == leader { heard.note(round, in: term) }
-            receiveReadAnswer(context, index: index)
+            if message.from == leader { heard.record(round, in: term) }
+            receiveReadResponse(context, index: index)
         case .timeoutNow: receiveTimeoutNow(message)
         case .snapshotOffer(let last): receiveSnapshotOffer(message, last: last)
         }
@@ -40,17 +40,17 @@ extension RaftNode {
             receivePreVoteRequest(message, last: last)
             return false
         case .preVoteAnswer(granted: true):
-            receivePreVoteAnswer(message, granted: true)
+            receivePreVoteResponse(message, granted: true)
             return false
         case .voteRequest(_, let isTransfer):
-            let isAgreed = agreed.map { $0 == (message.from, message.term) } ?? false
-            if configuration.checkQuorum, hasLiveLeader, !isTransfer, !isAgreed { return false }
-            follow(nil, term: message.term)
+            let hasGrantedPreVote = grantedPreVote.map { $0 == (message.from, message.term) } ?? false
+            if configuration.checkQuorum, hasLiveLeader, !isTransfer, !hasGrantedPreVote { return false }
+            becomeFollower(nil, term: message.term)
         case .append, .committed, .heartbeat, .timeoutNow, .snapshotOffer:
-            follow(message.from, term: message.term)
+            becomeFollower(message.from, term: message.term)
         case .preVoteAnswer(granted: false), .voteAnswer, .appendAccepted, .appendRejected,
             .heartbeatAnswer, .readIndexRequest, .readIndexAnswer:
-            follow(nil, term: message.term)
+            becomeFollower(nil, term: message.term)
         }
         return true
     }
@@ -80,7 +80,7 @@ extension RaftNode {
     }
 
     /// Takes the sender for the leader of the current term.
-    mutating func recognise(_ sender: MemberID) {
+    mutating func acceptLeader(_ sender: MemberID) {
         switch state {
         case .follower(let leader):
             precondition(
@@ -88,13 +88,13 @@ extension RaftNode {
                 "two leaders in term \(term.rawValue): \(leader?.rawValue ?? 0), \(sender.rawValue)"
             )
             if leader == nil {
-                follow(sender, term: term)
+                becomeFollower(sender, term: term)
             } else {
                 detector.observe(.leaderHeard(afterTicks: electionElapsed))
                 electionElapsed = 0
             }
         case .preCandidate, .candidate:
-            follow(sender, term: term)
+            becomeFollower(sender, term: term)
         case .leader:
             preconditionFailure(
                 "two leaders in term \(term.rawValue): \(id.rawValue) and \(sender.rawValue)")
@@ -102,14 +102,14 @@ extension RaftNode {
     }
 
     private mutating func receiveHeartbeat(_ message: Message, commit: LogIndex, round: ReadRound) {
-        recognise(message.from)
+        acceptLeader(message.from)
         // Past our end it would speak of entries we acknowledged and lost; appends will bring them.
         if commit <= log.last.index { commitEntries(through: commit) }
         if round != .zero { reply(to: message, .heartbeatAnswer(round: round), afterSave: false) }
     }
 
     private mutating func receiveCommitted(_ message: Message, last: EntryID) {
-        recognise(message.from)
+        acceptLeader(message.from)
         // Logs that have one entry in common are equal up to it (§5.3), acknowledged or not.
         if log.term(at: last.index) == last.term { commitEntries(through: last.index) }
     }
@@ -130,11 +130,11 @@ extension RaftNode {
     private mutating func receiveAppend(
         _ message: Message, previous: EntryID, entries: [Entry], commit: LogIndex
     ) {
-        guard isRun(entries, after: previous, notAbove: message.term) else { return }
-        recognise(message.from)
-        if previous.index < hard.commit {
+        guard isContiguous(entries, after: previous, notAbove: message.term) else { return }
+        acceptLeader(message.from)
+        if previous.index < hardState.commit {
             // All of this is committed, so the logs are equal at least that far.
-            return reply(to: message, .appendAccepted(match: hard.commit), afterSave: true)
+            return reply(to: message, .appendAccepted(match: hardState.commit), afterSave: true)
         }
         #if SIMULATION
             if RaftBug.commitPastMatch.isPlanted {
@@ -142,7 +142,7 @@ extension RaftNode {
             }
         #endif
         guard log.term(at: previous.index) == previous.term else {
-            let hint = log.lastPlace(atOrBefore: previous.index, notAbove: previous.term)
+            let hint = log.lastEntryID(atOrBefore: previous.index, notAbove: previous.term)
             return reply(
                 to: message, .appendRejected(previous: previous.index, hint: hint), afterSave: true)
         }
@@ -161,7 +161,7 @@ extension RaftNode {
     }
 
     /// Whether entries follow `previous` and each other as in a log of that term, and can be read.
-    private func isRun(_ entries: [Entry], after previous: EntryID, notAbove limit: Term) -> Bool {
+    private func isContiguous(_ entries: [Entry], after previous: EntryID, notAbove limit: Term) -> Bool {
         var last = previous
         for entry in entries {
             guard entry.id.index == last.index.next, entry.id.term >= last.term else {
@@ -184,14 +184,14 @@ extension RaftNode {
             log.append(entry)
             uncommittedBytes += entry.byteCount
             effects.append.append(entry)
-            if entry.kind == .membership { adopt(entry) }
+            if entry.kind == .membership { adoptMembership(entry) }
         }
     }
 
     private mutating func truncate(after index: LogIndex) {
         precondition(
-            index >= hard.commit,
-            "cut after \(index.rawValue) would lose committed entries to \(hard.commit.rawValue)")
+            index >= hardState.commit,
+            "cut after \(index.rawValue) would lose committed entries to \(hardState.commit.rawValue)")
         uncommittedBytes -= log.truncate(after: index)
         saves.truncate(after: index)
         if history.truncate(after: index) { useNewestMembership() }
@@ -200,9 +200,9 @@ extension RaftNode {
 
     /// Moves the commit index forward; never back.
     mutating func commitEntries(through index: LogIndex) {
-        while hard.commit < index {
-            hard.commit = hard.commit.next
-            let bytes = log[hard.commit].byteCount
+        while hardState.commit < index {
+            hardState.commit = hardState.commit.next
+            let bytes = log[hardState.commit].byteCount
             uncommittedBytes -= bytes
             unappliedBytes += bytes
         }

@@ -11,13 +11,13 @@ extension RaftNode {
             log.base.index <= applied,
             "entries through \(log.base.index.rawValue) dropped, applied \(applied.rawValue)")
         precondition(
-            applied <= reported, "applied \(applied.rawValue), reported \(reported.rawValue)")
+            applied <= reportedCommit, "applied \(applied.rawValue), reported \(reportedCommit.rawValue)")
         precondition(
-            reported <= hard.commit,
-            "reported \(reported.rawValue), committed \(hard.commit.rawValue)")
+            reportedCommit <= hardState.commit,
+            "reported \(reportedCommit.rawValue), committed \(hardState.commit.rawValue)")
         precondition(
-            hard.commit <= log.last.index,
-            "committed \(hard.commit.rawValue), last \(log.last.index.rawValue)")
+            hardState.commit <= log.last.index,
+            "committed \(hardState.commit.rawValue), last \(log.last.index.rawValue)")
         precondition(
             membershipIndex <= log.last.index,
             "membership of \(membershipIndex.rawValue), last \(log.last.index.rawValue)")
@@ -29,10 +29,10 @@ extension RaftNode {
         precondition(uncommittedBytes >= 0, "uncommitted bytes \(uncommittedBytes)")
         precondition(unappliedBytes >= 0, "unapplied bytes \(unappliedBytes)")
         // Before that the old voters may have committed without our disk.
-        if isAlone, membershipIndex <= hard.commit {
+        if isSoleVoter, membershipIndex <= hardState.commit {
             precondition(
-                hard.commit <= max(saves.durable, applied),
-                "committed \(hard.commit.rawValue) alone, durable \(saves.durable.rawValue)")
+                hardState.commit <= max(saves.durable, applied),
+                "committed \(hardState.commit.rawValue) alone, durable \(saves.durable.rawValue)")
         }
         checkRole()
         guard configuration.checksWholeLog else { return }
@@ -55,11 +55,11 @@ extension RaftNode {
         case .follower, .preCandidate:
             break
         case .candidate:
-            precondition(hard.vote == id, "stands in term \(term.rawValue) for another")
+            precondition(hardState.vote == id, "stands in term \(term.rawValue) for another")
         case .leader(let leader):
-            precondition(hard.vote == id, "leads term \(term.rawValue) without its own vote")
+            precondition(hardState.vote == id, "leads term \(term.rawValue) without its own vote")
             precondition(
-                isVoter || membershipIndex > hard.commit,
+                isVoter || membershipIndex > hardState.commit,
                 "leads term \(term.rawValue) though removed by \(membershipIndex.rawValue)")
             for peer in leader.peers {
                 precondition(
@@ -91,7 +91,7 @@ extension RaftNode {
                 "term falls at \(entry.id.index.rawValue) from \(previous.term.rawValue)")
             total += entry.byteCount
             if entry.kind == .membership { newest = Membership.split(entry.payload)?.membership }
-            if entry.id.index > hard.commit {
+            if entry.id.index > hardState.commit {
                 uncommitted += entry.byteCount
             } else if entry.id.index > applied {
                 unapplied += entry.byteCount

@@ -4,8 +4,8 @@
 
 extension RaftNode {
     /// Becomes the leader of the current term; the caller has seen to it that the vote is won.
-    mutating func lead() {
-        precondition(hard.vote == id, "leads term \(term.rawValue) without its own vote")
+    mutating func becomeLeader() {
+        precondition(hardState.vote == id, "leads term \(term.rawValue) without its own vote")
         resetElectionTimer()
         var peers: [Progress] = []
         for member in membership.members where member != id {
@@ -15,7 +15,7 @@ extension RaftNode {
         }
         state = .leader(LeaderState(peers: peers))
         // Entries of older terms commit only under one of our own (§5.4.2), so here is one (§8).
-        appendOwn(kind: .noop, payload: [])
+        appendAsLeader(kind: .noop, payload: [])
         sendAppendsToAll(evenIfEmpty: true)
     }
 
@@ -27,7 +27,7 @@ extension RaftNode {
         }
         effects.proposal = .accepted(first: EntryID(term: term, index: log.last.index.next))
         effects.append.reserveCapacity(payloads.count)
-        for payload in payloads { appendOwn(kind: .normal, payload: payload) }
+        for payload in payloads { appendAsLeader(kind: .normal, payload: payload) }
         sendAppendsToAll(evenIfEmpty: false)
     }
 
@@ -43,7 +43,7 @@ extension RaftNode {
         return nil
     }
 
-    mutating func appendOwn(kind: Entry.Kind, payload: [UInt8]) {
+    mutating func appendAsLeader(kind: Entry.Kind, payload: [UInt8]) {
         let entry = Entry(
             id: EntryID(term: term, index: log.last.index.next), kind: kind, payload: payload)
         log.append(entry)
@@ -57,10 +57,10 @@ extension RaftNode {
         if electionElapsed >= timeouts.election {
             electionElapsed = 0
             if configuration.checkQuorum, !quorum.isMet(by: { isActive($0, among: leader.peers) }) {
-                return follow(nil, term: term)
+                return becomeFollower(nil, term: term)
             }
             leader.endActivityPeriod()
-            leader.forgetDeparted(by: hard.commit, evenIfUntold: true)
+            leader.dropRemovedPeers(by: hardState.commit, evenIfUnnotified: true)
         }
         leader.heartbeatElapsed += 1
         leader.ticks += 1
@@ -68,10 +68,10 @@ extension RaftNode {
         if isDue {
             leader.heartbeatElapsed = 0
             leader.heartbeatCount &+= 1
-            for position in leader.peers.indices { leader.peers[position].suspectIfIdle() }
+            for position in leader.peers.indices { leader.peers[position].detectStall() }
         }
         state = .leader(leader)
-        if !hearsQuorum() { return resign() }
+        if !checkQuorumContact() { return stepDown() }
         tickTransfer()
         guard isDue else { return }
         sendDueHeartbeats()
@@ -90,12 +90,12 @@ extension RaftNode {
     /// has to when we are no voter any more (§6).
     func quorumIndex(withOwn durable: LogIndex) -> LogIndex {
         guard case .leader(let leader) = state else { return .zero }
-        return quorum.greatest(
+        return quorum.quorumValue(
             reached: { voter in
                 if voter == id { return durable }
                 for peer in leader.peers where peer.member == voter { return peer.match }
                 return .zero
-            }, nobody: LogIndex.zero)
+            }, ifNoVoters: LogIndex.zero)
     }
 
     /// Commits what a quorum has on its disks, if it is of our own term (§5.4.2), and tells the others.
@@ -103,52 +103,52 @@ extension RaftNode {
         guard case .leader = state else { return }
         let index = quorumIndex(withOwn: saves.durable)
         #if SIMULATION
-            if RaftBug.soleVoterUnsaved.isPlanted, quorum.voters == [id], last.index > hard.commit {
+            if RaftBug.soleVoterUnsaved.isPlanted, quorum.voters == [id], last.index > hardState.commit {
                 return commitEntries(through: last.index)
             }
-            if RaftBug.oldTermCommit.isPlanted, index > hard.commit {
+            if RaftBug.oldTermCommit.isPlanted, index > hardState.commit {
                 return commitEntries(through: index)
             }
         #endif
-        guard index > hard.commit, log.term(at: index) == term else { return }
+        guard index > hardState.commit, log.term(at: index) == term else { return }
         let isFirstOfTerm = !hasCommittedInTerm
-        let endsChange = hard.commit < membershipIndex && membershipIndex <= index
+        let endsChange = hardState.commit < membershipIndex && membershipIndex <= index
         commitEntries(through: index)
         sendAppendsToAll(evenIfEmpty: false)
         if isFirstOfTerm { serveWaitingReads() }
         guard endsChange else { return }
-        forgetDeparted()
-        leaveIfRemoved()
+        dropRemovedPeers()
+        stepDownIfRemoved()
         // Those that had not answered may be no members any more.
         confirmReads()
     }
 
     /// Whether the leader knows everything that earlier ones committed (§8).
-    var hasCommittedInTerm: Bool { log.term(at: hard.commit) == term }
+    var hasCommittedInTerm: Bool { log.term(at: hardState.commit) == term }
 
     mutating func receiveAccepted(_ member: MemberID, match: LogIndex) {
         guard match <= log.last.index else { return }
-        var isNews = false
-        var isDeparting = false
+        var didAdvance = false
+        var isRemoved = false
         let base = log.base.index
         withPeer(member) { peer in
-            isNews = peer.accept(match: match)
-            isDeparting = peer.departure != nil
+            didAdvance = peer.accept(match: match)
+            isRemoved = peer.removalIndex != nil
             switch peer.mode {
             case .snapshot: peer.replicate()
             case .probe where match.next == peer.next:
                 // Without news its entries were lost, or dropped for lack of room: a whole window might be, too.
-                if isNews { peer.replicate() } else { peer.probe(from: peer.next) }
+                if didAdvance { peer.replicate() } else { peer.probe(from: peer.next) }
             // It answers what was sent before the probe.
             case .probe: break
             case .load(isProbe: true): if peer.next > base { peer.replicate() }
             case .load(isProbe: false), .replicate: break
             }
         }
-        if isNews { advanceCommit() }
+        if didAdvance { advanceCommit() }
         sendAppends(to: member, evenIfEmpty: false)
-        if isDeparting { forgetDeparted() }
-        if isNews, transferTarget == member { completeTransfer() }
+        if isRemoved { dropRemovedPeers() }
+        if didAdvance, transferTarget == member { completeTransfer() }
     }
 
     mutating func receiveRejected(_ member: MemberID, previous: LogIndex, hint: EntryID) {
@@ -158,23 +158,23 @@ extension RaftNode {
         // Past the hint nothing of the member's can be ours, and past this place nothing of ours
         // can be the member's.
         let limit = min(hint.index, previous.previous)
-        let next = min(log.lastPlace(atOrBefore: limit, notAbove: hint.term).index, limit).next
+        let next = min(log.lastEntryID(atOrBefore: limit, notAbove: hint.term).index, limit).next
         withPeer(member) { peer in peer.probe(from: next) }
         sendAppends(to: member, evenIfEmpty: true)
     }
 
-    mutating func receiveHeartbeatAnswer(_ member: MemberID, round: ReadRound) {
+    mutating func receiveHeartbeatResponse(_ member: MemberID, round: ReadRound) {
         let last = log.last.index
         var mayProbe = false
-        var place: EntryID?
-        noteRound(round, of: member)
+        var probeAfter: EntryID?
+        recordReadAck(round, of: member)
         withPeer(member) { peer in
             guard peer.match < last else { return }
             mayProbe = peer.mode == .probe(isPaused: false)
-            place = peer.takeSuspicion()
+            probeAfter = peer.takeStallProbe()
         }
         if mayProbe { sendAppends(to: member, evenIfEmpty: true) }
-        if let place { append([], after: place, to: member) }
+        if let probeAfter { append([], after: probeAfter, to: member) }
         confirmReads()
     }
 }

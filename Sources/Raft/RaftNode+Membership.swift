@@ -14,7 +14,7 @@ extension RaftNode {
         #if SIMULATION
             let former = quorum
         #endif
-        appendOwn(kind: .membership, payload: next.payload(with: payload))
+        appendAsLeader(kind: .membership, payload: next.payload(with: payload))
         history.append(next, at: log.last.index)
         useNewestMembership()
         #if SIMULATION
@@ -35,13 +35,13 @@ extension RaftNode {
                 return membership.problem(withNext: next).map { .invalidMembership($0) }
             }
         #endif
-        guard membershipIndex <= hard.commit else { return .membershipChangeUnderway }
+        guard membershipIndex <= hardState.commit else { return .membershipChangeUnderway }
         if membership.isJoint { return next == membership.left ? nil : .membershipChangeUnderway }
         return membership.problem(withNext: next).map { .invalidMembership($0) }
     }
 
     /// Puts the configuration of an entry in the log in force (§6: at once, committed or not).
-    mutating func adopt(_ entry: Entry) {
+    mutating func adoptMembership(_ entry: Entry) {
         guard let (next, _) = Membership.split(entry.payload) else {
             preconditionFailure("membership entry \(entry.id.index.rawValue) can't be read")
         }
@@ -66,8 +66,8 @@ extension RaftNode {
         state = .follower(leader: nil)
         for position in leader.peers.indices {
             let isMember = membership.contains(leader.peers[position].member)
-            let departure = leader.peers[position].departure ?? membershipIndex
-            leader.peers[position].departure = isMember ? nil : departure
+            let removalIndex = leader.peers[position].removalIndex ?? membershipIndex
+            leader.peers[position].removalIndex = isMember ? nil : removalIndex
         }
         for member in membership.members
         where member != id && leader.position(of: member) == nil {
@@ -75,7 +75,7 @@ extension RaftNode {
                 member: member, next: membershipIndex, limits: configuration.limits)
             // It had no time to be heard from: let the first check of the quorum pass it.
             peer.isActive = true
-            peer.heardAt = leader.ticks
+            peer.lastContact = leader.ticks
             leader.peers.append(peer)
         }
         leader.peers.sort { $0.member < $1.member }
@@ -85,17 +85,17 @@ extension RaftNode {
     /// Stops sending to members whose removal is committed and told to them.
     ///
     /// Those not told by the next check of the quorum are let go then: they may be gone for good.
-    mutating func forgetDeparted() {
+    mutating func dropRemovedPeers() {
         guard case .leader(var leader) = state else { return }
-        leader.forgetDeparted(by: hard.commit, evenIfUntold: false)
+        leader.dropRemovedPeers(by: hardState.commit, evenIfUnnotified: false)
         state = .leader(leader)
     }
 
     /// Ends our leadership once the configuration without us is committed (§6).
     ///
     /// The most complete voter is asked to campaign, so that no timeout is lost (thesis §4.2.2).
-    mutating func leaveIfRemoved() {
-        guard case .leader(let leader) = state, !isVoter, membershipIndex <= hard.commit else {
+    mutating func stepDownIfRemoved() {
+        guard case .leader(let leader) = state, !isVoter, membershipIndex <= hardState.commit else {
             return
         }
         var successor: Progress?
@@ -104,7 +104,7 @@ extension RaftNode {
             if peer.match > successor?.match ?? .zero { successor = peer }
         }
         if let successor { sendTimeoutNow(to: successor.member) }
-        follow(nil, term: term)
+        becomeFollower(nil, term: term)
     }
 
     /// Whether the joint configuration has done its work and nobody has asked to leave it.

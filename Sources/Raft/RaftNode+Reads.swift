@@ -6,7 +6,7 @@ extension RaftNode {
     mutating func readIndex(_ context: ReadContext, mayWait: Bool) {
         switch state {
         case .leader:
-            take(ReadQueue.Request(member: id, context: context), mayWait: mayWait)
+            enqueueRead(ReadQueue.Request(member: id, context: context), mayWait: mayWait)
         case .follower(.some(let leader)):
             effects.sendNow.append(
                 Message(
@@ -21,25 +21,25 @@ extension RaftNode {
         _ member: MemberID, context: ReadContext, heard: ReadRound
     ) {
         let request = ReadQueue.Request(member: member, context: context)
-        guard case .leader = state else { return answer(request, index: nil) }
+        guard case .leader = state else { return respond(request, index: nil) }
         // The question itself acknowledges this leader, later than the read began.
         if isConfirmed(by: member, sentIn: term) {
-            answer(request, index: hard.commit)
+            respond(request, index: hardState.commit)
         } else {
-            take(request, mayWait: false)
+            enqueueRead(request, mayWait: false)
         }
-        noteRound(heard, of: member)
+        recordReadAck(heard, of: member)
         confirmReads()
     }
 
     /// Notes which round a member has acknowledged; it can't have heard of one that was not begun.
-    mutating func noteRound(_ round: ReadRound, of member: MemberID) {
+    mutating func recordReadAck(_ round: ReadRound, of member: MemberID) {
         guard case .leader(let leader) = state else { return }
         let begun = min(round, leader.reads.latestRound)
-        withPeer(member) { peer in peer.answeredRound = max(peer.answeredRound, begun) }
+        withPeer(member) { peer in peer.ackedRound = max(peer.ackedRound, begun) }
     }
 
-    mutating func receiveReadAnswer(_ context: ReadContext, index: LogIndex?) {
+    mutating func receiveReadResponse(_ context: ReadContext, index: LogIndex?) {
         if let index {
             effects.readStates.append(ReadState(context: context, index: index))
         } else {
@@ -48,28 +48,28 @@ extension RaftNode {
     }
 
     /// Takes a read in as a leader.
-    private mutating func take(_ request: ReadQueue.Request, mayWait: Bool) {
-        if isAlone, hasCommittedInTerm { return answer(request, index: hard.commit) }
+    private mutating func enqueueRead(_ request: ReadQueue.Request, mayWait: Bool) {
+        if isSoleVoter, hasCommittedInTerm { return respond(request, index: hardState.commit) }
         #if SIMULATION
-            if RaftBug.readWithoutQuorum.isPlanted { return answer(request, index: hard.commit) }
+            if RaftBug.readWithoutQuorum.isPlanted { return respond(request, index: hardState.commit) }
         #endif
         guard case .leader(var leader) = state else { return }
         guard leader.reads.count < configuration.limits.pendingReadsMax else {
-            return answer(request, index: nil)
+            return respond(request, index: nil)
         }
         state = .follower(leader: nil)
         leader.reads.add(request)
         let mayBegin =
             hasCommittedInTerm && (!leader.reads.hasRoundUnderway || leader.reads.isQuiet)
         if mayBegin, mayWait {
-            _ = leader.reads.beginRound(commit: hard.commit, takingWaiting: true, isQuiet: true)
+            _ = leader.reads.beginRound(commit: hardState.commit, takingWaiting: true, isQuiet: true)
         }
         state = .leader(leader)
         if mayBegin, !mayWait { beginRound() }
     }
 
     /// Asks by heartbeats what questions did not tell in time.
-    mutating func hurryReads() {
+    mutating func confirmReadsByHeartbeat() {
         guard case .leader(let leader) = state, leader.reads.isQuiet else { return }
         beginRound()
     }
@@ -79,19 +79,19 @@ extension RaftNode {
         let takesWaiting = hasCommittedInTerm
         guard case .leader(var leader) = state else { return }
         state = .follower(leader: nil)
-        let round = leader.reads.beginRound(commit: hard.commit, takingWaiting: takesWaiting)
+        let round = leader.reads.beginRound(commit: hardState.commit, takingWaiting: takesWaiting)
         state = .leader(leader)
         for peer in leader.peers { sendHeartbeat(to: peer, round: round) }
         #if SIMULATION
             if RaftBug.readContextReused.isPlanted {
-                for peer in leader.peers where peer.answeredRound > .zero {
-                    noteRound(round, of: peer.member)
+                for peer in leader.peers where peer.ackedRound > .zero {
+                    recordReadAck(round, of: peer.member)
                 }
                 confirmReads()
             }
         #endif
         // Who decides alone needs no answer, and those that are told may be gone.
-        if isAlone { confirmReads() }
+        if isSoleVoter { confirmReads() }
     }
 
     /// Sends the heartbeats that are due, and has only some members answer where nothing else depends on it.
@@ -101,31 +101,31 @@ extension RaftNode {
     mutating func sendDueHeartbeats() {
         guard case .leader(let leader) = state else { return }
         let latest = leader.reads.latestRound
-        let isEachWanted =
+        let needsAllResponses =
             latest == .zero || leader.reads.count > 0 || leader.transfer != nil
             || leader.peers.contains { $0.match < log.last.index || $0.mode != .replicate }
-            || !isTurnEnough(of: leader)
-        if isEachWanted { return beginRound() }
+            || !isRotationEnough(of: leader)
+        if needsAllResponses { return beginRound() }
         for position in leader.peers.indices {
-            let isAsked = isTurn(of: position, in: leader)
-            sendHeartbeat(to: leader.peers[position], round: isAsked ? latest : .zero)
+            let wantsResponse = isTurn(of: position, in: leader)
+            sendHeartbeat(to: leader.peers[position], round: wantsResponse ? latest : .zero)
         }
     }
 
     /// Whether it is a member's turn to answer, by its position among the peers.
     private func isTurn(of position: Int, in leader: LeaderState) -> Bool {
-        (leader.heartbeatCount + position) % timeouts.heartbeatsPerAnswer == 0
+        (leader.heartbeatCount + position) % timeouts.heartbeatsPerResponse == 0
     }
 
     /// Whether the answers of those whose turn it is are all that this leader needs.
     ///
     /// If a silence is to be noticed soon they have to be a quorum, and no other may have missed its own turn: else
     /// the next one to be late would end this leadership.
-    private func isTurnEnough(of leader: LeaderState) -> Bool {
+    private func isRotationEnough(of leader: LeaderState) -> Bool {
         let timeouts = timeouts
         guard timeouts.suspicion != nil else { return true }
-        let longest = timeouts.heartbeat * timeouts.heartbeatsPerAnswer
-        let isAnyLate = leader.peers.contains { leader.ticks - $0.heardAt > longest }
+        let longest = timeouts.heartbeat * timeouts.heartbeatsPerResponse
+        let isAnyLate = leader.peers.contains { leader.ticks - $0.lastContact > longest }
         guard !isAnyLate else { return false }
         return quorum.isMet { voter in
             voter == id || leader.position(of: voter).map { isTurn(of: $0, in: leader) } == true
@@ -143,7 +143,7 @@ extension RaftNode {
         #if SIMULATION
             commit =
                 RaftBug.heartbeatCommitsUnproven.isPlanted
-                ? hard.commit : min(peer.match, hard.commit)
+                ? hardState.commit : min(peer.match, hardState.commit)
         #else
             commit = min(peer.match, hard.commit)
         #endif
@@ -157,27 +157,27 @@ extension RaftNode {
         let id = id
         let peers = leader.peers
         let latest = leader.reads.latestRound
-        let round = quorum.greatest(
+        let round = quorum.quorumValue(
             reached: { voter in
                 if voter == id { return latest }
-                for peer in peers where peer.member == voter { return peer.answeredRound }
+                for peer in peers where peer.member == voter { return peer.ackedRound }
                 return .zero
-            }, nobody: ReadRound.zero)
+            }, ifNoVoters: ReadRound.zero)
         state = .follower(leader: nil)
         let confirmed = leader.reads.confirm(through: round)
         let mayBegin = leader.reads.hasWaiting && !leader.reads.hasRoundUnderway
         state = .leader(leader)
-        for read in confirmed { answer(read.request, index: read.index) }
+        for read in confirmed { respond(read.request, index: read.index) }
         if mayBegin { beginRound() }
     }
 
     /// Resumes the reads that came before the leader had committed anything of its term.
     mutating func serveWaitingReads() {
         guard case .leader(var leader) = state, leader.reads.hasWaiting else { return }
-        guard isAlone else { return beginRound() }
+        guard isSoleVoter else { return beginRound() }
         let requests = leader.reads.removeAll()
         state = .leader(leader)
-        for request in requests { answer(request, index: hard.commit) }
+        for request in requests { respond(request, index: hardState.commit) }
     }
 
     /// Fails what waits, when leadership ends.
@@ -185,12 +185,12 @@ extension RaftNode {
         guard case .leader(var leader) = state else { return }
         let requests = leader.reads.removeAll()
         state = .leader(leader)
-        for request in requests { answer(request, index: nil) }
+        for request in requests { respond(request, index: nil) }
     }
 
-    private mutating func answer(_ request: ReadQueue.Request, index: LogIndex?) {
+    private mutating func respond(_ request: ReadQueue.Request, index: LogIndex?) {
         if request.member == id {
-            receiveReadAnswer(request.context, index: index)
+            receiveReadResponse(request.context, index: index)
         } else {
             effects.sendNow.append(
                 Message(

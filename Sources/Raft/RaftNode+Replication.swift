@@ -19,7 +19,7 @@ extension RaftNode {
         guard case .leader(var leader) = state, !leader.peers.isEmpty else { return }
         state = .follower(leader: nil)
         for position in leader.peers.indices {
-            fill(&leader.peers[position], evenIfEmpty: evenIfEmpty)
+            fillWindow(&leader.peers[position], evenIfEmpty: evenIfEmpty)
         }
         state = .leader(leader)
     }
@@ -33,35 +33,35 @@ extension RaftNode {
             return
         }
         state = .follower(leader: nil)
-        fill(&leader.peers[position], evenIfEmpty: evenIfEmpty)
+        fillWindow(&leader.peers[position], evenIfEmpty: evenIfEmpty)
         state = .leader(leader)
     }
 
-    private mutating func fill(_ peer: inout Progress, evenIfEmpty: Bool) {
-        var mayBeEmpty = evenIfEmpty || peer.sentCommit < hard.commit
+    private mutating func fillWindow(_ peer: inout Progress, evenIfEmpty: Bool) {
+        var mayBeEmpty = evenIfEmpty || peer.sentCommit < hardState.commit
         while peer.canSend {
             let previous = peer.next.previous
             guard let previousTerm = log.term(at: previous) else {
                 return fetch(for: &peer)
             }
-            let bytesMax = min(configuration.limits.appendBytesMax, max(1, peer.window.room))
+            let bytesMax = min(configuration.limits.appendBytesMax, max(1, peer.window.freeBytes))
             let entries = log.entries(from: peer.next, bytesMax: bytesMax)
             if entries.isEmpty {
                 guard mayBeEmpty else { return }
                 // All of it is on its way: the member's answer to that is answer enough.
-                if !evenIfEmpty, peer.mode == .replicate { return tellCommit(to: &peer) }
+                if !evenIfEmpty, peer.mode == .replicate { return sendCommitIndex(to: &peer) }
             }
             send(entries, after: EntryID(term: previousTerm, index: previous), to: &peer)
             mayBeEmpty = false
         }
     }
 
-    private mutating func tellCommit(to peer: inout Progress) {
-        guard let entryTerm = log.term(at: hard.commit) else {
-            preconditionFailure("the last committed entry, \(hard.commit.rawValue), was dropped")
+    private mutating func sendCommitIndex(to peer: inout Progress) {
+        guard let entryTerm = log.term(at: hardState.commit) else {
+            preconditionFailure("the last committed entry, \(hardState.commit.rawValue), was dropped")
         }
-        peer.sentCommit = hard.commit
-        let last = EntryID(term: entryTerm, index: hard.commit)
+        peer.sentCommit = hardState.commit
+        let last = EntryID(term: entryTerm, index: hardState.commit)
         send(.committed(last: last), to: peer.member, term: term, afterSave: false)
     }
 
@@ -69,7 +69,7 @@ extension RaftNode {
         _ entries: [Entry], after previous: EntryID, to peer: inout Progress
     ) {
         peer.sent(entries, after: previous)
-        peer.sentCommit = hard.commit
+        peer.sentCommit = hardState.commit
         append(entries, after: previous, to: peer.member)
     }
 
@@ -78,7 +78,7 @@ extension RaftNode {
         effects.sendNow.append(
             Message(
                 from: id, to: member, term: term,
-                body: .append(previous: previous, entries: entries, commit: hard.commit)))
+                body: .append(previous: previous, entries: entries, commit: hardState.commit)))
     }
 
     /// Asks the caller for entries that memory no longer holds, or tells the member that the disk
@@ -106,18 +106,18 @@ extension RaftNode {
         else { return }
         if previous.index == compacted, !entries.isEmpty { compactedTerm = previous.term }
         state = .follower(leader: nil)
-        let isTaken = previous.index.next == leader.peers[position].next && !entries.isEmpty
+        let isUsable = previous.index.next == leader.peers[position].next && !entries.isEmpty
         if isProbe {
-            let next = isTaken ? previous.index : leader.peers[position].match
+            let next = isUsable ? previous.index : leader.peers[position].match
             leader.peers[position].probe(from: next.next)
         } else {
             leader.peers[position].mode = .replicate
         }
-        if isTaken {
+        if isUsable {
             precondition(
-                entries.count <= hard.commit.distance(from: previous.index),
+                entries.count <= hardState.commit.distance(from: previous.index),
                 "loaded \(entries.count) entries after \(previous.index.rawValue), "
-                    + "but \(hard.commit.rawValue) is the last committed")
+                    + "but \(hardState.commit.rawValue) is the last committed")
             send(entries, after: previous, to: &leader.peers[position])
         }
         state = .leader(leader)

@@ -9,7 +9,7 @@ extension RaftNode {
     /// False also if the log has that entry: what follows it may be acknowledged, and a quorum may
     /// count on it (§7: such entries are retained). The leader then goes on without a snapshot.
     public func needsSnapshot(endingWith last: EntryID) -> Bool {
-        last.index > hard.commit && log.term(at: last.index) != last.term
+        last.index > hardState.commit && log.term(at: last.index) != last.term
     }
 
     /// Tells every member that waits for a snapshot again, with what our disk has now.
@@ -32,9 +32,9 @@ extension RaftNode {
     }
 
     mutating func receiveSnapshotOffer(_ message: Message, last: EntryID) {
-        recognise(message.from)
-        if last.index <= hard.commit {
-            return reply(to: message, .appendAccepted(match: hard.commit), afterSave: true)
+        acceptLeader(message.from)
+        if last.index <= hardState.commit {
+            return reply(to: message, .appendAccepted(match: hardState.commit), afterSave: true)
         }
         if log.term(at: last.index) == last.term {
             // As with an append after `last`: the leader did not know that we have it.
@@ -47,20 +47,20 @@ extension RaftNode {
     /// Starts again behind a snapshot that has taken the place of state machine and log.
     mutating func install(_ snapshot: EntryID, _ membership: Membership) {
         precondition(
-            snapshot.index > hard.commit,
-            "snapshot through \(snapshot.index.rawValue), committed \(hard.commit.rawValue)")
+            snapshot.index > hardState.commit,
+            "snapshot through \(snapshot.index.rawValue), committed \(hardState.commit.rawValue)")
         precondition(
             needsSnapshot(endingWith: snapshot),
             "snapshot through \(snapshot.index.rawValue) would lose what the log has behind it")
         if snapshot.term > term || role != .follower {
-            follow(nil, term: max(term, snapshot.term))
+            becomeFollower(nil, term: max(term, snapshot.term))
         }
         log = RaftLog(base: snapshot)
         saves.replace(through: snapshot.index)
         uncommittedBytes = 0
         unappliedBytes = 0
-        hard.commit = snapshot.index
-        reported = snapshot.index
+        hardState.commit = snapshot.index
+        reportedCommit = snapshot.index
         applied = snapshot.index
         compacted = snapshot.index
         compactedTerm = snapshot.term

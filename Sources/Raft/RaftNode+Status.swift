@@ -6,10 +6,10 @@ extension RaftNode {
     public var id: MemberID { configuration.id }
 
     /// The current term.
-    public var term: Term { hard.term }
+    public var term: Term { hardState.term }
 
     /// Whom this member voted for in that term.
-    package var vote: MemberID? { hard.vote }
+    package var vote: MemberID? { hardState.vote }
 
     /// What this member is in the current term.
     public var role: Role { state.role }
@@ -45,7 +45,7 @@ extension RaftNode {
     public var heardRound: ReadRound { heard.round(in: term) }
 
     /// Everything up to here is committed, for ever.
-    public var commit: LogIndex { hard.commit }
+    public var commit: LogIndex { hardState.commit }
 
     /// The last entry of the log, saved or not.
     public var last: EntryID { log.last }
@@ -60,7 +60,7 @@ extension RaftNode {
     /// not to wait.
     public var awaitsSave: Bool {
         guard case .leader = state else { return true }
-        return quorumIndex(withOwn: log.last.index) > hard.commit
+        return quorumIndex(withOwn: log.last.index) > hardState.commit
     }
 
     /// Whether a quorum that this leader is no part of, and hears from, has everything through an entry on its disks.
@@ -93,13 +93,13 @@ extension RaftNode {
     }
 
     /// Whether a member has answered this leader lately: no more than a heartbeat after its turn.
-    public func hears(_ member: MemberID) -> Bool {
+    public func isResponsive(_ member: MemberID) -> Bool {
         guard case .leader(let leader) = state, let position = leader.position(of: member) else {
             return false
         }
         let timeouts = timeouts
-        let longest = timeouts.heartbeat * (timeouts.heartbeatsPerAnswer + 1)
-        return leader.ticks - leader.peers[position].heardAt <= longest
+        let longest = timeouts.heartbeat * (timeouts.heartbeatsPerResponse + 1)
+        return leader.ticks - leader.peers[position].lastContact <= longest
     }
 
     /// Whether leadership is being handed over, and to whom.
@@ -112,7 +112,7 @@ extension RaftNode {
     ///
     /// Of a leader heartbeats that nobody answers; of a follower an answer to its leader, which needs a quorum that it
     /// hears from. They confirm nothing, and sending them changes nothing here. Empty if no leader is known.
-    public var signsOfLife: [Message] {
+    public var keepAliveMessages: [Message] {
         switch state {
         case .leader(let leader): leader.peers.map { heartbeat(to: $0, round: .zero) }
         case .follower(.some(let leader)):
@@ -134,9 +134,9 @@ extension RaftNode {
             if let transfer = leader.transfer {
                 due = min(due, configuration.electionTimeoutTicks - transfer.elapsedTicks)
             }
-            return max(1, min(due, ticksUntilResignation ?? due))
+            return max(1, min(due, ticksUntilStepDown ?? due))
         case .follower, .preCandidate, .candidate:
-            if isAlone, configuration.soleVoterCampaignsAtFirstTick { return 1 }
+            if isSoleVoter, configuration.soleVoterCampaignsAtFirstTick { return 1 }
             let due = electionTimeout - electionElapsed
             return max(1, min(due, ticksUntilSuspicion ?? due))
         }
@@ -157,15 +157,15 @@ extension RaftNode {
     ///
     /// One that is removed does so, without a vote of its own, until it knows that to be committed:
     /// with a log longer than the others' it may be the only one who can win (thesis §4.2.2).
-    var mayStand: Bool {
-        isVoter || history.membership(asOf: hard.commit).isVoter(id)
+    var mayCampaign: Bool {
+        isVoter || history.membership(asOf: hardState.commit).isVoter(id)
     }
 
     /// Whether this member alone decides.
-    var isAlone: Bool { quorum.voters.count == 1 && isVoter }
+    var isSoleVoter: Bool { quorum.voters.count == 1 && isVoter }
 
     /// Whether anybody else may need entries of us, now or as the leader's successor.
-    var hasPeers: Bool { !isAlone || !membership.learners.isEmpty }
+    var hasPeers: Bool { !isSoleVoter || !membership.learners.isEmpty }
 
     var leadershipView: LeadershipView {
         LeadershipView(term: term, leader: leader, isLeader: role == .leader)

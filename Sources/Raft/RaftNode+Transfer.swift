@@ -72,7 +72,7 @@ extension RaftNode {
 
     /// Stands at once, without a pre-vote: the leader wants to be replaced.
     mutating func receiveTimeoutNow(_ message: Message) {
-        recognise(message.from)
-        if mayStand { beginElection(isTransfer: true) }
+        acceptLeader(message.from)
+        if mayCampaign { beginElection(isTransfer: true) }
     }
 }

@@ -20,8 +20,8 @@ public struct RaftNode: Sendable {
     var quorum: JointQuorum
 
     /// Term, vote and commit as they are now; `saved` is what they were in the newest save.
-    var hard: HardState
-    var savedHard: HardState
+    var hardState: HardState
+    var savedHardState: HardState
 
     /// The save that has the newest vote, whoever got it: until it is finished that vote counts for nothing.
     var voteSave = SaveNumber.restored
@@ -34,7 +34,7 @@ public struct RaftNode: Sendable {
     public internal(set) var applied: LogIndex
 
     /// The last entry that effects have reported as committed.
-    var reported: LogIndex
+    var reportedCommit: LogIndex
 
     /// The last entry that the caller's log on disk no longer has.
     ///
@@ -55,13 +55,13 @@ public struct RaftNode: Sendable {
     var detector: DetectorHost
 
     /// What the others have answered since this member suspects its leader; nil once it has made way for another.
-    var inquiry: Ballot?
+    var suspicionPoll: Ballot?
 
     /// The last election that this member agreed to because it missed its leader.
     ///
     /// It votes in it though the leader is back by then: the term has begun, and would end that leader's without
     /// another.
-    var agreed: (candidate: MemberID, term: Term)?
+    var grantedPreVote: (candidate: MemberID, term: Term)?
 
     /// The newest round that a leader spoke of, and in which term.
     var heard = HeardRound()
@@ -81,8 +81,8 @@ public struct RaftNode: Sendable {
         history = MembershipHistory(asOf: restored.applied, restored.membership)
         quorum = JointQuorum(restored.membership)
         knownMembership = restored.membership
-        hard = restored.hardState
-        knownLeadership = LeadershipView(term: hard.term, leader: nil, isLeader: false)
+        hardState = restored.hardState
+        knownLeadership = LeadershipView(term: hardState.term, leader: nil, isLeader: false)
         log = RaftLog(base: restored.base)
         for entry in restored.entries { log.append(entry) }
         applied = restored.applied
@@ -94,15 +94,15 @@ public struct RaftNode: Sendable {
             applied >= restored.base.index && applied <= log.last.index,
             "applied \(applied.rawValue) is not in the restored log, "
                 + "\(restored.base.index.rawValue) to \(log.last.index.rawValue)")
-        hard.commit = max(min(hard.commit, log.last.index), applied)
-        savedHard = hard
-        if hard.term < restored.base.term {
+        hardState.commit = max(min(hardState.commit, log.last.index), applied)
+        savedHardState = hardState
+        if hardState.term < restored.base.term {
             // A snapshot was installed, and a crash came before the term it raised was saved. We
             // can't have voted since. The first step saves it.
-            hard.term = restored.base.term
-            hard.vote = nil
+            hardState.term = restored.base.term
+            hardState.vote = nil
         }
-        reported = applied
+        reportedCommit = applied
         compacted = restored.compactedThrough
         compactedTerm = compacted == .zero ? .zero : log.term(at: compacted)
         saves = SaveTracker(durable: log.last.index)
@@ -110,8 +110,8 @@ public struct RaftNode: Sendable {
         var index = applied
         while index < log.last.index {
             index = index.next
-            if log[index].kind == .membership { adopt(log[index]) }
-            if index <= hard.commit {
+            if log[index].kind == .membership { adoptMembership(log[index]) }
+            if index <= hardState.commit {
                 unappliedBytes += log[index].byteCount
             } else {
                 uncommittedBytes += log[index].byteCount
@@ -127,15 +127,15 @@ public struct RaftNode: Sendable {
     public mutating func step(_ input: Input) -> Effects {
         switch input {
         case .tick: tick()
-        case .campaign: campaignAtOnce()
+        case .campaign: campaignNow()
         case .received(let message): receive(message)
         case .propose(let payloads): propose(payloads)
         case .proposeMembership(let next, let payload): proposeMembership(next, payload: payload)
         case .transferLeadership(let target): transferLeadership(to: target)
         case .saved(let number): finishSave(number)
         case .readIndex(let context, let mayWait): readIndex(context, mayWait: mayWait)
-        case .hurryReads: hurryReads()
-        case .heard(let round, let term): if term == self.term { heard.note(round, in: term) }
+        case .hurryReads: confirmReadsByHeartbeat()
+        case .heard(let round, let term): if term == self.term { heard.record(round, in: term) }
         case .applied(let index): apply(through: index)
         case .compacted(let index): compact(through: index)
         case .loaded(let entries, let base, let member): load(entries, after: base, for: member)
@@ -147,8 +147,8 @@ public struct RaftNode: Sendable {
 
     private mutating func apply(through index: LogIndex) {
         precondition(
-            index <= reported,
-            "applied \(index.rawValue) is past committed \(reported.rawValue)")
+            index <= reportedCommit,
+            "applied \(index.rawValue) is past committed \(reportedCommit.rawValue)")
         guard index > applied else { return }
         while applied < index {
             applied = applied.next
@@ -178,24 +178,24 @@ public struct RaftNode: Sendable {
 
     /// Turns what changed during the step into effects.
     private mutating func finishStep() -> Effects {
-        let mustSaveHard = hard.term != savedHard.term || hard.vote != savedHard.vote
-        if mustSaveHard || (effects.needsSave && hard.commit != savedHard.commit) {
-            effects.save = hard
+        let mustSaveHardState = hardState.term != savedHardState.term || hardState.vote != savedHardState.vote
+        if mustSaveHardState || (effects.needsSave && hardState.commit != savedHardState.commit) {
+            effects.save = hardState
             #if SIMULATION
                 if RaftBug.voteNotSaved.isPlanted { effects.save?.vote = nil }
             #endif
-            savedHard = hard
+            savedHardState = hardState
         }
-        if mustSaveHard, hard.vote != nil { voteSave = saves.issued.next }
+        if mustSaveHardState, hardState.vote != nil { voteSave = saves.issued.next }
         if effects.needsSave { _ = saves.issue(through: log.last.index) }
         effects.saveNumber = saves.issued
         if saves.completed == saves.issued, !effects.sendAfterSave.isEmpty {
             effects.sendNow += effects.sendAfterSave
             effects.sendAfterSave = []
         }
-        if hard.commit > reported {
-            effects.committed = reported.next..<hard.commit.next
-            reported = hard.commit
+        if hardState.commit > reportedCommit {
+            effects.committed = reportedCommit.next..<hardState.commit.next
+            reportedCommit = hardState.commit
         }
         let view = leadershipView
         if view != knownLeadership {

@@ -43,7 +43,7 @@ struct HeardRound: Sendable {
     private var newest = ReadRound.zero
 
     /// Notes what the leader of a term said.
-    mutating func note(_ round: ReadRound, in term: Term) {
+    mutating func record(_ round: ReadRound, in term: Term) {
         newest = term == self.term ? max(newest, round) : round
         self.term = term
     }

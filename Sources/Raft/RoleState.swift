@@ -17,10 +17,10 @@ public enum Role: Equatable, Sendable {
 /// A role with its data.
 enum RoleState: Sendable {
     case follower(leader: MemberID?)
-    /// `isHinted` if a broken connection and not a timeout led here.
+    /// `isAfterDisconnect` if a broken connection and not a timeout led here.
     ///
     /// `votes` are those in the member's own campaign of this term; they may still make it the leader.
-    case preCandidate(Ballot, isHinted: Bool, votes: Ballot?)
+    case preCandidate(Ballot, isAfterDisconnect: Bool, votes: Ballot?)
     case candidate(Ballot)
     case leader(LeaderState)
 
@@ -37,15 +37,15 @@ enum RoleState: Sendable {
 /// The answers to a request for votes.
 struct Ballot: Sendable {
     /// In the order they came, one for each member.
-    private var answers: [(member: MemberID, granted: Bool)] = []
+    private var votes: [(member: MemberID, granted: Bool)] = []
 
     /// Notes an answer; only the first of each member counts.
-    mutating func note(_ member: MemberID, granted: Bool) {
-        if answer(of: member) == nil { answers.append((member, granted)) }
+    mutating func record(_ member: MemberID, granted: Bool) {
+        if vote(of: member) == nil { votes.append((member, granted)) }
     }
 
-    func answer(of member: MemberID) -> Bool? {
-        for answer in answers where answer.member == member { return answer.granted }
+    func vote(of member: MemberID) -> Bool? {
+        for vote in votes where vote.member == member { return vote.granted }
         return nil
     }
 }
@@ -62,7 +62,7 @@ struct LeaderState: Sendable {
     var ticks = 0
 
     /// When it had last heard from a quorum as of the last look, in `ticks`.
-    var heardAt = 0
+    var lastContact = 0
 
     /// Ticks since the last round of heartbeats.
     var heartbeatElapsed = 0
@@ -86,10 +86,10 @@ struct LeaderState: Sendable {
     }
 
     /// Lets go of members whose removal is committed by `commit` and was told to them.
-    mutating func forgetDeparted(by commit: LogIndex, evenIfUntold: Bool) {
+    mutating func dropRemovedPeers(by commit: LogIndex, evenIfUnnotified: Bool) {
         peers.removeAll { peer in
-            guard let departure = peer.departure, departure <= commit else { return false }
-            return evenIfUntold || (peer.sentCommit >= departure && peer.next > departure)
+            guard let removalIndex = peer.removalIndex, removalIndex <= commit else { return false }
+            return evenIfUnnotified || (peer.sentCommit >= removalIndex && peer.next > removalIndex)
         }
     }
 }

@@ -14,7 +14,7 @@ package enum AuthTokenSetting: Equatable, Sendable {
     case none
 
     /// Reads the value of the flag.
-    init(_ text: String) throws(ValueProblem) {
+    init(_ text: String) throws(ValueError) {
         let words = text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
         switch words.first ?? "" {
         case "" where words.count <= 1: self = .none
@@ -22,7 +22,7 @@ package enum AuthTokenSetting: Equatable, Sendable {
         case "simple": self = .simple
         case "jwt": self = .jwt(try JWTSetting(options: words.dropFirst()))
         default:
-            throw ValueProblem(
+            throw ValueError(
                 expected: "\"simple\", or \"jwt,sign-method=...,pub-key=...,priv-key=...,ttl=...\"")
         }
     }
@@ -37,36 +37,36 @@ package struct JWTSetting: Equatable, Sendable {
     package var privateKeyFile = ""
     package var lifetimeSeconds: Int64 = 300
 
-    fileprivate init(options: ArraySlice<String>) throws(ValueProblem) {
+    fileprivate init(options: ArraySlice<String>) throws(ValueError) {
         var values: [String: String] = [:]
         for option in options {
             guard let equals = option.firstIndex(of: "="), equals != option.startIndex else {
-                throw ValueProblem(expected: "NAME=VALUE instead of \"\(option)\"")
+                throw ValueError(expected: "NAME=VALUE instead of \"\(option)\"")
             }
             let name = String(option[..<equals])
             guard ["sign-method", "pub-key", "priv-key", "ttl"].contains(name) else {
-                throw ValueProblem(
+                throw ValueError(
                     expected: "sign-method, pub-key, priv-key or ttl instead of \"\(name)\"")
             }
-            guard values[name] == nil else { throw ValueProblem(expected: "\(name) only once") }
+            guard values[name] == nil else { throw ValueError(expected: "\(name) only once") }
             values[name] = String(option[option.index(after: equals)...])
         }
         guard let name = values["sign-method"], let method = JWTMethod(name) else {
             let names = JWTMethod.names.joined(separator: ", ")
-            throw ValueProblem(expected: "sign-method= with one of \(names)")
+            throw ValueError(expected: "sign-method= with one of \(names)")
         }
         self.method = method
         publicKeyFile = values["pub-key"] ?? ""
         privateKeyFile = values["priv-key"] ?? ""
         guard !publicKeyFile.isEmpty || !privateKeyFile.isEmpty else {
-            throw ValueProblem(expected: "pub-key= or priv-key= with the path of a key")
+            throw ValueError(expected: "pub-key= or priv-key= with the path of a key")
         }
         guard method.family != .hmac || !privateKeyFile.isEmpty else {
-            throw ValueProblem(expected: "priv-key= with the path of the secret for \(name)")
+            throw ValueError(expected: "priv-key= with the path of the secret for \(name)")
         }
         guard let text = values["ttl"] else { return }
         guard let lifetime = GoDuration.parse(text), lifetime >= .seconds(1) else {
-            throw ValueProblem(expected: "ttl= with a duration of at least 1s, such as 10m")
+            throw ValueError(expected: "ttl= with a duration of at least 1s, such as 10m")
         }
         lifetimeSeconds = lifetime.millisecondsClamped / 1000
     }

@@ -33,7 +33,7 @@ package struct CipherSuite: Hashable, Sendable {
     ]
 
     /// Suites that etcd takes and that are never used here: RC4, 3DES, and keys that RSA alone carries.
-    static let oldNames: Set<String> = [
+    static let obsoleteNames: Set<String> = [
         "TLS_RSA_WITH_RC4_128_SHA", "TLS_RSA_WITH_3DES_EDE_CBC_SHA", "TLS_RSA_WITH_AES_128_CBC_SHA",
         "TLS_RSA_WITH_AES_256_CBC_SHA", "TLS_RSA_WITH_AES_128_CBC_SHA256",
         "TLS_RSA_WITH_AES_128_GCM_SHA256", "TLS_RSA_WITH_AES_256_GCM_SHA384",

@@ -14,7 +14,7 @@ extension Configuration {
         guard !name.isEmpty else { throw .conflict(text: "--name must not be empty") }
         isDataDirectoryGiven = !dataDirectory.isEmpty
         if dataDirectory.isEmpty { dataDirectory = "\(name).martlet" }
-        try discovery.check(beside: initialCluster, martletMembers)
+        try discovery.check(alongside: initialCluster, martletMembers)
         // Whether there is a cluster is found out each time.
         if !martletMembers.isEmpty { initialClusterState = .new }
         if discovery.registry.isOn { initialClusterToken = discovery.registry.clusterToken }
@@ -42,7 +42,7 @@ extension Configuration {
         try checkFailoverTimeout()
         try checkMemoryLimit()
         try checkBackups(given)
-        warnOfLimits(in: &given)
+        warnAboutLimits(in: &given)
     }
 
     private static func autoCompaction(
@@ -108,7 +108,7 @@ extension Configuration {
         if given.setting("listen-client-urls") != nil, given.setting("advertise-client-urls") == nil
         {
             // etcd asks for it on the command line and among variables only.
-            guard given.isOfFile else {
+            guard given.isFromFile else {
                 throw .conflict(
                     text: "--advertise-client-urls is required when --listen-client-urls is given")
             }
@@ -160,27 +160,27 @@ extension Configuration {
         if autoTLS, !certFile.isEmpty {
             given.warnings.append("--auto-tls has no effect: --cert-file is set")
         }
-        if !oldCipherSuites.isEmpty {
+        if !obsoleteCipherSuites.isEmpty {
             given.warnings.append(
                 "--cipher-suites: ignoring obsolete cipher suites: "
-                    + oldCipherSuites.joined(separator: ", "))
+                    + obsoleteCipherSuites.joined(separator: ", "))
         }
         for url in listenClientURLs + listenClientHTTPURLs where !url.scheme.isSecure {
-            if let reason = whatIsMissing(at: url) {
+            if let reason = ignoredTLSSetting(at: url) {
                 given.warnings.append("\(url) is not TLS: \(reason)")
             }
         }
-        if let least = tlsMinVersion, let greatest = tlsMaxVersion, least > greatest {
+        if let minimum = tlsMinVersion, let maximum = tlsMaxVersion, minimum > maximum {
             throw .conflict(text: "--tls-min-version must not be above --tls-max-version")
         }
-        if tlsMinVersion == .tls13, !cipherSuites.isEmpty || !oldCipherSuites.isEmpty {
+        if tlsMinVersion == .tls13, !cipherSuites.isEmpty || !obsoleteCipherSuites.isEmpty {
             throw .conflict(
                 text: "--cipher-suites applies only to TLS1.2, which --tls-min-version excludes")
         }
     }
 
     /// What of the settings a place without TLS ignores; nil if nothing.
-    private func whatIsMissing(at url: EndpointURL) -> String? {
+    private func ignoredTLSSetting(at url: EndpointURL) -> String? {
         if requiresClientCertificate { return "client certificates are not required there" }
         let given = [
             ("--auto-tls", autoTLS), ("--cert-file", !certFile.isEmpty),
@@ -198,10 +198,10 @@ extension Configuration {
             throw .conflict(text: "\(url) needs --cert-file and --key-file, or --auto-tls")
         }
         guard trustedCAFile.isEmpty else { return }
-        let asksNobody = !clientCertAuth || certFile.isEmpty
+        let requestsNoCertificate = !clientCertAuth || certFile.isEmpty
         for (flag, isGiven) in [
             ("--client-crl-file", !clientCRLFile.isEmpty),
-            ("--client-cert-allowed-hostname", !clientAllowedHostnames.isEmpty && asksNobody),
+            ("--client-cert-allowed-hostname", !clientAllowedHostnames.isEmpty && requestsNoCertificate),
         ] where isGiven {
             // What a certificate says means nothing unless its issuer is known, and etcd lets everybody in.
             throw .conflict(
@@ -210,7 +210,7 @@ extension Configuration {
     }
 
     private func checkCiphers() throws(ConfigurationError) {
-        guard !cipherSuites.isEmpty || oldCipherSuites.isEmpty else {
+        guard !cipherSuites.isEmpty || obsoleteCipherSuites.isEmpty else {
             throw .conflict(
                 text:
                     """
@@ -266,21 +266,21 @@ extension Configuration {
 
     /// A schedule without a place for its backups would look like one that is kept.
     private func checkBackups(_ given: GivenSettings) throws(ConfigurationError) {
-        func refuse(_ names: [String], without need: String) throws(ConfigurationError) {
+        func refuse(_ names: [String], without requirement: String) throws(ConfigurationError) {
             for name in names {
                 guard let setting = given.setting("martlet-backup-\(name)"), !setting.text.isEmpty
                 else { continue }
-                throw .conflict(text: "\(setting.label) needs \(need)")
+                throw .conflict(text: "\(setting.label) needs \(requirement)")
             }
         }
         if backup.directory.isEmpty {
-            let need = "--martlet-backup-dir: without it no backups are made"
-            try refuse(["interval", "keep"], without: need)
+            let requirement = "--martlet-backup-dir: without it no backups are made"
+            try refuse(["interval", "keep"], without: requirement)
             if backup.isContinuous, backup.bucket == nil {
                 try refuse(["continuous"], without: "--martlet-backup-dir or --martlet-backup-s3")
             }
             if !backup.isContinuous {
-                try refuse(["from", "bytes-per-second", "s3"], without: need)
+                try refuse(["from", "bytes-per-second", "s3"], without: requirement)
             }
         }
         if !backup.isContinuous {
@@ -295,7 +295,7 @@ extension Configuration {
         }
     }
 
-    private func warnOfLimits(in given: inout GivenSettings) {
+    private func warnAboutLimits(in given: inout GivenSettings) {
         // Whoever asked for more than there can be was told.
         if maxRequestBytes > 10 << 20, maxRequestBytes < ReplicaLimits.requestBytesMax {
             given.warnings.append(

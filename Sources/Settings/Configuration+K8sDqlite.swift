@@ -6,7 +6,7 @@ internal import Etcd
 
 extension Configuration {
     /// Flags of a member that say what the storage directory or a flag of k8s-dqlite says.
-    private static let decided: Set<String> = [
+    private static let derivedFlags: Set<String> = [
         "name", "data-dir", "config-file", "listen-client-urls", "listen-client-http-urls",
         "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls",
         "initial-cluster", "initial-cluster-state", "initial-cluster-token", "discovery-srv",
@@ -29,15 +29,15 @@ extension Configuration {
         for item in flags.items {
             let label = "--\(item.name)"
             if let flag = FlagTable.k8sDqlite.first(where: { $0.name == item.name }) {
-                own.give(flag, as: item.name, text: item.text, label: label)
+                own.set(flag, as: item.name, text: item.text, label: label)
             } else if let flag = FlagTable.flag(named: item.name) {
-                guard !decided.contains(flag.name), !flag.name.hasPrefix("peer-") else {
+                guard !derivedFlags.contains(flag.name), !flag.name.hasPrefix("peer-") else {
                     throw .conflict(
                         text:
                             "\(label) cannot be used with --\(FlagTable.storageFlag), which determines this setting"
                     )
                 }
-                others.give(flag, as: item.name, text: item.text, label: label)
+                others.set(flag, as: item.name, text: item.text, label: label)
             }
         }
         let variables = environment.keys.filter {
@@ -59,7 +59,7 @@ extension Configuration {
         configuration.k8sDqlite.folder = folder
         own.warnings += folder.warnings
         try configuration.apply(FlagTable.all, &others)
-        try configuration.followFolder(others)
+        try configuration.applyStorageFolder(others)
         try configuration.complete(with: &others, opensPorts: true)
         configuration.listensToPeersByDefault = false
         if !configuration.k8sDqlite.isSecure {
@@ -71,7 +71,7 @@ extension Configuration {
     }
 
     /// Fills in what the flags and files of k8s-dqlite say of the member.
-    private mutating func followFolder(_ others: GivenSettings) throws(ConfigurationError) {
+    private mutating func applyStorageFolder(_ others: GivenSettings) throws(ConfigurationError) {
         let settings = k8sDqlite
         guard let address = settings.folder.address, let url = settings.peerURL(of: address) else {
             throw .conflict(

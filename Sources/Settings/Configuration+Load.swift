@@ -17,7 +17,7 @@ struct GivenSettings {
     private var byName: [String: Setting] = [:]
     var warnings: [String] = []
     /// Whether a configuration file was read, and nothing else.
-    var isOfFile = false
+    var isFromFile = false
 
     /// What was given for a flag, by its present name.
     func setting(_ name: String) -> Setting? { byName[name] }
@@ -39,10 +39,10 @@ struct GivenSettings {
     }
 
     /// Takes over one setting; `name` may be a former name.
-    mutating func give(_ flag: Flag, as name: String, text: String, label: String) {
+    mutating func set(_ flag: Flag, as name: String, text: String, label: String) {
         byName[flag.name] = Setting(text: text, label: label)
         // Of one without effect it is told that it has none.
-        if name != flag.name, flag.standing == .implemented {
+        if name != flag.name, flag.support == .implemented {
             warnings.append("\(label) is deprecated: use --\(flag.name)")
         }
     }
@@ -68,7 +68,7 @@ extension Configuration {
         arguments: [String], environment: [String: String], opensPorts: Bool = true,
         readFile: (String) throws(ConfigurationError) -> String = ConfigurationFile.read
     ) throws(ConfigurationError) -> Outcome {
-        let isK8sDqlite = K8sDqliteSettings.isMeant(by: "", arguments)
+        let isK8sDqlite = K8sDqliteSettings.isRequested(by: "", arguments)
         let flags = try CommandLineFlags(arguments) { name in
             isK8sDqlite
                 ? FlagTable.k8sDqlite.first { $0.name == name } ?? FlagTable.flag(named: name)
@@ -79,16 +79,16 @@ extension Configuration {
 
         if isK8sDqlite {
             return try load(
-                k8sDqlite: flags, environment: environment, readFile: ConfigurationFile.readIfThere)
+                k8sDqlite: flags, environment: environment, readFile: ConfigurationFile.readIfPresent)
         }
         let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
         let path = flags.text(of: "config-file") ?? variables["ETCD_CONFIG_FILE"] ?? ""
         var given = GivenSettings()
         if path.isEmpty {
-            give(variables, flags, to: &given)
+            collect(variables, flags, to: &given)
         } else {
-            try give(fileAt: path, readFile, to: &given)
-            warnOfIgnored(flags, variables, path: path, in: &given)
+            try collect(fileAt: path, readFile, to: &given)
+            warnAboutIgnored(flags, variables, path: path, in: &given)
         }
         var configuration = Configuration()
         try configuration.apply(FlagTable.all, &given)
@@ -110,7 +110,7 @@ extension Configuration {
         given.keep(only: kept)
         var inherited: [String: String] = [:]
         for name in kept { inherited[name] = given.setting(name)?.label }
-        give([:], flags, to: &given)
+        collect([:], flags, to: &given)
         var configuration = Configuration()
         try configuration.apply(FlagTable.all, &given)
         try configuration.complete(with: &given, opensPorts: false)
@@ -144,9 +144,9 @@ extension Configuration {
         let variables = environment.filter { $0.key.hasPrefix("ETCD_") && !$0.value.isEmpty }
         var given = GivenSettings()
         if let path = variables["ETCD_CONFIG_FILE"] {
-            try give(fileAt: path, ConfigurationFile.read, to: &given)
+            try collect(fileAt: path, ConfigurationFile.read, to: &given)
         } else {
-            give(variables, try CommandLineFlags([]) { _ in nil }, to: &given)
+            collect(variables, try CommandLineFlags([]) { _ in nil }, to: &given)
         }
         return given
     }
@@ -163,7 +163,7 @@ extension Configuration {
         "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_VERSION", "ETCD_HELP",
     ]
 
-    private static func give(
+    private static func collect(
         _ variables: [String: String], _ flags: CommandLineFlags, to given: inout GivenSettings
     ) {
         let flagNames = Set(flags.items.compactMap { FlagTable.flag(named: $0.name)?.name })
@@ -182,21 +182,21 @@ extension Configuration {
                 given.warnings.append(
                     "\(variable) has no effect: \(Flag.variable(flag.name)) overrides it")
             } else {
-                given.give(flag, as: name, text: text, label: variable)
+                given.set(flag, as: name, text: text, label: variable)
             }
         }
         for item in flags.items {
             guard let flag = FlagTable.flag(named: item.name) else { continue }
-            given.give(flag, as: item.name, text: item.text, label: "--\(item.name)")
+            given.set(flag, as: item.name, text: item.text, label: "--\(item.name)")
         }
     }
 
-    private static func give(
+    private static func collect(
         fileAt path: String, _ readFile: (String) throws(ConfigurationError) -> String,
         to given: inout GivenSettings
     ) throws(ConfigurationError) {
         let file = try ConfigurationFile(yaml: try readFile(path), path: path)
-        given.isOfFile = true
+        given.isFromFile = true
         // Where a file has an old name and the one that took its place, the latter counts.
         let isOld = { (item: ConfigurationFile.Item) in
             FlagTable.name(forKey: item.key).map { FlagTable.flag(named: $0)?.name != $0 } ?? false
@@ -211,7 +211,7 @@ extension Configuration {
                 continue
             }
             let text = ConfigurationFile.flagText(item, for: flag)
-            given.give(flag, as: name, text: text, label: "\(item.key) in \(path)")
+            given.set(flag, as: name, text: text, label: "\(item.key) in \(path)")
         }
         let problems = unknown.compactMap { $0.securityProblem(beside: given) }
         guard problems.isEmpty else {
@@ -219,7 +219,7 @@ extension Configuration {
         }
     }
 
-    private static func warnOfIgnored(
+    private static func warnAboutIgnored(
         _ flags: CommandLineFlags, _ variables: [String: String], path: String,
         in given: inout GivenSettings
     ) {
@@ -250,17 +250,17 @@ extension Configuration {
                     setting: label, value: flag.shown(text),
                     expected: flag.scrubbing(error.expected, of: text))
             }
-            given.warnings += remarks.map { "\(label): \(flag.scrubbing($0, of: text))" }
-            remarks = []
+            given.warnings += parserWarnings.map { "\(label): \(flag.scrubbing($0, of: text))" }
+            parserWarnings = []
             guard !Self.isDefault(text, of: flag) else { continue }
-            switch flag.standing {
+            switch flag.support {
             case .implemented:
                 continue
             case .refused(let reason):
-                objections.append(Objection(setting: label, reason: reason))
+                unsupportedSettings.append(UnsupportedSetting(setting: label, reason: reason))
             case .withoutEffect(let reason):
-                if let place = ineffective.firstIndex(where: { $0.reason == reason }) {
-                    ineffective[place].labels.append(label)
+                if let index = ineffective.firstIndex(where: { $0.reason == reason }) {
+                    ineffective[index].labels.append(label)
                 } else {
                     ineffective.append((reason, [label]))
                 }

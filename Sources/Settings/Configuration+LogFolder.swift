@@ -7,13 +7,13 @@ extension Configuration {
     /// The folder of `--wal-dir` as a whole path; nil if the log lies in the data directory anyway.
     package var logFolder: String? {
         guard !walDirectory.isEmpty else { return nil }
-        let folder = Self.wholePath(walDirectory)
-        let data = Self.wholePath(dataDirectory)
+        let folder = Self.absolutePath(walDirectory)
+        let data = Self.absolutePath(dataDirectory)
         return folder == data || "\(folder)/".hasPrefix("\(data)/log/") ? nil : folder
     }
 
     /// A path that means the same wherever the process is started.
-    package static func wholePath(_ path: String) -> String {
+    package static func absolutePath(_ path: String) -> String {
         var start = ""
         if !path.hasPrefix("/"), let folder = getcwd(nil, 0) {
             start = String(cString: folder) + "/"

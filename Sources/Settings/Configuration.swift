@@ -79,14 +79,14 @@ package struct Configuration: Sendable, Equatable {
     /// Whether a certificate for clients is made where none is given: `--auto-tls`.
     package var autoTLS = false
     /// Whether `certFile` and `keyFile` are of that make.
-    package var isOwnCertificate = false
+    package var isSelfSigned = false
     /// How long a certificate of our own make is valid.
     package var selfSignedCertValidityYears = 1
     package var tlsMinVersion: TLSVersionSetting?
     package var tlsMaxVersion: TLSVersionSetting?
     package var cipherSuites: [CipherSuite] = []
     /// Names of `--cipher-suites` that etcd knows and TLS 1.2 should no longer use.
-    package var oldCipherSuites: [String] = []
+    package var obsoleteCipherSuites: [String] = []
 
     // TLS between members.
     package var peerTLS = PeerTLSSettings()
@@ -153,10 +153,10 @@ package struct Configuration: Sendable, Equatable {
     package var forceNewCluster = false
     package var featureGates = FeatureGates()
     /// Settings that a first start must not go on with.
-    package var objections: [Objection] = []
+    package var unsupportedSettings: [UnsupportedSetting] = []
 
     /// What the parser of a flag has to say of a value that it took; the load makes warnings of them.
-    var remarks: [String] = []
+    var parserWarnings: [String] = []
 
     /// Whether there is a file that somebody may rotate, and want opened anew.
     package var writesFiles: Bool {
@@ -183,9 +183,9 @@ package struct Configuration: Sendable, Equatable {
         let http = listenClientHTTPURLs.filter { !listenClientURLs.contains($0) }
         let all = rpc + http.map { ClientListener(url: $0, servesRPC: false, servesHTTP: true) }
         return all.reduce(into: []) { listeners, next in
-            let place = listeners.firstIndex { $0.joined(with: next) != nil }
-            if let place, let joined = listeners[place].joined(with: next) {
-                listeners[place] = joined
+            let index = listeners.firstIndex { $0.joined(with: next) != nil }
+            if let index, let joined = listeners[index].joined(with: next) {
+                listeners[index] = joined
             } else {
                 listeners.append(next)
             }
@@ -224,11 +224,11 @@ package struct ClientListener: Hashable, Sendable {
 
     /// The two as one listener, if they are the same place and service, once with TLS and once without; else nil.
     fileprivate func joined(with other: ClientListener) -> ClientListener? {
-        let isSamePlace =
+        let isSameAddress =
             url.host == other.url.host && url.port == other.url.port
             && url.scheme.isUnix == other.url.scheme.isUnix
             && (url.port != 0 || url.scheme.isUnix)
-        guard isSamePlace, plainURL == nil, url.scheme.isSecure != other.url.scheme.isSecure,
+        guard isSameAddress, plainURL == nil, url.scheme.isSecure != other.url.scheme.isSecure,
             servesRPC == other.servesRPC, servesHTTP == other.servesHTTP
         else { return nil }
         var joined = url.scheme.isSecure ? self : other
@@ -238,7 +238,7 @@ package struct ClientListener: Hashable, Sendable {
 }
 
 /// A setting that must not be ignored at a first start, and why.
-package struct Objection: Equatable, Sendable {
+package struct UnsupportedSetting: Equatable, Sendable {
     package let setting: String
     package let reason: String
 }

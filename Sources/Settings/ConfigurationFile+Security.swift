@@ -8,7 +8,7 @@ extension ConfigurationFile.Item {
     private static let sections = ["client-transport-security", "peer-transport-security"]
 
     /// The flags that must not be ignored.
-    private static let protective: [Flag] = FlagTable.all.filter { flag in
+    private static let securityFlags: [Flag] = FlagTable.all.filter { flag in
         ["cors", "host-whitelist", "auth-token", "martlet-join-token-file"].contains(flag.name)
             || flag.key?.hasPrefix("discovery-config.c") == true
             || flag.group == .security && flag.name != "self-signed-cert-validity"
@@ -26,8 +26,8 @@ extension ConfigurationFile.Item {
         if section.isEmpty, Self.sections.contains(name) {
             return "\(ignored): it is a section, with keys such as cert-file indented below it"
         }
-        let meant = Self.flag(named: name, near: section, among: Self.protective)
-        guard let flag = meant ?? (isInSection ? FlagTable.flag(named: name) : nil) else {
+        let intended = Self.flag(named: name, near: section, among: Self.securityFlags)
+        guard let flag = intended ?? (isInSection ? FlagTable.flag(named: name) : nil) else {
             guard isInSection else { return nil }
             let keys = FlagTable.security.compactMap { $0.key?.splitOnce(at: "\(section).").1 }
             return "\(ignored): the keys of \(section) are \(keys.joined(separator: ", "))"
@@ -36,13 +36,13 @@ extension ConfigurationFile.Item {
         guard given.setting(flag.name)?.text != ConfigurationFile.flagText(self, for: flag) else {
             return nil
         }
-        guard let proper = flag.key else {
+        guard let correctKey = flag.key else {
             return
                 "\(ignored): --\(flag.name) has no configuration file key, and works only without --config-file"
         }
-        let (head, tail) = proper.splitOnce(at: ".")
-        let place = tail.map { "\($0) in the section \(head)" } ?? "\(head) at the top level"
-        return "\(ignored): write it as \(place)"
+        let (head, tail) = correctKey.splitOnce(at: ".")
+        let location = tail.map { "\($0) in the section \(head)" } ?? "\(head) at the top level"
+        return "\(ignored): write it as \(location)"
     }
 
     /// The section, empty at the top level, and the key in it; spelled as flags are, also if written as a variable.
@@ -66,9 +66,9 @@ extension ConfigurationFile.Item {
                 ?? .max
         }
         // Short names are too close to other words, and are recognized only as they are.
-        guard let least = distances.min(), least <= min(2, name.utf8.count / 6),
-            let place = distances.firstIndex(of: least)
+        guard let minimum = distances.min(), minimum <= min(2, name.utf8.count / 6),
+            let index = distances.firstIndex(of: minimum)
         else { return nil }
-        return ordered[place]
+        return ordered[index]
     }
 }

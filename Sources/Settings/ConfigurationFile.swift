@@ -113,7 +113,7 @@ package struct ConfigurationFile {
     }
 
     /// The same of a file that need not be there: nil without it.
-    static func readIfThere(_ path: String) throws(ConfigurationError) -> String? {
+    static func readIfPresent(_ path: String) throws(ConfigurationError) -> String? {
         guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
         return try read(path)
     }

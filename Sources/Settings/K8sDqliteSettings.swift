@@ -22,7 +22,7 @@ package struct K8sDqliteSettings: Equatable, Sendable {
     package internal(set) var folder = StorageFolder()
 
     /// What to do with a node that has a new address and is not alone.
-    package static let howToMove = "remove this node, then rejoin it with its new address"
+    package static let addressChangeAdvice = "remove this node, then rejoin it with its new address"
 
     /// Whether the process was started in the place of k8s-dqlite.
     package var isOn: Bool { !directory.isEmpty }
@@ -43,7 +43,7 @@ package struct K8sDqliteSettings: Equatable, Sendable {
     }
 
     /// Whether a program of this name, or one with these words, stands in the place of k8s-dqlite.
-    package static func isMeant(by program: String, _ arguments: [String]) -> Bool {
+    package static func isRequested(by program: String, _ arguments: [String]) -> Bool {
         program.split(separator: "/").last == "k8s-dqlite"
             || arguments.contains { word in
                 let name = word.drop { $0 == "-" }.prefix { $0 != "=" }

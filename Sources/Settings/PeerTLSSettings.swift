@@ -57,7 +57,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     package var outgoingKeyFile: String { clientCertFile.isEmpty ? keyFile : clientKeyFile }
 
     /// Whether this member's certificate is its own make, which nobody can check.
-    private var isOwnMake: Bool { autoTLS && !isComplete }
+    private var isSelfSigned: Bool { autoTLS && !isComplete }
 
     /// Checks what was given together, for these places to listen at and these that others are told.
     ///
@@ -93,8 +93,8 @@ package struct PeerTLSSettings: Equatable, Sendable {
                     "--peer-cert-allowed-cn and --peer-cert-allowed-hostname are mutually exclusive"
             )
         }
-        guard !trustedCAFile.isEmpty else { return try checkWithoutAuthority() }
-        guard !isOwnMake || !hasOthers else {
+        guard !trustedCAFile.isEmpty else { return try checkWithoutCA() }
+        guard !isSelfSigned || !hasOthers else {
             throw .conflict(
                 text:
                     """
@@ -105,11 +105,11 @@ package struct PeerTLSSettings: Equatable, Sendable {
     }
 
     /// Ends the start where members are to be told apart by certificates whose issuer is not known.
-    private func checkWithoutAuthority() throws(ConfigurationError) {
-        let asksNobody = !clientCertAuth || isOwnMake
+    private func checkWithoutCA() throws(ConfigurationError) {
+        let requestsNoCertificate = !clientCertAuth || isSelfSigned
         for (flag, isGiven) in [
-            ("--peer-cert-allowed-cn", !allowedCommonNames.isEmpty && asksNobody),
-            ("--peer-cert-allowed-hostname", !allowedHostnames.isEmpty && asksNobody),
+            ("--peer-cert-allowed-cn", !allowedCommonNames.isEmpty && requestsNoCertificate),
+            ("--peer-cert-allowed-hostname", !allowedHostnames.isEmpty && requestsNoCertificate),
             ("--peer-crl-file", !crlFile.isEmpty),
         ] where isGiven {
             throw .conflict(
@@ -128,7 +128,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     ///
     /// Transport decides so (`PeerTLSConfiguration`): a second certificate need not name the host, and none need where
     /// the operator skips that. A list of who may connect decides alone.
-    private var flagThatMixesMembers: String? {
+    private var flagAllowingImpersonation: String? {
         guard !isShared, !trustedCAFile.isEmpty, allowedCommonNames.isEmpty,
             allowedHostnames.isEmpty
         else { return nil }
@@ -137,7 +137,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
     }
 
     /// Whether a certificate passes for its own member alone.
-    package var tellsMembersApart: Bool { flagThatMixesMembers == nil }
+    package var distinguishesMembers: Bool { flagAllowingImpersonation == nil }
 
     /// What of these settings has no effect at these places to listen at, and whom they let in.
     ///
@@ -159,7 +159,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
                     can reach the peer port can impersonate a member
                     """)
         }
-        if let flag = flagThatMixesMembers, listening.contains(where: { $0.scheme.isSecure }) {
+        if let flag = flagAllowingImpersonation, listening.contains(where: { $0.scheme.isSecure }) {
             warnings.append(
                 """
                 \(flag): any certificate from --peer-trusted-ca-file can impersonate any member: use a \
@@ -175,7 +175,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
         return warnings
     }
 
-    private var flagsOfFiles: [(flag: String, file: String)] {
+    private var fileFlags: [(flag: String, file: String)] {
         [
             ("--peer-cert-file", certFile), ("--peer-client-cert-file", clientCertFile),
             ("--peer-client-key-file", clientKeyFile), ("--peer-crl-file", crlFile),
@@ -191,7 +191,7 @@ package struct PeerTLSSettings: Equatable, Sendable {
         } else if requiresCertificate {
             "peer certificates are not required there"
         } else {
-            flagsOfFiles.first { !$0.file.isEmpty }.map { "\($0.flag) has no effect there" }
+            fileFlags.first { !$0.file.isEmpty }.map { "\($0.flag) has no effect there" }
         }
     }
 }

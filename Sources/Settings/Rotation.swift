@@ -22,16 +22,16 @@ extension Rotation {
     /// What the value of the flag asks for, and what of it has no effect here.
     static func reading(
         json text: String
-    ) throws(ValueProblem) -> (rotation: Rotation, ineffective: [String]) {
-        let form = ValueProblem(
+    ) throws(ValueError) -> (rotation: Rotation, ineffective: [String]) {
+        let formatError = ValueError(
             expected: #"an object such as {"maxsize": 100, "maxage": 30, "maxbackups": 10}"#)
         let root: YAML?
         do throws(YAML.Problem) {
             root = try YAML.first(of: text, isOnly: true)
         } catch {
-            throw form
+            throw formatError
         }
-        guard case .mapping(let members)? = root else { throw form }
+        guard case .mapping(let members)? = root else { throw formatError }
         var (mebibytes, backups, days) = (0, 0, 0)
         var ineffective: [String] = []
         for (name, value) in members {
@@ -62,11 +62,11 @@ extension Rotation {
     private static let backupsMax = 100
     private static let mebibytesMax = 1_000_000
 
-    private static func number(_ value: YAML) throws(ValueProblem) -> Int {
+    private static func number(_ value: YAML) throws(ValueError) -> Int {
         try FlagValue.requireInteger(value.text ?? "", in: 0...1_000_000_000)
     }
 
-    private static func isOn(_ value: YAML) throws(ValueProblem) -> Bool {
+    private static func isOn(_ value: YAML) throws(ValueError) -> Bool {
         try FlagValue.requireBoolean(value.text ?? "")
     }
 }

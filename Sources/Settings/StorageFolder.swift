@@ -144,21 +144,21 @@ package struct StorageFolder: Equatable, Sendable {
     }
 
     /// Whether update.yaml counts: among several the others would go on calling the old address.
-    package var moves: Bool { newAddress != nil && nodes.count <= 1 }
+    package var changesAddress: Bool { newAddress != nil && nodes.count <= 1 }
 
     /// Where the node is from now on; nil if no file says it.
     package var address: String? {
-        moves ? newAddress : info?.address ?? initialAddress
+        changesAddress ? newAddress : info?.address ?? initialAddress
     }
 
     /// What is to be said of files without effect.
     var warnings: [String] {
         var warnings: [String] = []
-        if newAddress != nil, !moves {
+        if newAddress != nil, !changesAddress {
             warnings.append(
                 "no effect: update.yaml: it applies only to a single-node cluster, and cluster.yaml lists "
                     + "\(nodes.count) nodes: "
-                    + K8sDqliteSettings.howToMove)
+                    + K8sDqliteSettings.addressChangeAdvice)
         }
         if !tuning.isEmpty {
             warnings.append(

@@ -114,20 +114,20 @@ private struct YAMLReader {
                 items.append(item.value)
                 height = max(height, item.height)
             }
-            return named(anchor, (.list(items), try higher(height)))
+            return named(anchor, (.list(items), try checkedIncrement(height)))
         case .mapping(let anchor):
             var (members, height): ([(key: YAML, value: YAML)], Int) = ([], 0)
-            var places: [String: Int] = [:]
+            var indexesByKey: [String: Int] = [:]
             while let key = try child(depth: depth), let value = try child(depth: depth) {
                 height = max(height, key.height, value.height)
-                if let text = key.value.text, let place = places[text] {
-                    members[place].value = value.value
+                if let text = key.value.text, let index = indexesByKey[text] {
+                    members[index].value = value.value
                 } else {
-                    if let text = key.value.text { places[text] = members.count }
+                    if let text = key.value.text { indexesByKey[text] = members.count }
                     members.append((key.value, value.value))
                 }
             }
-            return named(anchor, (.mapping(members), try higher(height)))
+            return named(anchor, (.mapping(members), try checkedIncrement(height)))
         case .end, .other:
             preconditionFailure("libyaml sent an end event without a start event")
         }
@@ -137,10 +137,10 @@ private struct YAMLReader {
     private mutating func child(depth: Int) throws(YAML.Problem) -> Tree? {
         let event = try next()
         if case .end = event { return nil }
-        return try tree(event, depth: try higher(depth))
+        return try tree(event, depth: try checkedIncrement(depth))
     }
 
-    private func higher(_ height: Int) throws(YAML.Problem) -> Int {
+    private func checkedIncrement(_ height: Int) throws(YAML.Problem) -> Int {
         guard height < Self.heightMax else {
             throw problem("lists or mappings are nested more than \(Self.heightMax) levels deep")
         }

@@ -12,7 +12,7 @@ extension DiskError: CustomStringConvertible {
         case .denied(let path, let operation): "\(path): permission denied (\(operation))"
         case .readOnly(let path): "\(path): read-only file system"
         case .locked(let path): "\(path): locked by another process"
-        case .failed(let path, let operation, _) where isOfMedium:
+        case .failed(let path, let operation, _) where isMediaError:
             "\(path): input/output error (\(operation)): the disk cannot read or write part of this file"
         case .failed(let path, let operation, let code):
             "\(path): \(String(cString: strerror(code))) (\(operation), errno \(code))"
@@ -31,7 +31,7 @@ extension StorageError: CustomStringConvertible {
             "page \(page) of the database file db (offset \(UInt64(max(page, 1) - 1) * 4096)) is corrupt: "
                 + reason
         case .incompatible(let file, let found): "\(file) was written by another version: \(found)"
-        case .twoHistories(let index, let member):
+        case .logDivergence(let index, let member):
             "log divergence: member \(String(member, radix: 16)) and this member have different entries at index "
                 + "\(index), both committed. This happens when disks are restored to different points in time; this "
                 + "member stops before data is lost. See \"Disk images\" in Operations.md"
@@ -41,7 +41,7 @@ extension StorageError: CustomStringConvertible {
         case .occupied(let directory):
             "data directory \(directory) is not empty: nothing was changed. Use a new directory, or move "
                 + "its contents away"
-        case .apart(let reason): reason
+        case .logDirectoryMismatch(let reason): reason
         case .sqlite(let code, let message): "SQLite error \(code): \(message)"
         case .tooLarge(let what): "too large: \(what)"
         case .queueFull(let what): "full: \(what)"

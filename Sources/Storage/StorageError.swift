@@ -20,9 +20,9 @@ public enum StorageError: Error, Equatable, Sendable {
     /// A store was to be made in a directory that holds something.
     case occupied(directory: String)
     /// A member's data directory and its log lie apart, and one is not there, or they are not of one member.
-    case apart(reason: String)
+    case logDirectoryMismatch(reason: String)
     /// Another member has a different entry where this one's is committed: one of the disks went back in time.
-    case twoHistories(index: UInt64, member: UInt64)
+    case logDivergence(index: UInt64, member: UInt64)
     /// SQLite returned an error that is not the caller's; the transaction was rolled back.
     case sqlite(code: Int32, message: String)
     /// The work exceeds a limit, and would do so again.
@@ -37,19 +37,19 @@ public enum StorageError: Error, Equatable, Sendable {
     case busy(what: String)
 
     /// Whether the same may succeed later: nothing is broken, there was only no room.
-    public var isPassing: Bool {
+    public var isTransient: Bool {
         switch self {
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy: true
-        case .disk(let error): error.isPassing
-        case .corrupt, .corruptPage, .incompatible, .unfinished, .occupied, .apart,
-            .twoHistories, .sqlite:
+        case .disk(let error): error.isTransient
+        case .corrupt, .corruptPage, .incompatible, .unfinished, .occupied, .logDirectoryMismatch,
+            .logDivergence, .sqlite:
             false
         }
     }
 
     /// The same for one that is not tried again, as of a sync: it must not look like a full disk,
     /// which may be.
-    var asFinal: StorageError {
+    var asPermanent: StorageError {
         guard case .disk(.full(let path)) = self else { return self }
         return .disk(.failed(path: path, operation: "sync", code: ENOSPC))
     }

@@ -94,14 +94,14 @@ enum Limits {
     static let callWaterMarks = (low: 64 << 10, high: 256 << 10)
     /// A client that takes less than this of its answers in a second hardly reads; half of the window that
     /// gRPC's clients begin with.
-    static let readingPaceBytes = 32 << 10
+    static let readBytesPerSecondMin = 32 << 10
     /// What a connection is charged: its channel, a read buffer and an HTTP/2 session; TLS adds the second number.
     static let connectionBytes = (plain: 32 << 10, tls: 16 << 10)
     /// What a call is charged beside its messages and unusually long headers.
     static let callBytes = 1536
     /// Calls of a connection, and connections of an event loop, that are admitted however little memory is left.
-    static let includedCalls = 4
-    static let includedConnections = 16
+    static let guaranteedCalls = 4
+    static let guaranteedConnections = 16
     /// A connection without calls may be closed for a new one after it has sent nothing for so long.
     static let idleNanoseconds: Int64 = 1_000_000_000
     /// The interval in which clients that hold memory are checked for progress while memory is short.
@@ -117,16 +117,16 @@ enum Limits {
     /// Memory reserved at once for a message whose declared length has not arrived yet.
     static let messageReserveBytesMax = 1 << 10
     /// Greater messages are sent as they are, also to clients that compress: this takes some 10 ms of an event loop.
-    static let packedMessageBytesMax = 1 << 20
+    static let compressibleBytesMax = 1 << 20
     /// A compressed message is unpacked in parts of this size.
-    static let unpackedPartBytes = 16 << 10
+    static let decompressChunkBytes = 16 << 10
     /// The longest percent-encoded status message; the rest is cut off.
     static let statusMessageBytesMax = 8 << 10
     /// CONTINUATION frames after one HEADERS frame: enough for `headerListBytesMax` in 16 KiB
     /// frames.
     static let continuationsMax = 8
     /// Acknowledgements of PING and SETTINGS waiting for a client that does not read.
-    static let acknowledgementsMax = 512
+    static let acknowledgmentsMax = 512
     /// What Go's clients send in the pings by which they measure the bandwidth, and in no others.
     static let goBandwidthPing = UInt64(bigEndian: 0x0204_1010_090E_0707)
     /// The longest that the answer to such a ping is held back, in nanoseconds.
@@ -149,7 +149,7 @@ enum Limits {
     /// So much may wait behind an answer over HTTP/1.1 whatever other connections hold: a few requests.
     static let pipelinedBytesMin = 4 << 10
     /// How long the rest of an HTTP/1.1 request whose headers are too long is read, and dropped, once it is answered.
-    static let headersRestNanoseconds: Int64 = 500_000_000
+    static let headerDiscardNanoseconds: Int64 = 500_000_000
     /// Settings in one SETTINGS frame.
     static let settingsPerFrameMax = 32
     /// Plaintext handed to the next handler at once.
@@ -165,13 +165,13 @@ enum Limits {
     /// A lack of descriptors, or of places for calls, is reported no more often than this: it may last for hours.
     static let shortageReportNanoseconds: Int64 = 10_000_000_000
     /// How long the last bytes of a connection may take to be written.
-    static let lastBytesNanoseconds: Int64 = 20_000_000_000
+    static let finalWriteNanoseconds: Int64 = 20_000_000_000
     /// How long calls may take to be answered once a listener is drained.
-    static let lastCallsNanoseconds: Int64 = 2_000_000_000
+    static let drainTimeoutNanoseconds: Int64 = 2_000_000_000
     /// How long a client may take to tell that it has seen that no more calls are taken.
-    static let noticeNanoseconds: Int64 = 300_000_000
+    static let goAwayAckNanoseconds: Int64 = 300_000_000
     /// How long clients then have to hang up after the last answer was written: requests may be on their way.
-    static let farewellNanoseconds: Int64 = 10_000_000
+    static let disconnectGraceNanoseconds: Int64 = 10_000_000
     /// Deadlines are checked no more often than this.
     static let deadlineStepNanoseconds: UInt64 = 2_000_000
     /// The furthest deadline kept, 100 years: later is never.

@@ -57,11 +57,11 @@ final class Client {
     }
 
     /// Ends the checks of a client that has finished, and remarks on those that were not decided.
-    func giveUpChecks() {
+    func abandonChecks() {
         for checker in checkers {
             checker.evaluate()
             if let expectation = checker.expectation {
-                reporter.journal.remark(
+                reporter.journal.addRemark(
                     "Not judged: \(name) finished before it had to \(expectation).")
             }
             checker.forget()

@@ -19,7 +19,7 @@ final class LeaseChecker: Checker {
         var interruption: (time: Moment, what: String, wasAvailable: Bool)?
         var revokedByTestbed: Moment?
         /// When the client was told that it no longer exists.
-        var told: Moment?
+        var notifiedAt: Moment?
         var usesAfterEnd = 0
         var isReplaced = false
 
@@ -27,7 +27,7 @@ final class LeaseChecker: Checker {
 
         var name: String { "lease \(String(id, radix: 16))" }
         var isPastTTL: Bool { renewed.age > ttl }
-        var needsReplacement: Bool { told != nil && key != nil && isRenewing && !isReplaced }
+        var needsReplacement: Bool { notifiedAt != nil && key != nil && isRenewing && !isReplaced }
     }
 
     /// Requests that were on their way when the client was told do not count, and neither do the first retries.
@@ -43,13 +43,13 @@ final class LeaseChecker: Checker {
 
     /// The lease that was granted or renewed last.
     var newest: Int64? {
-        leases.values.filter { $0.told == nil }.max { $0.renewed < $1.renewed }?.id
+        leases.values.filter { $0.notifiedAt == nil }.max { $0.renewed < $1.renewed }?.id
     }
 
     var expectation: String? {
         for lease in leases.values {
             if lease.needsReplacement { return "replace \(lease.name)" }
-            guard lease.told == nil else { continue }
+            guard lease.notifiedAt == nil else { continue }
             if lease.interruption != nil { return "renew \(lease.name)" }
             if lease.revokedByTestbed != nil, lease.isRenewing, !lease.isPastTTL {
                 return "notice the end of \(lease.name)"
@@ -76,17 +76,17 @@ final class LeaseChecker: Checker {
         switch observation {
         case .request(_, let message) where call.method == .leaseRevoke:
             // After the client was told, revoking is only a clean-up before the replacement.
-            if let id = LeaseRevokeRequest(valid: message)?.id, leases[id]?.told == nil {
+            if let id = LeaseRevokeRequest(valid: message)?.id, leases[id]?.notifiedAt == nil {
                 leases[id] = nil
             }
         case .request: for id in call.leases { use(id) }
         case .response(_, let message) where [.leaseGrant, .leaseKeepAlive].contains(call.method):
-            if let response = DecodedLease(valid: message) { take(response, of: call.method) }
+            if let response = DecodedLeaseResponse(valid: message) { handle(response, of: call.method) }
         case .ended(_, .status(let status)) where status == EtcdError.leaseNotFound.status:
-            if call.leases.count == 1 { tell(call.leases[0]) }
+            if call.leases.count == 1 { markNotified(call.leases[0]) }
         case .ended(_, .canceled) where call.method == .leaseKeepAlive && call.waitingSince == nil:
             // Closing an idle stream is how a client stops renewing. Some also close it after each renewal.
-            for id in call.leases where leases[id]?.told == nil && leases[id]?.interruption == nil {
+            for id in call.leases where leases[id]?.notifiedAt == nil && leases[id]?.interruption == nil {
                 if let lease = leases[id], lease.renewed.age > Self.inFlight / 4 {
                     lease.isRenewing = false
                 }
@@ -95,15 +95,15 @@ final class LeaseChecker: Checker {
         }
     }
 
-    private func take(_ response: DecodedLease, of method: Method) {
-        guard response.ttl > 0 else { return tell(response.id) }
+    private func handle(_ response: DecodedLeaseResponse, of method: Method) {
+        guard response.ttl > 0 else { return markNotified(response.id) }
         let lease = (method == .leaseGrant ? nil : leases[response.id]) ?? Lease(response.id)
         leases[lease.id] = lease
         (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
         (lease.isRenewing, lease.interruption) = (method == .leaseKeepAlive, nil)
         guard method == .leaseGrant else { return }
         // A client may give up a lease whose state it does not know. Its next renewal shows that it has not.
-        for old in leases.values where old.told == nil {
+        for old in leases.values where old.notifiedAt == nil {
             (old.isRenewing, old.interruption) = (false, nil)
         }
     }
@@ -111,7 +111,7 @@ final class LeaseChecker: Checker {
     func observe(_ execution: Execution, of call: Call) {
         for case (.put(let put), _) in execution.steps where put.lease != 0 {
             if call.lock == nil { leases[put.lease]?.key = put.key }
-            for lease in leases.values where lease.told != nil || lease.key == put.key {
+            for lease in leases.values where lease.notifiedAt != nil || lease.key == put.key {
                 guard lease.id != put.lease else { continue }
                 if lease.needsReplacement, let new = leases[put.lease], !new.isRenewing {
                     new.interruption = (.now, "it replaced \(lease.name) with that one", false)
@@ -121,9 +121,9 @@ final class LeaseChecker: Checker {
         }
     }
 
-    private func tell(_ id: Int64) {
-        guard let lease = leases[id], lease.told == nil else { return }
-        lease.told = .now
+    private func markNotified(_ id: Int64) {
+        guard let lease = leases[id], lease.notifiedAt == nil else { return }
+        lease.notifiedAt = .now
         guard let fault = lease.interruption, fault.wasAvailable, lease.revokedByTestbed == nil
         else { return }
         let late = "At \(Moment.now.text) it used the lease again, which had expired."
@@ -131,7 +131,7 @@ final class LeaseChecker: Checker {
     }
 
     private func use(_ id: Int64) {
-        guard let lease = leases[id], let told = lease.told, told.age > Self.inFlight else {
+        guard let lease = leases[id], let notifiedAt = lease.notifiedAt, notifiedAt.age > Self.inFlight else {
             return
         }
         lease.usesAfterEnd += 1
@@ -139,7 +139,7 @@ final class LeaseChecker: Checker {
         reporter.report(
             .deadLeaseUsed,
             [
-                "At \(told.text) it was told that \(lease.name) no longer exists.",
+                "At \(notifiedAt.text) it was told that \(lease.name) no longer exists.",
                 "By \(Moment.now.text) it had used that lease in \(Self.deadUsesMax) more requests.",
             ])
         leases[id] = nil
@@ -156,12 +156,12 @@ final class LeaseChecker: Checker {
     func evaluate() {
         let (journal, grace) = (reporter.journal, durationText(reporter.journal.grace))
         for lease in leases.values {
-            if let told = lease.told {
-                guard lease.needsReplacement, journal.isOverdue(since: told) else { continue }
+            if let notifiedAt = lease.notifiedAt {
+                guard lease.needsReplacement, journal.isOverdue(since: notifiedAt) else { continue }
                 reporter.report(
                     .leaseNotReplaced,
                     [
-                        "At \(told.text) it was told that \(lease.name) no longer exists.",
+                        "At \(notifiedAt.text) it was told that \(lease.name) no longer exists.",
                         "It had attached \(lease.key?.text ?? "a key") to that lease.",
                         "It attached no key to another lease within \(grace).",
                     ])
@@ -169,7 +169,7 @@ final class LeaseChecker: Checker {
             } else if let fault = lease.interruption {
                 guard journal.isOverdue(since: fault.time) else { continue }
                 if lease.ttl > Self.gracePeriodsMax * journal.grace {
-                    journal.remark(
+                    journal.addRemark(
                         "Not judged: the TTL of \(lease.name) is too long to wait for a renewal. Raise --grace."
                     )
                     lease.interruption = nil

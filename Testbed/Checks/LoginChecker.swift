@@ -8,10 +8,10 @@ import SimulationShared
 
 final class LoginChecker: Checker {
     private let reporter: Reporter
-    private(set) var lastLogin = Moment.beginning
+    private(set) var lastLogin = Moment.zero
     /// The first refusal since the last login, and the number of refusals since then.
     private var pending: (time: Moment, count: Int)?
-    private(set) var lastRefusal = Moment.beginning
+    private(set) var lastRefusal = Moment.zero
     private var isReported = false
 
     init(_ reporter: Reporter) { self.reporter = reporter }
@@ -25,7 +25,7 @@ final class LoginChecker: Checker {
         case .response(let call, _) where call.method == .authenticate:
             (lastLogin, pending, isReported) = (.now, nil, false)
         case .response(let call, let message) where call.method == .watch:
-            let reason = DecodedWatch(valid: message)?.cancelReason ?? ""
+            let reason = DecodedWatchResponse(valid: message)?.cancelReason ?? ""
             if reason.hasSuffix("invalid auth token") { refused(call) }
         case .ended(let call, .status(let status)) where status.code == .unauthenticated:
             refused(call)

@@ -43,12 +43,12 @@ final class Watch {
     /// Its life as a sentence.
     var text: String {
         let begin = "At \(created.text) it watched \(bounds.text) from revision \(start)"
-        let place = "\(begin) on \(call.connection.member.name)"
-        guard let end else { return "\(place)." }
+        let prefix = "\(begin) on \(call.connection.member.name)"
+        guard let end else { return "\(prefix)." }
         switch end.cause {
-        case .byClient: return "\(place), and canceled that at \(end.time.text)."
-        case .compacted: return "\(place), and was told that this revision is compacted."
-        case .failed(let reason): return "\(place); at \(end.time.text) \(reason)."
+        case .byClient: return "\(prefix), and canceled that at \(end.time.text)."
+        case .compacted: return "\(prefix), and was told that this revision is compacted."
+        case .failed(let reason): return "\(prefix); at \(end.time.text) \(reason)."
         }
     }
 }

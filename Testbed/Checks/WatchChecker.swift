@@ -46,7 +46,7 @@ final class WatchChecker: Checker {
     }
 
     /// Forgets what the client has seen, because those revisions are now used again.
-    func revisionsWentBack() {
+    func revisionsRolledBack() {
         (reads, changes, isAfterRestore) = ([:], [], true)
         for watch in watches { watch.delivered = 0 }
     }
@@ -58,25 +58,25 @@ final class WatchChecker: Checker {
     func observe(_ observation: Observation) {
         let call = observation.call
         guard call.method == .watch else { return }
-        let own = watches.lazy.filter { $0.call === call && $0.end == nil }
+        let streamWatches = watches.lazy.filter { $0.call === call && $0.end == nil }
         switch observation {
         case .request(_, let message):
             switch WatchRequest(valid: message) {
             case .create(let request): requests[ObjectIdentifier(call), default: []].append(request)
-            case .cancel(let request): own.first { $0.id == request.watchID }?.finish(.byClient)
+            case .cancel(let request): streamWatches.first { $0.id == request.watchID }?.finish(.byClient)
             default: break
             }
         case .response(_, let message):
-            if let response = DecodedWatch(valid: message) { take(response, of: call) }
+            if let response = DecodedWatchResponse(valid: message) { handle(response, of: call) }
         case .ended(_, let ending):
             requests[ObjectIdentifier(call)] = nil
-            for watch in own {
+            for watch in streamWatches {
                 watch.finish(ending == .canceled ? .byClient : .failed("the stream \(ending.text)"))
             }
         }
     }
 
-    private func take(_ response: DecodedWatch, of call: Call) {
+    private func handle(_ response: DecodedWatchResponse, of call: Call) {
         let stream = ObjectIdentifier(call)
         if response.created {
             guard let request = requests[stream]?.first else { return }

@@ -32,9 +32,9 @@ final class Administrator {
 
     /// Whether a member responds, and says that it has no leader.
     func isLeaderless(_ member: Member) async -> Bool {
-        guard case .success(let bytes) = await send(.status, StatusOfMember(), to: member)
+        guard case .success(let bytes) = await send(.status, LeaderStatus(), to: member)
         else { return false }
-        return StatusOfMember(valid: bytes)?.leader == 0
+        return LeaderStatus(valid: bytes)?.leader == 0
     }
 
     // MARK: keys and leases
@@ -49,7 +49,7 @@ final class Administrator {
                 ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
                 ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
             }
-            let found: DecodedRange = try await call(.range, list)
+            let found: DecodedRangeResponse = try await call(.range, list)
             let exists = !found.kvs.isEmpty
             let named = Bytes(bounds.start.array + "testbed".utf8)
             let key = found.kvs.first?.key ?? (bounds.contains(named) ? named : bounds.start)
@@ -62,7 +62,7 @@ final class Administrator {
                 $0.result = exists ? .greater : .equal
             }
             let txn = TxnRequest.with { ($0.compare, $0.success) = ([unchanged], [.put(put)]) }
-            let response: DecodedTxn = try await call(.txn, txn)
+            let response: DecodedTxnResponse = try await call(.txn, txn)
             if !exists { created.insert(key) }
             if response.succeeded { return (key, response.revision) }
         }
@@ -89,7 +89,7 @@ final class Administrator {
     @discardableResult
     func delete(_ key: Bytes) async throws -> Int64 {
         let request = DeleteRangeRequest.with { $0.key = key }
-        return try await (call(.deleteRange, request) as DecodedPlain).revision
+        return try await (call(.deleteRange, request) as DecodedHeaderOnlyResponse).revision
     }
 
     func compact(to revision: Int64) async throws {
@@ -136,7 +136,7 @@ final class Administrator {
         async throws -> Int64?
     {
         do {
-            let response: DecodedPlain = try await call(method, request)
+            let response: DecodedHeaderOnlyResponse = try await call(method, request)
             return response.revision
         } catch ClientError.refused(let status) where status.code == tolerating {
             return nil
@@ -176,7 +176,7 @@ final class Administrator {
         let login = AuthenticateRequest.with { ($0.name, $0.password) = ("root", Self.password) }
         let response = await Self.exchange(.authenticate, login.encoded(), port: port, token: "")
         guard case .success(let bytes) = response else { return response }
-        token = DecodedLogin(valid: bytes)?.token ?? ""
+        token = DecodedAuthenticateResponse(valid: bytes)?.token ?? ""
         return await Self.exchange(method, request.encoded(), port: port, token: token)
     }
 
@@ -196,7 +196,7 @@ final class Administrator {
 }
 
 /// Of a StatusResponse, the leader's ID.
-private nonisolated struct StatusOfMember: FieldMessage {
+private nonisolated struct LeaderStatus: FieldMessage {
     var leader: UInt64 = 0
 
     static var empty: Self { Self() }

@@ -61,7 +61,7 @@ final class ControlAPI {
                 return ("200 OK", report().json(of: fault))
             case ("GET", "report", 1): return ("200 OK", report().json)
             case ("POST", "forget", 1):
-                injector.proxy.giveUpChecks()
+                injector.proxy.abandonChecks()
                 return ("200 OK", "{}")
             default: break
             }

@@ -53,7 +53,7 @@ struct Options {
             default:
                 let flag = String(parts[0])
                 let value = parts.count == 2 ? String(parts[1]) : rest.popFirst() ?? ""
-                try take(flag, value == "--" ? "" : value)
+                try parseFlag(flag, value == "--" ? "" : value)
                 if flag != "--seed" { flags += [flag, value] }
             }
         }
@@ -63,7 +63,7 @@ struct Options {
         }
     }
 
-    private mutating func take(_ flag: String, _ value: String) throws {
+    private mutating func parseFlag(_ flag: String, _ value: String) throws {
         func valid<Value>(_ parsed: Value?, _ expected: String) throws -> Value {
             guard let parsed, !value.isEmpty else {
                 throw TestbedError("\(flag) needs \(expected), not \"\(printable(value))\"")
@@ -98,8 +98,8 @@ struct Options {
         else { return "martlet" }
         defer { free(resolved) }
         let path = String(cString: resolved)
-        let beside = path[...(path.lastIndex(of: "/") ?? path.startIndex)] + "martlet"
-        return access(String(beside), X_OK) == 0 ? String(beside) : "martlet"
+        let sibling = path[...(path.lastIndex(of: "/") ?? path.startIndex)] + "martlet"
+        return access(String(sibling), X_OK) == 0 ? String(sibling) : "martlet"
     }
 
     /// The shell command that repeats the run.

@@ -43,7 +43,7 @@ final class Run {
         try await killDescendants(except: [workspace.cleaner.pid], with: SIGKILL)
         let logs = Self.logNames.map { System.contents("\(workspace.path)/\($0)") ?? "" }
         try await workspace.remove()
-        if case .success(let report) = result { System.complain(report.summary) }
+        if case .success(let report) = result { System.printError(report.summary) }
         if let directory = options.outputDirectory {
             if case .success(let report) = result { try report.write(to: directory) }
             for (name, log) in zip(Self.logNames, logs) {
@@ -96,7 +96,7 @@ final class Run {
                 || options.stopsProgram && isDone(injector)
         }
         await injector.stop()
-        proxy.giveUpChecks()
+        proxy.abandonChecks()
         journal.close()
         let signal = receivedSignal.load(ordering: .relaxed)
         let report = Report(
@@ -105,8 +105,8 @@ final class Run {
             interruption: signal == 0 ? nil : "interrupted by signal \(signal)")
         // The program may need the cluster to shut down.
         try await cluster.heal()
-        let own = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
-        try await killDescendants(except: own, with: SIGTERM)
+        let spared = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
+        try await killDescendants(except: spared, with: SIGTERM)
         return report
     }
 

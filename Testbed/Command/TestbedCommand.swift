@@ -12,7 +12,7 @@ enum TestbedCommand {
         do {
             exit(try await run(ProcessArguments.all.dropFirst()))
         } catch {
-            System.complain("martlet-testbed: \(error)")
+            System.printError("martlet-testbed: \(error)")
             exit(2)
         }
     }
@@ -20,8 +20,8 @@ enum TestbedCommand {
     private static func run(_ arguments: ArraySlice<String>) async throws -> Int32 {
         let own = arguments.prefix { $0 != "--" }.prefix(2)
         switch arguments.first {
-        case _ where own.contains("--help") || own.contains("-h"), "help": System.say(Options.usage)
-        case "--version", "version": System.say("martlet-testbed Version: \(Product.version)")
+        case _ where own.contains("--help") || own.contains("-h"), "help": System.printLine(Options.usage)
+        case "--version", "version": System.printLine("martlet-testbed Version: \(Product.version)")
         case "run": return try await Run(Options(arguments.dropFirst())).execute()
         case "scenarios": try showScenarios(arguments.dropFirst().first)
         case nil: throw TestbedError("no command\n\(Options.usage)")
@@ -35,13 +35,13 @@ enum TestbedCommand {
         guard let wanted else {
             for (name, text) in builtInScenarios {
                 let padding = String(repeating: " ", count: 15 - name.count)
-                System.say(name + padding + text.prefix { !$0.isNewline }.dropFirst(2))
+                System.printLine(name + padding + text.prefix { !$0.isNewline }.dropFirst(2))
             }
             return
         }
         guard let text = builtInScenarios.first(where: { $0.key == wanted })?.value else {
             throw TestbedError("no built-in scenario is named \(printable(wanted))")
         }
-        System.say(text)
+        System.printLine(text)
     }
 }

@@ -37,15 +37,15 @@ enum Event: String, CaseIterable {
     private static func of(response: [UInt8], to call: Call) -> Event? {
         switch call.method {
         case .watch:
-            guard let response = DecodedWatch(valid: response), !response.canceled else {
+            guard let response = DecodedWatchResponse(valid: response), !response.canceled else {
                 return nil
             }
             return response.created ? .watch : response.events.isEmpty ? nil : .event
         case .leaseGrant: return .lease
-        case .leaseKeepAlive: return DecodedLease(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
+        case .leaseKeepAlive: return DecodedLeaseResponse(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
         case .lock, .campaign: return .lock
         case .txn:
-            return call.lock != nil && DecodedTxn(valid: response)?.succeeded == true ? .lock : nil
+            return call.lock != nil && DecodedTxnResponse(valid: response)?.succeeded == true ? .lock : nil
         case .authenticate: return .login
         default: return nil
         }

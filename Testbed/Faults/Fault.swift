@@ -10,7 +10,7 @@ enum FaultKind: String, CaseIterable {
     case compact, restore, expire, rival, token
 
     /// The event that triggers it, unless a rule names another.
-    var usualEvent: Event {
+    var defaultEvent: Event {
         switch self {
         case .reset, .blackhole, .kill, .freeze, .quorum: .request
         case .stall, .partition, .compact, .restore: .watch
@@ -21,7 +21,7 @@ enum FaultKind: String, CaseIterable {
         }
     }
 
-    var takesTime: Bool {
+    var hasDuration: Bool {
         [.blackhole, .stall, .kill, .freeze, .partition, .quorum, .rival].contains(self)
     }
 }
@@ -35,7 +35,7 @@ final class Fault {
     let count: UInt64
     let wait: UInt64
     /// Nil leaves the duration to the kind.
-    let last: UInt64?
+    let duration: UInt64?
     /// Whether the run fails if it does not hit.
     let isRequired: Bool
     var state = State.waiting
@@ -60,10 +60,10 @@ final class Fault {
             return range.lowerBound + random.next(below: steps) * step
         }
         (kind, self.isRequired) = (rule.kind, isRequired)
-        event = rule.trigger?.event ?? rule.kind.usualEvent
+        event = rule.trigger?.event ?? rule.kind.defaultEvent
         count = rule.trigger.map { draw($0.count, step: 1) } ?? (isImmediate ? 0 : 1)
         wait = draw(rule.wait, step: 1000)
-        last = rule.last.map { draw($0, step: 1000) }
+        duration = rule.duration.map { draw($0, step: 1000) }
         if count == 0 { state = .triggered }
     }
 
@@ -71,7 +71,7 @@ final class Fault {
     var text: String {
         kind.rawValue + (count == 0 ? "" : " after \(event.rawValue) \(count)")
             + (wait == 0 ? "" : " wait \(wait / 1000)ms")
-            + (last.map { " last \($0 / 1000)ms" } ?? "")
+            + (duration.map { " last \($0 / 1000)ms" } ?? "")
     }
 
     /// The proof, or the reason why there is none.

@@ -29,7 +29,7 @@ extension Injector {
             try await member.kill()
             try await changeKeys(of: watches)
         }
-        try await sleep(microseconds: fault.last ?? .seconds(1))
+        try await sleep(microseconds: fault.duration ?? .seconds(1))
         try await restart([member])
     }
 
@@ -59,10 +59,10 @@ extension Injector {
                 }
             }
         }
-        try await wait(atMost: fault.last ?? journal.grace) {
-            fault.last == nil && fault.began.age > .seconds(2) && stuck().isEmpty
+        try await wait(atMost: fault.duration ?? journal.grace) {
+            fault.duration == nil && fault.began.age > .seconds(2) && stuck().isEmpty
         }
-        for (connection, evidence) in stuck() where fault.last == nil {
+        for (connection, evidence) in stuck() where fault.duration == nil {
             let end =
                 "\(member.name) had no leader for \(durationText(journal.grace)), and the client kept waiting for it."
             connection.client.reporter.report(.staleWatch, evidence + [end])
@@ -80,7 +80,7 @@ extension Injector {
         }
         try await awaitLeaderLoss(on: member, interrupting: connections)
         fault.proof = "killed the peers of \(member.name), which then had no leader"
-        try await sleep(microseconds: fault.last ?? .seconds(2))
+        try await sleep(microseconds: fault.duration ?? .seconds(2))
         try await proxy.pausing {
             try await restart(others)
             // A client that has resumed on the survivor is judged by its new watch.

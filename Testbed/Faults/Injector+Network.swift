@@ -67,21 +67,21 @@ extension Injector {
         async throws
     {
         // Go's gRPC pings every 10 s at most, and by default waits 20 s for the response.
-        let limit = fault.last ?? 3 * journal.grace
+        let limit = fault.duration ?? 3 * journal.grace
         try await wait(atMost: limit) {
             proving()
-            return fault.last == nil && connections.allSatisfy { !$0.isOpen }
+            return fault.duration == nil && connections.allSatisfy { !$0.isOpen }
         }
-        for connection in connections where connection.isOpen && fault.last == nil {
+        for connection in connections where connection.isOpen && fault.duration == nil {
             let client = connection.client
             var evidence = ["From \(fault.began.text), nothing arrived on \(connection.name)."]
-            let unanswered = connection.calls.values.first {
+            let pending = connection.calls.values.first {
                 $0.method != .watch && $0.waitingSince?.age ?? 0 > limit / 2
             }
             if let stuck = client.watches.stuckWatch(on: connection) {
                 evidence += stuck.evidence
-            } else if let unanswered, let since = unanswered.waitingSince {
-                evidence.append("Its \(unanswered.name) of \(since.text) had no response.")
+            } else if let pending, let since = pending.waitingSince {
+                evidence.append("Its \(pending.name) of \(since.text) had no response.")
             } else if connection.lastRequest.age < limit / 3 {
                 evidence.append("At \(connection.lastRequest.text) it still sent requests there.")
             } else {
@@ -98,7 +98,7 @@ extension Injector {
         begin(fault, lanes: [connection.client.lane])
         connection.hold = .stream(call)
         try await changeKeys(of: liveWatches.filter { $0.call === call })
-        try await wait(atMost: fault.last ?? .seconds(3)) {
+        try await wait(atMost: fault.duration ?? .seconds(3)) {
             let count = connection.withheld.reduce(0) { $0 + $1.observations.count }
             if count > 0 {
                 fault.proof = "delayed \(counted(count, "watch response")) on \(connection.name)"

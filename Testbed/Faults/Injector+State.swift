@@ -39,7 +39,7 @@ extension Injector {
         try await proxy.pausing {
             for member in cluster.members { proxy.refuse(for: member) }
             try await cluster.restore()
-            for client in proxy.clients { client.watches.revisionsWentBack() }
+            for client in proxy.clients { client.watches.revisionsRolledBack() }
             let after = try await changeKeys(of: watches.filter { $0.bounds == bounds })
             fault.proof = "restored all members: the revision went from \(before) to \(after)"
             try await restart(cluster.members)
@@ -96,7 +96,7 @@ extension Injector {
             _ = try await find("candidate that waited") {
                 client.locks.newestLease == lock.lease ? lock : nil
             }
-            try await sleep(microseconds: fault.last ?? .milliseconds(500))
+            try await sleep(microseconds: fault.duration ?? .milliseconds(500))
             try await revoke(lock.lease, of: client)
             fault.proof = "ended the lease of \(lock.key.text) while it waited behind a rival"
         } catch let miss as Miss {

@@ -37,9 +37,9 @@ final class Injector {
         random = SeededGenerator(seed: seed)
         for rule in scenario.rules {
             let fault = Fault(rule, using: &random, isRequired: !scenario.acceptsAnyFault)
-            let places = UInt64(faults.count + 1)
+            let positions = UInt64(faults.count + 1)
             faults.insert(
-                fault, at: scenario.acceptsAnyFault ? Int(random.next(below: places)) : faults.count
+                fault, at: scenario.acceptsAnyFault ? Int(random.next(below: positions)) : faults.count
             )
         }
         proxy.onObservation = { self.count($0) }

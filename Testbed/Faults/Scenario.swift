@@ -45,7 +45,7 @@ struct FaultRule {
     /// The event that triggers it, and which occurrence; nil for the kind's usual event.
     var trigger: (event: Event, count: ClosedRange<UInt64>)?
     var wait: ClosedRange<UInt64> = 0...0
-    var last: ClosedRange<UInt64>?
+    var duration: ClosedRange<UInt64>?
 
     /// Reads the words after `fault`.
     init(_ words: ArraySlice<Substring>, in line: ScenarioLine) throws(ScenarioError) {
@@ -62,7 +62,7 @@ struct FaultRule {
                     throw line.error("events are counted from 1")
                 }
             case "wait": wait = try line.range(value, .time)
-            case "last" where kind.takesTime: last = try line.range(value, .time)
+            case "last" where kind.hasDuration: duration = try line.range(value, .time)
             case "last": throw line.error("fault \(kind.rawValue) is instantaneous: remove `last`")
             default: throw line.error("unknown keyword `\(key)`: use after, wait or last")
             }

@@ -115,23 +115,23 @@ struct Execution {
 
     init?(_ call: Call, response: [UInt8]) {
         guard let txn = call.txn else { return nil }
-        var result = DecodedTxn.empty
+        var result = DecodedTxnResponse.empty
         switch call.method {
-        case .txn: result = DecodedTxn(valid: response) ?? .empty
+        case .txn: result = DecodedTxnResponse(valid: response) ?? .empty
         case .range:
-            let range = DecodedRange(valid: response) ?? .empty
+            let range = DecodedRangeResponse(valid: response) ?? .empty
             (result.header, result.responses) = (range.header, [.range(range)])
         // Its parts are not decoded: the first one counts as the whole list.
         case .rangeStream: result.responses = [.range(.empty)]
         default:
-            (result.header, result.responses) = (DecodedPlain(valid: response)?.header, [.none])
+            (result.header, result.responses) = (DecodedHeaderOnlyResponse(valid: response)?.header, [.none])
         }
         if call.method != .txn { result.succeeded = true }
         (revision, succeeded) = (result.header == nil ? .max : result.revision, result.succeeded)
         add(txn, result)
     }
 
-    private mutating func add(_ txn: TxnRequest, _ result: DecodedTxn) {
+    private mutating func add(_ txn: TxnRequest, _ result: DecodedTxnResponse) {
         for step in zip(result.succeeded ? txn.success : txn.failure, result.responses) {
             if case (.txn(let inner), .txn(let innerResult)) = step {
                 add(inner, innerResult)

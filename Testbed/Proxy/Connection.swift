@@ -22,7 +22,7 @@ final class Connection {
     private(set) var isOpen = true
     /// The calls that have not ended.
     private(set) var calls: [ObjectIdentifier: Call] = [:]
-    private(set) var lastRequest = Moment.beginning
+    private(set) var lastRequest = Moment.zero
     private(set) var withheld: [Segment] = []
     /// Bytes of the client that a black hole has discarded.
     private(set) var discardedBytes = 0

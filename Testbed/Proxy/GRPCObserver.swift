@@ -75,10 +75,10 @@ final class GRPCObserver: Observer {
         bytes.withUnsafeBytes { all in
             var (rest, messages) = (all, [[UInt8]]())
             while !rest.isEmpty {
-                switch reader.next(&rest, bytesMax: observedBytesMax, takesPacked: true) {
+                switch reader.next(&rest, bytesMax: observedBytesMax, allowsCompressed: true) {
                 case .message(let message): messages.append(message)
-                case .packed(let packed):
-                    if case .message(let message) = Gzip.unpack(packed, bytesMax: observedBytesMax)
+                case .compressed(let compressed):
+                    if case .message(let message) = Gzip.decompress(compressed, bytesMax: observedBytesMax)
                     {
                         messages.append(message)
                     }

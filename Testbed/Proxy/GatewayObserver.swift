@@ -65,8 +65,8 @@ final class GatewayObserver: Observer {
                 // A stream has one message in each line.
                 let lines = bytes.split(
                     separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-                for (place, line) in lines.enumerated() {
-                    if place > 0 { segment.observations += takeResponse(of: exchange) }
+                for (index, line) in lines.enumerated() {
+                    if index > 0 { segment.observations += takeResponse(of: exchange) }
                     if exchange.response.count < observedBytesMax { exchange.response += line }
                 }
             case .end:

@@ -32,11 +32,11 @@ struct HTTP1Reader {
         var (rest, parts) = (bytes[...], [Part]())
         while !rest.isEmpty, !isUnreadable {
             if case .body(let count, let isChunk) = state {
-                let piece = rest.prefix(count)
-                rest = rest.dropFirst(piece.count)
-                parts.append(.body(piece))
-                state = .body(count - piece.count, isChunk: isChunk)
-                if piece.count == count { state = isChunk ? .chunkSize : end(&parts) }
+                let chunk = rest.prefix(count)
+                rest = rest.dropFirst(chunk.count)
+                parts.append(.body(chunk))
+                state = .body(count - chunk.count, isChunk: isChunk)
+                if chunk.count == count { state = isChunk ? .chunkSize : end(&parts) }
             } else if let byte = rest.popFirst(), byte != UInt8(ascii: "\r") {
                 if byte == UInt8(ascii: "\n") { takeLine(&parts) } else { line.append(byte) }
                 if headBytes + line.count > Self.headBytesMax { state = .unreadable }

@@ -60,7 +60,7 @@ final class Proxy {
         }
         let handshakeRecord: UInt8 = 0x16
         if first[0] == handshakeRecord {
-            journal.remark("\(client.name) tried TLS, but the testbed serves only http://.")
+            journal.addRemark("\(client.name) tried TLS, but the testbed serves only http://.")
         }
         await waitWhilePaused()
         guard let inner = await Socket.connect(to: member.innerClientPort.number) else {
@@ -106,7 +106,7 @@ final class Proxy {
             client.evaluate()
             guard !client.isAlive else { continue }
             if let expectation = client.expectation { exited = (client, expectation, .now) }
-            client.giveUpChecks()
+            client.abandonChecks()
             clients.removeAll { $0 === client }
         }
         guard let (client, expectation, time) = exited, journal.isOverdue(since: time) else {
@@ -121,8 +121,8 @@ final class Proxy {
     }
 
     /// Ends the checks of all clients.
-    func giveUpChecks() {
-        for client in clients { client.giveUpChecks() }
+    func abandonChecks() {
+        for client in clients { client.abandonChecks() }
         exited = nil
     }
 }

@@ -27,11 +27,11 @@ final class Journal {
     }
 
     var isFaultActive: Bool { bands.last?.to == .never }
-    var latestFault: String { bands.last?.word ?? "none" }
+    var latestFault: String { bands.last?.name ?? "none" }
 
     /// Whether the grace period has passed, both since a moment and since the end of the last fault.
     func isOverdue(since moment: Moment) -> Bool {
-        max(moment, bands.last?.to ?? .beginning).age > grace
+        max(moment, bands.last?.to ?? .zero).age > grace
     }
 
     func addLane(_ name: String) -> Int {
@@ -44,7 +44,7 @@ final class Journal {
     }
 
     func beginFault(_ text: String, lanes: [Int]) {
-        bands.append(FaultBand(word: text, places: lanes, from: .now, to: .never))
+        bands.append(FaultBand(name: text, machines: lanes, from: .now, to: .never))
         add(.fault, "fault: \(text)", on: lanes.first ?? -1)
     }
 
@@ -62,7 +62,7 @@ final class Journal {
         guard !isKnown, !isClosed else { return }
         let name = finding.rule.rawValue
         if ignoredRules.contains(finding.rule) {
-            return remark("Ignored: \(name) in \(finding.client).")
+            return addRemark("Ignored: \(name) in \(finding.client).")
         }
         findings.append(finding)
         add(.broken, "\(name): \(finding.rule.consequence)", on: finding.lane)
@@ -75,7 +75,7 @@ final class Journal {
     }
 
     /// Adds a sentence to the summary.
-    func remark(_ text: String) {
+    func addRemark(_ text: String) {
         if remarks.count < Self.remarksMax, !remarks.contains(text) { remarks.append(text) }
     }
 

@@ -100,7 +100,7 @@ extension Report {
         var timeline = TimelinePage(
             title: "\(options.scenarioName), seed \(options.seed)", verdict: conclusion,
             lanes: journal.lanes, lines: lines, bands: journal.bands)
-        timeline.broken = first
+        timeline.violation = first
         timeline.explanation = "The first three lanes are the members, and the others are clients."
         return timeline
     }

@@ -82,7 +82,7 @@ extension Observation {
     private static func text(ofResponse message: [UInt8], to method: Method) -> String {
         switch method {
         case .watch:
-            let response = DecodedWatch(valid: message) ?? .empty
+            let response = DecodedWatchResponse(valid: message) ?? .empty
             if response.compactRevision > 0 { return "compacted to \(response.compactRevision)" }
             if response.canceled { return "canceled" }
             guard let last = response.events.last?.kv else {
@@ -91,9 +91,9 @@ extension Observation {
             }
             return
                 "\(counted(response.events.count, "event")), \(last.key.text) at \(last.modRevision)"
-        case .leaseGrant, .leaseKeepAlive: return "TTL \(DecodedLease(valid: message)?.ttl ?? 0)"
-        case .txn where DecodedTxn(valid: message)?.succeeded == false: return "condition failed"
-        default: return "revision \(DecodedPlain(valid: message)?.revision ?? 0)"
+        case .leaseGrant, .leaseKeepAlive: return "TTL \(DecodedLeaseResponse(valid: message)?.ttl ?? 0)"
+        case .txn where DecodedTxnResponse(valid: message)?.succeeded == false: return "condition failed"
+        default: return "revision \(DecodedHeaderOnlyResponse(valid: message)?.revision ?? 0)"
         }
     }
 }

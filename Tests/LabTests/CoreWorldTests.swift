@@ -48,10 +48,10 @@ import Testing
             timeout 1s+1s
             fault power leader at heartbeat
             """, seeds: 1...600)
-        let share = try #require(Sample(table.trials[0], .splits).figure(.share))
+        let share = try #require(Sample(table.trials[0], .splits).compute(.share))
         // 5.2 %, with three standard deviations of 600 trials.
         #expect((2500...8000).contains(share), "\(share)")
-        let median = try #require(Sample(table.trials[0], .led).figure(.median))
+        let median = try #require(Sample(table.trials[0], .led).compute(.median))
         #expect((1_430_000...1_505_000).contains(median), "\(median)")
     }
 

@@ -40,7 +40,7 @@ import Testing
                 var settings = series.settings
                 settings.length = min(settings.length, .seconds(3))
                 settings.warmup = min(settings.warmup, .seconds(3))
-                settings.pace = max(settings.pace, .milliseconds(50))
+                settings.requestInterval = max(settings.requestInterval, .milliseconds(50))
                 let trials = (0..<2).map { _ in
                     var world = CoreWorld(settings, seed: 9)
                     return world.run().trial

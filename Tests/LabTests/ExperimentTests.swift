@@ -21,9 +21,9 @@ import Testing
             #expect(throws: LabError.self) { try Span(text) }
         }
         #expect(
-            try Spread(["10ms", "spread=10%"]) == Spread(.milliseconds(9), .milliseconds(11)))
-        #expect(try Spread(["30ms..40ms"]) == Spread(.milliseconds(30), .milliseconds(40)))
-        #expect(throws: LabError.self) { try Spread(["40ms..30ms"]) }
+            try SpanRange(["10ms", "spread=10%"]) == SpanRange(.milliseconds(9), .milliseconds(11)))
+        #expect(try SpanRange(["30ms..40ms"]) == SpanRange(.milliseconds(30), .milliseconds(40)))
+        #expect(throws: LabError.self) { try SpanRange(["40ms..30ms"]) }
     }
 
     @Test("sweeps are multiplied, and cases are one more")
@@ -48,22 +48,22 @@ import Testing
         #expect(one.settings.members == 5)
         #expect(one.settings.jitter == .milliseconds(5))
         #expect(one.settings.fault.kind == .stop && one.settings.fault.target == .follower)
-        #expect(one.settings.fault.lasts == .seconds(5))
-        #expect(!one.settings.prevote && one.settings.heartbeatSpan == .milliseconds(10))
+        #expect(one.settings.fault.duration == .seconds(5))
+        #expect(!one.settings.preVote && one.settings.heartbeatSpan == .milliseconds(10))
     }
 
     @Test("faults: whom, when, how long")
     func faults() throws {
         let fault = try Fault(
             "power leader and follower after heartbeat for 10s".split(separator: " "))
-        #expect(fault.kind == .power && fault.target == .both && fault.when == .afterHeartbeat)
-        #expect(fault.lasts == .seconds(10))
+        #expect(fault.kind == .power && fault.target == .both && fault.timing == .afterHeartbeat)
+        #expect(fault.duration == .seconds(10))
         #expect(try Fault(["disk", "+100ms", "leader"]).kind == .disk(.milliseconds(100)))
-        let ways = try Fault(["ways", "010/001/100"]).kind
+        let links = try Fault(["ways", "010/001/100"]).kind
         #expect(
-            ways == .ways([[false, true, false], [false, false, true], [true, false, false]]))
-        #expect(Fault.allWays(members: 3).count == 64)
-        #expect(Set(Fault.allWays(members: 3)).count == 64)
+            links == .links([[false, true, false], [false, false, true], [true, false, false]]))
+        #expect(Fault.allLinkMatrices(members: 3).count == 64)
+        #expect(Set(Fault.allLinkMatrices(members: 3)).count == 64)
         for text in [
             "burn", "stop leader", "disk", "ways 01/1", "kill leader and leader", "kill after",
         ] {
@@ -102,9 +102,9 @@ import Testing
         #expect(first.isMet(344_000, by: 287_000) && !first.isMet(345_000, by: 287_000))
         #expect(!first.isMet(nil, by: 287_000))
         #expect(experiment.expectations[1].value == .number(18_100))
-        #expect(experiment.expectations[1].rule == .shown)
+        #expect(experiment.expectations[1].rule == .informational)
         #expect(experiment.counterpart(of: 1, with: [Label(name: "world", value: "core")]) == 0)
         #expect(experiment.expectations[3].subject == .outcome(.never))
-        #expect(experiment.shown == [.led, .splits, .write])
+        #expect(experiment.shownColumns == [.led, .splits, .write])
     }
 }

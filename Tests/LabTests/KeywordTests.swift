@@ -53,8 +53,8 @@ import Testing
                 #expect(settings(of: experiment) == settings(of: documented))
                 let first = experiment.expectations[0]
                 let second = experiment.expectations[1]
-                #expect(first.statistic == Statistic.most)
-                #expect(second.statistic == Statistic.least)
+                #expect(first.statistic == Statistic.maximum)
+                #expect(second.statistic == Statistic.minimum)
                 #expect(experiment.series(with: first.labels) == [8, 9])
                 #expect(experiment.series(with: second.labels) == [6, 14])
                 for name in ["way", "latency"] {

@@ -17,19 +17,19 @@ import Testing
     @Test("a quantile is a value that there is, and trials without one count as endless")
     func quantiles() {
         let sample = Sample(trials((1...100).map { 101 - $0 }), .led)
-        #expect(sample.figure(.least) == 1)
-        #expect(sample.figure(.median) == 50)
-        #expect(sample.figure(.p90) == 90)
-        #expect(sample.figure(.p99) == 99)
-        #expect(sample.figure(.p999) == 100)
-        #expect(sample.figure(.most) == 100)
-        #expect(sample.figure(.mean) == 50)
+        #expect(sample.compute(.minimum) == 1)
+        #expect(sample.compute(.median) == 50)
+        #expect(sample.compute(.p90) == 90)
+        #expect(sample.compute(.p99) == 99)
+        #expect(sample.compute(.p999) == 100)
+        #expect(sample.compute(.maximum) == 100)
+        #expect(sample.compute(.mean) == 50)
         let gaps = Sample(trials([4, nil, 2, nil]), .led)
-        #expect(gaps.figure(.median) == 4)
-        #expect(gaps.figure(.p90) == nil)
-        #expect(gaps.figure(.none) == 50_000)
-        #expect(gaps.figure(.share) == 50_000)
-        #expect(Sample([], .led).figure(.median) == nil)
+        #expect(gaps.compute(.median) == 4)
+        #expect(gaps.compute(.p90) == nil)
+        #expect(gaps.compute(.none) == 50_000)
+        #expect(gaps.compute(.share) == 50_000)
+        #expect(Sample([], .led).compute(.median) == nil)
     }
 
     @Test("fewer trials than the experiment wants need not come near a value, but keep to bounds")
@@ -57,13 +57,13 @@ import Testing
 
     @Test("the formula gives the thesis' shares of split votes")
     func formula() throws {
-        for (way, share) in [(10, 59), (100, 5230), (200, 18080)] {
+        for (latency, share) in [(10, 59), (100, 5230), (200, 18080)] {
             var settings = Settings()
             settings.members = 5
             settings.fault = try Fault(["power", "leader", "at", "heartbeat"])
-            settings.way = Spread(.milliseconds(way), .milliseconds(way))
+            settings.latency = SpanRange(.milliseconds(latency), .milliseconds(latency))
             let formula = try #require(ClosedForm(settings))
-            #expect(formula.figure(.splits, .share) == share)
+            #expect(formula.predict(.splits, .share) == share)
         }
         #expect(ClosedForm(Settings()) == nil, "a closed connection is no timeout")
     }

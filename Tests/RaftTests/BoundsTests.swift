@@ -61,7 +61,7 @@ struct BoundsTests {
     }
 
     /// What a member says that has entry 1 and no room for more, if it answers what carries no entries all the same.
-    private func answerWithoutRoom(to message: Message) -> Message.Body? {
+    private func responseWithFullLog(to message: Message) -> Message.Body? {
         switch message.body {
         case .heartbeat(_, let round): return .heartbeatAnswer(round: round)
         case .append(let previous, let entries, _):
@@ -87,8 +87,8 @@ struct BoundsTests {
                 let message = messages.removeFirst()
                 guard message.to == MemberID(2) else { continue }
                 if case .append(_, let entries, _) = message.body { sent += entries.count }
-                guard let answer = answerWithoutRoom(to: message) else { continue }
-                messages += test.receive(from: 2, term: 1, answer).sendNow
+                guard let response = responseWithFullLog(to: message) else { continue }
+                messages += test.receive(from: 2, term: 1, response).sendNow
             }
             #expect(sent <= 1, "heartbeat \(beat)")
         }

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct FailureDetectorTests {
     private struct Recorder: FailureDetector {
-        let answer: Timeouts
+        let fixedTimeouts: Timeouts
         var events: [DetectorEvent] = []
 
         mutating func observe(_ event: DetectorEvent) {
@@ -15,7 +15,7 @@ import Testing
             events.append(event)
         }
 
-        func timeouts(while situation: Timeouts.Situation) -> Timeouts { answer }
+        func timeouts(while situation: Timeouts.Situation) -> Timeouts { fixedTimeouts }
     }
 
     private let own = MemberID(1)
@@ -24,7 +24,7 @@ import Testing
 
     private func follower(_ timeouts: Timeouts) -> RaftNode {
         var configuration = Configuration(id: own, seed: 1)
-        configuration.failureDetector = Recorder(answer: timeouts)
+        configuration.failureDetector = Recorder(fixedTimeouts: timeouts)
         var node = RaftNode(
             configuration: configuration, restoring: Restored(voters: [own, leader, third]))
         hearLeader(&node)

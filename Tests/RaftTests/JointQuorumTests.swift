@@ -33,8 +33,8 @@ struct JointQuorumTests {
         for _ in 0..<3_000 {
             let membership = JointQuorumTests.random(&generator)
             let values = (0..<6).map { _ in Int.random(in: 0...9, using: &generator) }
-            let fast = JointQuorum(membership).greatest(
-                reached: { values[Int($0.rawValue)] }, nobody: -1)
+            let fast = JointQuorum(membership).quorumValue(
+                reached: { values[Int($0.rawValue)] }, ifNoVoters: -1)
             let slow = (-1...9).last { value in
                 let reached = (0..<6).filter { values[$0] >= value }.map { MemberID(UInt64($0)) }
                 return JointQuorumTests.decides(reached, in: membership)

@@ -12,7 +12,7 @@ struct MajorityTests {
             let size = Int.random(in: 1...9, using: &generator)
             let values = (0..<size).map { _ in Int.random(in: 0...12, using: &generator) }
             let majority = Majority(voters: (0..<size).map { MemberID(UInt64($0)) })
-            let fast = majority.greatest(reached: { values[Int($0.rawValue)] }, nobody: -1)
+            let fast = majority.quorumValue(reached: { values[Int($0.rawValue)] }, ifNoVoters: -1)
             let slow = values.sorted(by: >)[size / 2]
             #expect(fast == slow, "\(values)")
         }
@@ -45,7 +45,7 @@ struct MajorityTests {
         let none = Majority(voters: [])
         #expect(none.result { _ in true } == .lost)
         #expect(!none.isMet { _ in true })
-        #expect(none.greatest(reached: { _ in 9 }, nobody: 0) == 0)
+        #expect(none.quorumValue(reached: { _ in 9 }, ifNoVoters: 0) == 0)
         let doubled = Majority(voters: [MemberID(2), MemberID(1), MemberID(2)])
         #expect(doubled.voters == [MemberID(1), MemberID(2)])
         #expect(doubled.quorum == 2)

@@ -53,7 +53,7 @@ struct MessageBytesTests {
     }
 
     @Test("message: bytes that are cut off or changed never trap, and are no other append")
-    func damaged() {
+    func corrupt() {
         for body in Self.bodies {
             let bytes = Self.message(body).encoded
             for count in bytes.indices {

@@ -136,17 +136,17 @@ struct PaperElectionTests {
 
     @Test("§5.2: a majority makes a leader; a majority against ends the attempt")
     func majorityDecides() {
-        for (answers, role) in [
+        for (responses, role) in [
             ([true], Role.candidate), ([true, true], .leader), ([true, false, true], .leader),
             ([false, false], .candidate), ([false, false, false], .follower),
         ] {
             var test = TestNode(size: 5, configure: PaperElectionTests.plain)
             test.step(.campaign)
             test.saveAll()
-            for (offset, answer) in answers.enumerated() {
-                test.receive(from: UInt64(offset + 2), term: 1, .voteAnswer(granted: answer))
+            for (offset, response) in responses.enumerated() {
+                test.receive(from: UInt64(offset + 2), term: 1, .voteAnswer(granted: response))
             }
-            #expect(test.node.role == role, "\(answers)")
+            #expect(test.node.role == role, "\(responses)")
         }
     }
 

@@ -17,7 +17,7 @@ struct QuietReadTests {
         return test
     }
 
-    private func answeredRound(_ effects: Effects) -> ReadRound? {
+    private func acknowledgedRound(_ effects: Effects) -> ReadRound? {
         for body in effects.bodies {
             if case .readIndexAnswer(_, _, let round) = body { return round }
         }
@@ -38,7 +38,7 @@ struct QuietReadTests {
         // Under way already when the read came: its sender may have elected another leader since.
         let early = test.receive(from: 3, term: 1, .readIndexRequest(context: ReadContext(7)))
         #expect(early.readStates.isEmpty)
-        let round = try #require(answeredRound(early))
+        let round = try #require(acknowledgedRound(early))
         #expect(round == test.node.quietRound)
         let late = test.receive(
             from: 3, term: 1, .readIndexRequest(context: ReadContext(8), heard: round))
@@ -47,7 +47,7 @@ struct QuietReadTests {
         // Nothing waits any more: an answer names no round.
         let last = test.receive(
             from: 2, term: 1, .readIndexRequest(context: ReadContext(9), heard: .zero))
-        #expect(answeredRound(last) == ReadRound.zero)
+        #expect(acknowledgedRound(last) == ReadRound.zero)
     }
 
     @Test("quiet read: a round of a read that came before does not confirm a later one")
@@ -141,9 +141,9 @@ struct QuietReadTests {
         let rounds = heartbeats(hurried.step(.hurryReads))
         #expect(rounds.count == 2)
         #expect(hurried.step(.hurryReads).bodies.isEmpty, "they are under way")
-        let answered = hurried.receive(
+        let acknowledged = hurried.receive(
             from: 2, term: 1, .heartbeatAnswer(round: rounds.first ?? .zero))
-        #expect(answered.readStates == [read(1, at: 1)])
+        #expect(acknowledged.readStates == [read(1, at: 1)])
 
         var ticked = committedLeader()
         ticked.step(.readIndex(ReadContext(1), mayWait: true))
@@ -177,19 +177,19 @@ struct QuietReadTests {
     func followerEchoes() {
         var test = TestNode(term: 1)
         test.receive(from: 2, term: 1, .heartbeat(commit: .zero, round: .zero))
-        func question(_ number: UInt64) -> [Message.Body] {
+        func request(_ number: UInt64) -> [Message.Body] {
             test.step(.readIndex(ReadContext(number))).bodies
         }
-        #expect(question(1) == [.readIndexRequest(context: ReadContext(1))])
+        #expect(request(1) == [.readIndexRequest(context: ReadContext(1))])
         test.receive(
             from: 2, term: 1,
             .readIndexAnswer(context: ReadContext(1), index: LogIndex.zero, round: ReadRound(5)))
         test.step(.heard(ReadRound(4), in: Term(1)))
-        #expect(question(2) == [.readIndexRequest(context: ReadContext(2), heard: ReadRound(5))])
+        #expect(request(2) == [.readIndexRequest(context: ReadContext(2), heard: ReadRound(5))])
         test.step(.heard(ReadRound(9), in: Term(3)))
-        #expect(question(3) == [.readIndexRequest(context: ReadContext(3), heard: ReadRound(5))])
+        #expect(request(3) == [.readIndexRequest(context: ReadContext(3), heard: ReadRound(5))])
         test.receive(from: 3, term: 2, .heartbeat(commit: .zero, round: .zero))
-        #expect(question(4) == [.readIndexRequest(context: ReadContext(4))])
+        #expect(request(4) == [.readIndexRequest(context: ReadContext(4))])
         #expect(test.node.heardRound == .zero)
         test.step(.heard(ReadRound(2), in: Term(2)))
         #expect(test.node.heardRound == ReadRound(2))
@@ -252,9 +252,9 @@ struct QuietReadTests {
         let rounds = asked(&test, heartbeats: 6, silent: MemberID(2))
         #expect(rounds == [[2], [2, 3], [2, 3], [2, 3], [2, 3], [2, 3]])
         #expect(test.node.role == .leader)
-        #expect(!test.node.hears(MemberID(2)))
+        #expect(!test.node.isResponsive(MemberID(2)))
         #expect(asked(&test, heartbeats: 3) == [[2, 3], [3], [2]])
-        #expect(test.node.hears(MemberID(2)))
+        #expect(test.node.isResponsive(MemberID(2)))
     }
 
     @Test("heartbeats: an idle leader wants each third answered, one with work each")
@@ -269,9 +269,9 @@ struct QuietReadTests {
         let silent = follower.receive(from: 2, term: 1, .heartbeat(commit: .zero, round: .zero))
         #expect(silent.bodies.isEmpty)
         #expect(follower.node.leader == MemberID(2))
-        let answered = follower.receive(
+        let acknowledged = follower.receive(
             from: 2, term: 1, .heartbeat(commit: .zero, round: ReadRound(3)))
-        #expect(answered.bodies == [.heartbeatAnswer(round: ReadRound(3))])
+        #expect(acknowledged.bodies == [.heartbeatAnswer(round: ReadRound(3))])
     }
 
     @Test("signs of life: a leader has heartbeats at hand that nobody answers")
@@ -283,9 +283,9 @@ struct QuietReadTests {
         }
         // Of member 3 nothing is known yet.
         #expect(
-            committedLeader().node.signsOfLife
+            committedLeader().node.keepAliveMessages
                 == [heartbeat(to: 2, commit: 1), heartbeat(to: 3, commit: 0)])
-        #expect(TestNode(term: 1).node.signsOfLife.isEmpty)
+        #expect(TestNode(term: 1).node.keepAliveMessages.isEmpty)
     }
 
     // Without them, a leader steps down while both followers read thousands of pages for one entry.
@@ -295,7 +295,7 @@ struct QuietReadTests {
         follower.receive(from: 2, term: 1, .heartbeat(commit: .zero, round: ReadRound(3)))
         let sign = Message(
             from: MemberID(1), to: MemberID(2), term: Term(1), body: .heartbeatAnswer(round: .zero))
-        #expect(follower.node.signsOfLife == [sign])
+        #expect(follower.node.keepAliveMessages == [sign])
 
         var leader = committedLeader()
         leader.step(.readIndex(ReadContext(1)))

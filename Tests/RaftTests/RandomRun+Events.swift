@@ -31,8 +31,8 @@ extension RandomRun {
             if chance(20) { return step(id, .hurryReads) }
             step(other, .heard(node.quietRound, in: node.term))
         } else if let leader = node.leader {
-            let answer = Message.Body.heartbeatAnswer(round: node.heardRound)
-            cluster.network.append(Message(from: id, to: leader, term: node.term, body: answer))
+            let response = Message.Body.heartbeatAnswer(round: node.heardRound)
+            cluster.network.append(Message(from: id, to: leader, term: node.term, body: response))
         }
     }
 

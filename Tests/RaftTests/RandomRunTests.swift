@@ -22,7 +22,7 @@ struct RandomRunTests {
             #expect(violations.isEmpty, "seed \(seed)")
             leaders += run.checker.leaderCount
             agreed += run.checker.agreedCount
-            reads += run.checker.readsAnswered
+            reads += run.checker.readsServed
             changes += run.checker.membership.changeCount
             joint += run.checker.membership.jointCount
             installs += run.checker.installCount

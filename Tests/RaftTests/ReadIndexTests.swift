@@ -45,9 +45,9 @@ struct ReadIndexTests {
         var test = committedLeader()
         let first = round(of: test.step(.readIndex(ReadContext(1)))) ?? .zero
         #expect(test.step(.readIndex(ReadContext(2))).sendNow.isEmpty)
-        let answered = test.receive(from: 2, term: 1, .heartbeatAnswer(round: first))
-        #expect(answered.readStates == [read(1, at: 1)])
-        let second = round(of: answered) ?? .zero
+        let acknowledged = test.receive(from: 2, term: 1, .heartbeatAnswer(round: first))
+        #expect(acknowledged.readStates == [read(1, at: 1)])
+        let second = round(of: acknowledged) ?? .zero
         #expect(second > first)
         #expect(
             test.receive(from: 3, term: 1, .heartbeatAnswer(round: first)).readStates.isEmpty)
@@ -87,9 +87,9 @@ struct ReadIndexTests {
         let asked = test.step(.readIndex(ReadContext(2)))
         #expect(asked.bodies == [.readIndexRequest(context: ReadContext(2))])
         #expect(asked.sendNow.first?.to == MemberID(2))
-        let answer = test.receive(
+        let response = test.receive(
             from: 2, term: 1, .readIndexAnswer(context: ReadContext(2), index: LogIndex(9)))
-        #expect(answer.readStates == [read(2, at: 9)])
+        #expect(response.readStates == [read(2, at: 9)])
         let refusal = test.receive(
             from: 2, term: 1, .readIndexAnswer(context: ReadContext(3), index: nil))
         #expect(refusal.readsFailed == [ReadContext(3)])

@@ -22,7 +22,7 @@ struct SafetyChecker {
     private var agreed: [Agreed] = []
     private var reads: [ReadContext: LogIndex] = [:]
     private(set) var violations: [String] = []
-    private(set) var readsAnswered = 0
+    private(set) var readsServed = 0
     private(set) var installCount = 0
     private(set) var membership: MembershipChecker
 
@@ -66,7 +66,7 @@ struct SafetyChecker {
         }
         if let committed = effects.committed { agree(on: committed, by: node, in: cluster) }
         for read in effects.readStates {
-            readsAnswered += 1
+            readsServed += 1
             let asked = reads[read.context] ?? .zero
             check(
                 read.index >= asked,

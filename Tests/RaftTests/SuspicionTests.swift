@@ -95,18 +95,18 @@ struct SuspicionTests {
             configuration.checkQuorum = false
             configuration.heartbeatTicks = 3
         }
-        func answer() {
+        func response() {
             test.receive(
                 from: 2, term: test.node.term.rawValue, .heartbeatAnswer(round: .zero))
         }
-        #expect(!test.node.hears(MemberID(9)))
+        #expect(!test.node.isResponsive(MemberID(9)))
         for _ in 0..<20 { test.step(.tick) }
-        #expect(!test.node.hears(MemberID(2)))
-        answer()
+        #expect(!test.node.isResponsive(MemberID(2)))
+        response()
         for _ in 0..<6 { test.step(.tick) }
-        #expect(test.node.hears(MemberID(2)) && !test.node.hears(MemberID(3)))
+        #expect(test.node.isResponsive(MemberID(2)) && !test.node.isResponsive(MemberID(3)))
         test.step(.tick)
-        #expect(!test.node.hears(MemberID(2)))
+        #expect(!test.node.isResponsive(MemberID(2)))
     }
 
     @Test("a leader that misses its quorum resigns, and names those that are silent")
@@ -118,12 +118,12 @@ struct SuspicionTests {
         for _ in 0..<30 where test.node.role == .leader {
             test.step(.tick)
             if test.node.role == .leader {
-                #expect(test.effects.silent.isEmpty)
+                #expect(test.effects.unresponsive.isEmpty)
                 test.receive(from: 4, term: 1, .heartbeatAnswer(round: .zero))
             }
         }
         #expect(test.node.role == .follower)
-        #expect(test.effects.silent == [2, 3, 5].map { MemberID($0) })
+        #expect(test.effects.unresponsive == [2, 3, 5].map { MemberID($0) })
         #expect(test.effects.sendNow.map(\.to) == [MemberID(4)])
     }
 

@@ -9,12 +9,12 @@ struct CheckerHistoryTests {
     @Test("checkers: true histories with leases, compactions and watches are accepted")
     func trueHistoriesPass() {
         for seed in UInt64(0)..<300 {
-            var odds = HistoryGenerator.Odds()
-            odds.unknown = seed % 3 * 12
+            var odds = HistoryGenerator.Options()
+            odds.unknownPercent = seed % 3 * 12
             odds.keys = 2 + seed % 7
             odds.operations = 40 + Int(seed % 5) * 30
             odds.hasLeases = seed % 2 == 0
-            var generator = HistoryGenerator(seed: seed, odds: odds)
+            var generator = HistoryGenerator(seed: seed, options: odds)
             generator.run()
             generator.addWatches(5)
             let found = HistoryChecker.check(
@@ -27,14 +27,14 @@ struct CheckerHistoryTests {
     func agreesWithSearch() {
         var verdicts = [false: 0, true: 0]
         for seed in UInt64(0)..<3_000 {
-            var odds = HistoryGenerator.Odds()
+            var odds = HistoryGenerator.Options()
             odds.operations = 5 + Int(seed % 5)
             odds.clients = 3 + Int(seed % 2)
             odds.keys = 1 + seed % 3
-            odds.unknown = seed % 4 * 15
+            odds.unknownPercent = seed % 4 * 15
             odds.hasLeases = false
             odds.hasCompactions = false
-            var generator = HistoryGenerator(seed: seed, odds: odds)
+            var generator = HistoryGenerator(seed: seed, options: odds)
             generator.run()
             var history = generator.history
             var change = HistoryChange(random: generator.random)
@@ -86,20 +86,20 @@ struct HistoryChange {
         case .put(let previous):
             guard let previous else { return .put(previous: nil) }
             return .put(previous: changed(previous))
-        case .range(var answer):
-            guard let last = answer.keyValues.popLast() else {
-                answer.count += 1
-                return .range(answer)
+        case .range(var response):
+            guard let last = response.keyValues.popLast() else {
+                response.count += 1
+                return .range(response)
             }
-            if random.next(below: 2) == 0 { answer.keyValues.append(changed(last)) }
-            return .range(answer)
+            if random.next(below: 2) == 0 { response.keyValues.append(changed(last)) }
+            return .range(response)
         case .deleteRange(let deleted, let previous):
             return .deleteRange(deleted: deleted + 1, previous: previous)
-        case .txn(let succeeded, let answers):
-            guard random.next(below: 2) == 0, let last = answers.last else {
-                return .txn(succeeded: !succeeded, answers: answers)
+        case .txn(let succeeded, let responses):
+            guard random.next(below: 2) == 0, let last = responses.last else {
+                return .txn(succeeded: !succeeded, answers: responses)
             }
-            return .txn(succeeded: succeeded, answers: answers.dropLast() + [changed(last)])
+            return .txn(succeeded: succeeded, answers: responses.dropLast() + [changed(last)])
         default: return body
         }
     }

@@ -84,29 +84,29 @@ struct CheckerMutationTests {
 
     static let calls: [Falsification] = [
         Falsification("a wrong value is read", [.answer]) {
-            $0.answer(2, Story.found([Story.item("a", "7", 2, 2, 1)]))
+            $0.respond(2, Story.found([Story.item("a", "7", 2, 2, 1)]))
         },
         Falsification("a wrong version is read", [.answer]) {
-            $0.answer(2, Story.found([Story.item("a", "1", 2, 2, 2)]))
+            $0.respond(2, Story.found([Story.item("a", "1", 2, 2, 2)]))
         },
         Falsification("a wrong create revision is read", [.answer]) {
-            $0.answer(2, Story.found([Story.item("a", "1", 1, 2, 1)]))
+            $0.respond(2, Story.found([Story.item("a", "1", 1, 2, 1)]))
         },
         Falsification("a wrong lease is read", [.answer]) {
-            $0.answer(2, Story.found([Story.item("a", "1", 2, 2, 1, lease: 3)]))
+            $0.respond(2, Story.found([Story.item("a", "1", 2, 2, 1, lease: 3)]))
         },
-        Falsification("a key is not read", [.answer]) { $0.answer(2, Story.found([])) },
+        Falsification("a key is not read", [.answer]) { $0.respond(2, Story.found([])) },
         Falsification("a key that nobody put is read", [.answer]) {
-            $0.answer(2, Story.found([Story.a1, Story.item("ax", "1", 2, 2, 1)]))
+            $0.respond(2, Story.found([Story.a1, Story.item("ax", "1", 2, 2, 1)]))
         },
         Falsification("a read is older than a write that ended before", [.stale]) {
-            $0.answer(9, revision: 6)
-            $0.answer(9, Story.found([]))
+            $0.respond(9, revision: 6)
+            $0.respond(9, Story.found([]))
             $0.add(190, .range(RangeRead(Story.span("d"))), .unknown)
             $0.call(185, .range(RangeRead(Story.span("d"))), 7, Story.found([Story.d]))
         },
         Falsification("a read shows a revision that nothing had begun", [.realTime, .unexplained]) {
-            $0.answer(2, revision: 4)
+            $0.respond(2, revision: 4)
         },
         Falsification("a serializable read shows a write before it began", [.realTime]) {
             $0.history.operations[7].invoked = 100
@@ -114,7 +114,7 @@ struct CheckerMutationTests {
                 at: 120, Response(revision: 6, Story.found([])))
         },
         Falsification("a serializable read mixes two revisions", [.answer]) {
-            $0.answer(7, revision: 6)
+            $0.respond(7, revision: 6)
         },
         Falsification("writes stand against real time", [.realTime]) {
             $0.history.operations[1].invoked = 1
@@ -122,26 +122,26 @@ struct CheckerMutationTests {
                 at: 5, Response(revision: 3, .put(previous: nil)))
         },
         Falsification("two writes have one revision", [.revisionTwice]) {
-            $0.answer(1, revision: 2)
+            $0.respond(1, revision: 2)
         },
         Falsification("a revision is beyond all calls", [.revisionRange]) {
-            $0.answer(10, revision: 1_000_000_000_000)
+            $0.respond(10, revision: 1_000_000_000_000)
         },
-        Falsification("a revision is zero", [.revisionRange]) { $0.answer(2, revision: 0) },
+        Falsification("a revision is zero", [.revisionRange]) { $0.respond(2, revision: 0) },
         Falsification("an acknowledged write is not applied", [.answer, .unexplained]) {
             $0.history.operations[3].request = .put(Story.put("b", "2"))
         },
         Falsification("the previous value is wrong", [.answer]) {
-            $0.answer(3, .put(previous: Story.b1))
+            $0.respond(3, .put(previous: Story.b1))
         },
         Falsification("the previous value is not shown", [.answer]) {
-            $0.answer(3, .put(previous: nil))
+            $0.respond(3, .put(previous: nil))
         },
         Falsification("a transaction takes the wrong path", [.answer, .unexplained]) {
-            $0.answer(4, .txn(succeeded: false, answers: []))
+            $0.respond(4, .txn(succeeded: false, answers: []))
         },
         Falsification("a transaction misses its own put", [.answer]) {
-            $0.answer(
+            $0.respond(
                 4,
                 .txn(
                     succeeded: true,
@@ -156,7 +156,7 @@ struct CheckerMutationTests {
             guard case .txn(var txn) = $0.history.operations[4].request else { return }
             txn.success.insert(.put(Story.put("e", "y")), at: 1)
             $0.history.operations[4].request = .txn(txn)
-            $0.answer(
+            $0.respond(
                 4,
                 .txn(
                     succeeded: true,
@@ -166,20 +166,20 @@ struct CheckerMutationTests {
                     ]))
         },
         Falsification("a delete counts wrongly", [.answer]) {
-            $0.answer(6, .deleteRange(deleted: 2, previous: [Story.b1]))
+            $0.respond(6, .deleteRange(deleted: 2, previous: [Story.b1]))
         },
         Falsification("a delete shows the wrong value", [.answer]) {
-            $0.answer(6, .deleteRange(deleted: 1, previous: [Story.a2]))
+            $0.respond(6, .deleteRange(deleted: 1, previous: [Story.a2]))
         },
         Falsification("a delete is undone", [.answer]) {
-            $0.answer(
-                12, .range(RangeAnswer([Story.a2], count: 4, more: true)))
+            $0.respond(
+                12, .range(RangeResult([Story.a2], count: 4, more: true)))
         },
         Falsification("more is not said", [.answer]) {
-            $0.answer(12, .range(RangeAnswer([Story.a2], count: 3, more: false)))
+            $0.respond(12, .range(RangeResult([Story.a2], count: 3, more: false)))
         },
         Falsification("a limit is not kept", [.answer]) {
-            $0.answer(12, .range(RangeAnswer([Story.a2, Story.c], count: 3, more: true)))
+            $0.respond(12, .range(RangeResult([Story.a2, Story.c], count: 3, more: true)))
         },
         Falsification("nothing explains a revision", [.unexplained]) {
             $0.history.operations.removeAll { $0.number == 8 }
@@ -199,7 +199,7 @@ struct CheckerMutationTests {
 
     static let old: [Falsification] = [
         Falsification("an old read shows the present", [.answer]) {
-            $0.answer(5, Story.found([Story.a2, Story.b1]))
+            $0.respond(5, Story.found([Story.a2, Story.b1]))
         },
         Falsification("an old read of a revision that is not yet is answered", [.answer]) {
             $0.history.operations[5].request = .range(RangeRead(.everything, revision: 6))

@@ -25,9 +25,9 @@ struct SearchChecker {
         var isFinished = true
         var deadline = UInt64.max
         for (place, operation) in operations.enumerated() where state.done & 1 << place == 0 {
-            guard let answer = operation.answer else { continue }
+            guard let response = operation.completion else { continue }
             isFinished = false
-            deadline = min(deadline, answer.at)
+            deadline = min(deadline, response.at)
         }
         if isFinished { return true }
         guard visited.insert(state).inserted else { return false }
@@ -43,7 +43,7 @@ struct SearchChecker {
     }
 
     private static func agrees(_ operation: Operation, _ store: inout NaiveStore) -> Bool {
-        guard let response = operation.answer?.response else {
+        guard let response = operation.completion?.response else {
             // A call that changes nothing is as good as none.
             let before = store.revision
             if case .done = store.perform(operation.request) { return store.revision > before }

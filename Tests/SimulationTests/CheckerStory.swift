@@ -7,7 +7,7 @@ import Testing
 struct CheckerStory {
     var history = History()
     var terms = LeaseTerms(
-        lateMax: 500_000, reigns: [LeaseTerms.Reign(from: 0, until: 10_000_000)])
+        lateMax: 500_000, leaderPeriods: [LeaseTerms.LeaderPeriod(from: 0, until: 10_000_000)])
     var shortage = Shortage()
     var contents: [FinalContent] = []
 
@@ -64,7 +64,7 @@ struct CheckerStory {
     }
 
     static func found(_ items: [KeyValue]) -> ResponseBody {
-        .range(RangeAnswer(items, count: items.count))
+        .range(RangeResult(items, count: items.count))
     }
 
     private mutating func tellOfKeys() {
@@ -99,7 +99,7 @@ struct CheckerStory {
             240, .range(RangeRead(Self.span("a"), revision: 3)), .refused(at: 250, .compacted))
         call(
             260, .range(RangeRead(.everything, limit: 1)), 7,
-            .range(RangeAnswer([Self.a2], count: 3, more: true)))  // 12
+            .range(RangeResult([Self.a2], count: 3, more: true)))  // 12
         add(
             280, .range(RangeRead(Self.span("a"), revision: 99)),
             .refused(at: 290, .futureRevision))  // 13
@@ -213,7 +213,7 @@ extension CheckerStory {
     }
 
     /// Replaces the answer of a call.
-    mutating func answer(_ place: Int, _ body: ResponseBody) {
+    mutating func respond(_ place: Int, _ body: ResponseBody) {
         guard case .answered(let at, var response) = history.operations[place].outcome else {
             return
         }
@@ -222,7 +222,7 @@ extension CheckerStory {
     }
 
     /// Replaces the revision of a call's answer.
-    mutating func answer(_ place: Int, revision: Int64) {
+    mutating func respond(_ place: Int, revision: Int64) {
         guard case .answered(let at, var response) = history.operations[place].outcome else {
             return
         }

@@ -180,20 +180,20 @@ struct CheckerWatchMutationTests {
         Falsification("only some keys go with their lease", [.leaseTorn]) {
             $0.receive(
                 0, 1, 5, [Story.receipt(3_400_000, 10, [Story.event(deleted: Story.l1, 10)])])
-            $0.answer(19, Story.found([Story.l2]))
+            $0.respond(19, Story.found([Story.l2]))
             $0.contents = []
         },
         Falsification("some keys survive a revoke", [.answer, .unexplained]) {
-            $0.answer(26, Story.found([Story.m]))
+            $0.respond(26, Story.found([Story.m]))
         },
         Falsification("a revoke leaves its keys", [.answer]) {
             $0.dropWatches()
-            $0.answer(25, revision: 11)
+            $0.respond(25, revision: 11)
             $0.history.operations.removeLast()
             $0.contents = []
         },
         Falsification("a lease is gone though it was just granted", [.leaseLost]) {
-            $0.answer(24, .leaseTimeToLive(ttl: -1, granted: 0))
+            $0.respond(24, .leaseTimeToLive(ttl: -1, granted: 0))
         },
         Falsification("a renewal finds no lease though it lives", [.leaseLost]) {
             $0.call(3_960_000, .leaseKeepAlive(id: 6), 11, .leaseKeepAlive(ttl: 0))
@@ -210,16 +210,16 @@ struct CheckerWatchMutationTests {
             $0.call(4_200_000, .leaseKeepAlive(id: 6), 12, .leaseKeepAlive(ttl: 100))
         },
         Falsification("an ended lease is used", [.leaseDead, .leaseEarly]) {
-            $0.answer(20, .leaseKeepAlive(ttl: 2))
+            $0.respond(20, .leaseKeepAlive(ttl: 2))
         },
         Falsification("a lease is granted for less time than was asked for", [.leaseTime]) {
-            $0.answer(22, .leaseGrant(id: 6, ttl: 1))
+            $0.respond(22, .leaseGrant(id: 6, ttl: 1))
         },
         Falsification("a lease is kept alive for another time than it was granted", [.leaseTime]) {
             $0.call(3_960_000, .leaseKeepAlive(id: 6), 11, .leaseKeepAlive(ttl: 99))
         },
         Falsification("more is left of a lease than it was granted for", [.leaseTime]) {
-            $0.answer(24, .leaseTimeToLive(ttl: 102, granted: 100))
+            $0.respond(24, .leaseTimeToLive(ttl: 102, granted: 100))
         },
         Falsification("no time passes for a lease", [.leaseLate]) {
             $0.call(4_200_000, .leaseGrant(id: 7, ttl: 90), 12, .leaseGrant(id: 7, ttl: 90))
@@ -265,7 +265,7 @@ struct CheckerWatchMutationTests {
     func canceled() {
         var story = CheckerStory()
         story.receive(2, 0, 1, [WatchReceipt(at: 402, revision: 9, .canceled(compactRevision: 0))])
-        story.history.watches[2].attempts[0].isCancelAsked = true
+        story.history.watches[2].attempts[0].isCancelRequested = true
         #expect(story.check().isEmpty, "\(story.check())")
     }
 
@@ -304,7 +304,7 @@ struct CheckerWatchMutationTests {
         story.history.operations[19].outcome = .answered(
             at: 3_580_010,
             Response(revision: 9, CheckerStory.found([CheckerStory.l1, CheckerStory.l2])))
-        story.terms.reigns = [LeaseTerms.Reign(from: 2_000_000, until: 10_000_000)]
+        story.terms.leaderPeriods = [LeaseTerms.LeaderPeriod(from: 2_000_000, until: 10_000_000)]
         #expect(story.check().isEmpty, "\(story.check())")
     }
 }

@@ -11,7 +11,7 @@ struct ClientFaultTests {
     private final class Reader: SimulatedClient {
         let world: World
         var isBusy = false
-        private(set) var answers: [Moment] = []
+        private(set) var responses: [Moment] = []
         private(set) var ticks: [Moment] = []
         /// The longest that any answer took.
         private(set) var longest: UInt64 = 0
@@ -27,7 +27,7 @@ struct ClientFaultTests {
             let read = RangeRead(KeySpan([1]), serializable: true)
             world.clients.run(7, 0, .range(read), timeout: .seconds(9)) { [self] outcome in
                 guard case .answered = outcome else { return }
-                answers.append(world.now)
+                responses.append(world.now)
                 longest = max(longest, world.now.since(asked))
             }
             world.schedule(after: .milliseconds(100)) { [self] in tick() }
@@ -35,7 +35,7 @@ struct ClientFaultTests {
 
         /// How long it heard nothing.
         var silence: UInt64 {
-            zip(answers, answers.dropFirst()).map { $1.since($0) }.max() ?? 0
+            zip(responses, responses.dropFirst()).map { $1.since($0) }.max() ?? 0
         }
     }
 
@@ -47,37 +47,37 @@ struct ClientFaultTests {
         setup.rules = scenario.rules
         let world = World(setup: setup, keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(5)))
         let reader = Reader(world)
         world.clients.add(reader)
         world.run(until: Moment(microseconds: .seconds(10)))
-        befall(world, world.clients.ways.count - 1, Moment(microseconds: .seconds(13)))
+        befall(world, world.clients.links.count - 1, Moment(microseconds: .seconds(13)))
         world.run(until: Moment(microseconds: .seconds(16)))
         return reader
     }
 
     @Test("fault: a client that stands still does nothing, and then goes on")
     func pause() throws {
-        let reader = try reader { $0.clients.ways.pause($1, until: $2) }
+        let reader = try reader { $0.clients.links.pause($1, until: $2) }
         let pauses = zip(reader.ticks, reader.ticks.dropFirst()).map { $1.since($0) }
         #expect(pauses.filter { $0 > .milliseconds(150) }.count == 1)
         #expect(reader.silence >= .milliseconds(2900) && reader.silence < .milliseconds(3200))
-        #expect(reader.answers == reader.answers.sorted())
+        #expect(reader.responses == reader.responses.sorted())
     }
 
     @Test("fault: what a client asks while it is cut off is answered once it is not")
     func cut() throws {
-        let reader = try reader { $0.clients.ways.cut($1, from: [0], until: $2) }
+        let reader = try reader { $0.clients.links.cut($1, from: [0], until: $2) }
         // It goes on asking, and has as many answers in the end.
         #expect(reader.ticks.count > 100)
         #expect(reader.silence >= .milliseconds(2900) && reader.silence < .milliseconds(3200))
-        #expect(reader.ticks.count - reader.answers.count <= 2)
+        #expect(reader.ticks.count - reader.responses.count <= 2)
     }
 
     @Test("fault: a slow way takes its time in both directions")
     func slow() throws {
-        let reader = try reader { $0.clients.ways.slow($1, by: .milliseconds(400), until: $2) }
+        let reader = try reader { $0.clients.links.slow($1, by: .milliseconds(400), until: $2) }
         #expect(reader.longest >= .milliseconds(800) && reader.longest < .milliseconds(900))
     }
 

@@ -19,14 +19,14 @@ final class Drill {
     struct Unprepared: Error { let step: String }
 
     let world: World
-    var dice: RandomStream
+    var random: RandomStream
 
     init(members: Int, seed: UInt64) throws {
         let scenario = try ScenarioParser.parse(
             "members \(members)\nworkload kv", file: "drill.txt")
         world = World(setup: Swarm.setup(scenario, seed: seed), keepsLines: false)
-        world.judges = .ownChecks
-        dice = RandomStream(seed: seed, .faults, number: 9)
+        world.checkScope = .ownChecks
+        random = RandomStream(seed: seed, .faults, number: 9)
     }
 
     // MARK: steps
@@ -51,21 +51,21 @@ final class Drill {
     /// Whether a machine acknowledges a write within some attempts.
     func writes(_ node: SimulatedNode, attempts: Int = 30) -> Bool {
         for _ in 0..<attempts {
-            var isAnswered: Bool?
+            var hasResponse: Bool?
             let put = Put(Array("key".utf8), Array("\(world.now.microseconds)".utf8))
-            world.clients.run(ClientGroup.prober, node.place, .put(put), timeout: .seconds(1)) {
-                if case .answered = $0 { isAnswered = true } else { isAnswered = false }
+            world.clients.run(ClientGroup.prober, node.machine, .put(put), timeout: .seconds(1)) {
+                if case .answered = $0 { hasResponse = true } else { hasResponse = false }
             }
-            _ = reaches { isAnswered != nil }
-            if isAnswered == true { return true }
+            _ = reaches { hasResponse != nil }
+            if hasResponse == true { return true }
             pass(.milliseconds(500))
         }
         return false
     }
 
     func cut(_ one: SimulatedNode, _ other: SimulatedNode) {
-        world.network.block(from: one.place, to: other.place, resets: true)
-        world.network.block(from: other.place, to: one.place, resets: true)
+        world.network.block(from: one.machine, to: other.machine, resets: true)
+        world.network.block(from: other.machine, to: one.machine, resets: true)
     }
 
     func image(of node: SimulatedNode) throws -> DiskImage {
@@ -108,11 +108,11 @@ final class Drill {
 
     /// Bootstraps three members.
     func three() throws -> (leader: SimulatedNode, SimulatedNode, SimulatedNode) {
-        world.found()
+        world.bootstrap()
         try prepare("the cluster serves", world.nodes.allSatisfy { writes($0) })
         pass(.seconds(1))
         let leader = try #require(world.clients.operators.leader)
-        let others = dice.reordered(Array(0..<3).filter { $0 != leader.place })
+        let others = random.reordered(Array(0..<3).filter { $0 != leader.machine })
         return (leader, world.nodes[others[0]], world.nodes[others[1]])
     }
 }

@@ -11,17 +11,17 @@ struct EventQueueTests {
     @Test("queue: events come by time, and in the order of adding at the same time")
     func order() {
         let queue = EventQueue()
-        var dice = RandomStream(seed: 3, .swarm)
+        var random = RandomStream(seed: 3, .swarm)
         var expected: [(UInt64, Int)] = []
         var seen: [Int] = []
         // More than a queue has room for when it is new.
         for number in 0..<5000 {
-            let time = UInt64(dice.below(50))
+            let time = UInt64(random.below(50))
             expected.append((time, number))
-            queue.add(at: Moment(microseconds: time), .anything { seen.append(number) })
+            queue.add(at: Moment(microseconds: time), .closure { seen.append(number) })
         }
         while queue.nextTime != nil {
-            if case .anything(let body) = queue.removeFirst() { body() }
+            if case .closure(let body) = queue.removeFirst() { body() }
         }
         #expect(seen == expected.sorted { $0 < $1 }.map { $0.1 })
         #expect(queue.nextTime == nil)

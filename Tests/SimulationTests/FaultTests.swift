@@ -26,7 +26,7 @@ struct FaultTests {
             file: "faults.txt")
         let world = World(setup: Swarm.setup(scenario, seed: 1), keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.clients.begin()
         world.plan.begin()
         for _ in 0..<600 {
@@ -55,7 +55,7 @@ struct FaultTests {
         let isSeen = try happens("relocate last 200ms..400ms") { world in
             world.nodes.indices.contains { own in
                 let others = world.nodes.indices.filter { $0 != own }
-                return world.nodes[own].isElsewhere
+                return world.nodes[own].isRelocated
                     && others.allSatisfy { world.network.link(own, $0, .log).isUp }
                     && others.allSatisfy { !world.network.link($0, own, .log).isUp }
             }
@@ -67,13 +67,13 @@ struct FaultTests {
     func found() throws {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         let leader = try #require(world.clients.operators.leader)
-        let moved = world.nodes[(leader.place + 1) % 3]
-        world.network.relocate(moved, isElsewhere: true)
+        let moved = world.nodes[(leader.machine + 1) % 3]
+        world.network.relocate(moved, isRelocated: true)
         world.run(until: Moment(microseconds: .seconds(15)))
-        #expect(!world.network.link(leader.place, moved.place, .log).isUp)
+        #expect(!world.network.link(leader.machine, moved.machine, .log).isUp)
         // Each of the two that are left needs the other's vote.
         world.end(leader, .killed)
         world.run(until: Moment(microseconds: .seconds(30)))
@@ -103,14 +103,14 @@ struct FaultTests {
     func slow() throws {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         world.plan.slow(.seconds(60))
         let node = try #require(world.nodes.first { $0.turnMicroseconds > 0 })
         let began = world.now
         var ended: Moment?
         let put = Put([1], [2])
-        world.clients.run(ClientGroup.prober, node.place, .put(put), timeout: .seconds(10)) { _ in
+        world.clients.run(ClientGroup.prober, node.machine, .put(put), timeout: .seconds(10)) { _ in
             ended = world.now
         }
         world.run(until: began.after(microseconds: .seconds(20)))
@@ -119,12 +119,12 @@ struct FaultTests {
     }
 
     @Test("fault: machines are stopped in turn, each when all others run")
-    func roll() throws {
+    func registry() throws {
         let world = try world(
             "duration 15s\nmembers 3\nfault roll every 200ms..500ms last 10ms..100ms")
-        let stops = world.plan.bands.filter { $0.word == FaultKind.cleanRestart.name }
+        let stops = world.plan.bands.filter { $0.name == FaultKind.cleanRestart.name }
         #expect(stops.count > 2)
-        #expect(stops.map(\.places) == stops.indices.map { [$0 % 3] })
+        #expect(stops.map(\.machines) == stops.indices.map { [$0 % 3] })
     }
 
     @Test("fault: a restart loop starts its process over and over")
@@ -149,24 +149,24 @@ struct FaultTests {
 
     @Test("fault: what is switched on strikes, what is not is not even visited")
     func chance() throws {
-        let all = Chances()
+        let all = Buggify()
         for seed in UInt64(1)...4 {
             let world = try world("chance 20%\nfault power every 1s..2s last 10ms..1s", seed: seed)
-            #expect(world.setup.chancePoints.count < ChancePoint.allCases.count)
-            for point in ChancePoint.allCases where !world.setup.chancePoints.contains(point) {
-                #expect(world.chances.visits[point.rawValue] == 0)
+            #expect(world.setup.buggifyPoints.count < BuggifyPoint.allCases.count)
+            for point in BuggifyPoint.allCases where !world.setup.buggifyPoints.contains(point) {
+                #expect(world.buggify.visits[point.rawValue] == 0)
             }
-            all.add(world.chances)
+            all.add(world.buggify)
         }
         // Each seed switches on others.
-        let often = ChancePoint.allCases.filter { all.visits[$0.rawValue] > 100 }
+        let often = BuggifyPoint.allCases.filter { all.visits[$0.rawValue] > 100 }
         #expect(often.count > 2, "\(all.visits)")
         for point in often {
-            let (visits, strikes) = (all.visits[point.rawValue], all.strikes[point.rawValue])
+            let (visits, strikes) = (all.visits[point.rawValue], all.hits[point.rawValue])
             #expect(strikes > 0 && strikes < visits, "\(point): \(strikes) of \(visits)")
         }
         let calm = try world("")
-        #expect(calm.chances.visits.allSatisfy { $0 == 0 })
+        #expect(calm.buggify.visits.allSatisfy { $0 == 0 })
     }
 
     @Test("fault: a healed quorum serves while the others stay broken, and all agree in the end")
@@ -176,7 +176,7 @@ struct FaultTests {
             #expect(world.faults.counts[FaultKind.brokenForGood.rawValue] == 1, "seed \(seed)")
             // At the end one member is asked for all keys.
             let reads = world.clients.history.operations.filter {
-                $0.request == .range(RangeRead(.everything)) && $0.answer != nil
+                $0.request == .range(RangeRead(.everything)) && $0.completion != nil
             }
             #expect(Set(reads.map(\.member)).count > 1, "seed \(seed)")
         }
@@ -194,7 +194,7 @@ struct FaultTests {
     func goneWithDamage() throws {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         let gone = world.addNode(
             identity: Identity(clusterID: 0xc1, memberID: 0xff), initialMembers: [], peers: [])
@@ -202,7 +202,7 @@ struct FaultTests {
         let file = try gone.disk.open("data/db", create: true)
         try [UInt8](repeating: 1, count: 10).withUnsafeBytes { try file.write($0, at: 0) }
         #expect(gone.disk.flipBit(in: ["data/db"]))
-        #expect(world.chooseCore().count == 2)
+        #expect(world.chooseQuorum().count == 2)
     }
 
     @Test("damage: where no good copy is left nothing that has changed is served")
@@ -212,14 +212,14 @@ struct FaultTests {
         var found = 0
         for seed in UInt64(1)...3 {
             var setup = Swarm.setup(scenario, seed: seed)
-            setup.endsInRuins = true
+            setup.endsWithUnrepairableCorruption = true
             // What is not in the file yet can't go bad there.
-            setup.checkpointLookMicroseconds = .milliseconds(200)
-            setup.looksPerCheckpoint = 1
+            setup.checkpointPollMicroseconds = .milliseconds(200)
+            setup.pollsPerCheckpoint = 1
             // What memory still has is mended with that.
             setup.cacheBytes = 64 << 10
             let world = World(setup: setup, keepsLines: false)
-            world.found()
+            world.bootstrap()
             world.runAll()
             #expect(world.failure == nil, "seed \(seed): \(world.failure?.text ?? "")")
             found += world.marks.counts[Mark.damageFound.rawValue]
@@ -245,10 +245,10 @@ struct FaultTests {
     func surroundings() throws {
         var setup = WorldSetup(seed: 1)
         // No page is looked at that nobody reads.
-        setup.checkpointLookMicroseconds = .seconds(1000)
+        setup.checkpointPollMicroseconds = .seconds(1000)
         let world = World(setup: setup, keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         // What a process that stops has in memory goes to the file.
         let node = world.nodes[0]
@@ -257,18 +257,18 @@ struct FaultTests {
         let process = try #require(node.process)
         let last = process.store.pages.checkpointState.pageCount
         for page in [2, last] { node.disk.flipBit(inPage: page) }
-        #expect(node.disk.rottenPages == [2, last])
-        process.add(.damaged(.corruptPage(page: 2, reason: "its bytes in the file have changed")))
+        #expect(node.disk.corruptPages == [2, last])
+        process.add(.corrupt(.corruptPage(page: 2, reason: "its bytes in the file have changed")))
         world.run(until: Moment(microseconds: .seconds(20)))
         #expect(world.failure == nil, "\(world.failure?.text ?? "")")
-        #expect(node.disk.rottenPages.isEmpty)
+        #expect(node.disk.corruptPages.isEmpty)
     }
 
     @Test("fault: a disk goes on failing in one way when it has stopped failing in another")
     func overlap() throws {
         let scenario = try ScenarioParser.parse("workload kv", file: "faults.txt")
         let world = World(setup: Swarm.setup(scenario, seed: 1), keepsLines: false)
-        world.found()
+        world.bootstrap()
         // Of three machines one has both for a while, whichever the dice choose.
         for _ in 0..<6 {
             world.plan.disk(.fulldisk, .seconds(2))
@@ -290,22 +290,22 @@ struct FaultTests {
     func brokenOverHeld() throws {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
-        let leader = try #require(world.clients.operators.leader?.place)
+        let leader = try #require(world.clients.operators.leader?.machine)
         let other = (leader + 1) % 3
         let network: Network = world.network
         let link = network.link(leader, other, .log)
         network.block(from: leader, to: other, resets: false)
         world.run(until: Moment(microseconds: .seconds(12)))
-        #expect(link.heldThere.count > 1)
+        #expect(link.heldOutbound.count > 1)
 
         // When the way back opens, what is held sets out again, though its own way is still blocked.
         network.block(from: other, to: leader, resets: false)
         // The dice are about to reset a connection, which they do once in a thousand packets.
         network.settings.resets = 1000
-        var next = network.dice
-        while !next.chance(perMillion: network.settings.resets) { network.dice = next }
+        var next = network.random
+        while !next.chance(perMillion: network.settings.resets) { network.random = next }
         network.unblock(from: other, to: leader)
         network.settings.resets = 0
         #expect(!link.isUp)
@@ -313,7 +313,7 @@ struct FaultTests {
         network.unblock(from: leader, to: other)
         world.run(until: Moment(microseconds: .seconds(16)))
         #expect(link.isUp)
-        #expect(link.heldThere.isEmpty)
+        #expect(link.heldOutbound.isEmpty)
     }
 
     @Test(
@@ -343,7 +343,7 @@ struct FaultTests {
         for node in world.nodes {
             let asked = world.clients.history.operations.filter {
                 $0.client == ClientGroup.prober && $0.member == node.identity.memberID
-                    && $0.answer != nil
+                    && $0.completion != nil
             }
             let methods = asked.suffix(8).map(\.request.method)
             #expect(
@@ -358,7 +358,7 @@ struct FaultTests {
         let world = try world("members 3\nworkload lease clients=2 ttl=2")
         var (granted, over): (Set<Int64>, Set<Int64>) = ([], [])
         for operation in world.clients.history.operations {
-            switch (operation.request, operation.answer?.response.body) {
+            switch (operation.request, operation.completion?.response.body) {
             case (.leaseGrant, .leaseGrant(let id, _)?): granted.insert(id)
             case (.leaseTimeToLive(let id), .leaseTimeToLive(ttl: -1, granted: _)?): over.insert(id)
             default: continue
@@ -390,7 +390,7 @@ struct FaultTests {
         for operation in world.clients.history.operations {
             guard case .compact(let revision) = operation.request else { continue }
             if case .refused(_, .futureRevision) = operation.outcome { early.insert(revision) }
-            if operation.answer != nil, early.contains(revision) { isDone = true }
+            if operation.completion != nil, early.contains(revision) { isDone = true }
         }
         #expect(isDone)
     }
@@ -413,11 +413,11 @@ struct FaultTests {
     @Test("timeouts: those that never differ are found, others are not")
     func timeouts() {
         var same = TimeoutSample()
-        let verdicts = (0..<UInt64(40)).map { same.take(12, term: Term($0)) }
+        let verdicts = (0..<UInt64(40)).map { same.record(12, term: Term($0)) }
         #expect(verdicts.filter { !$0 }.count == 40 - TimeoutSample.electionsMax)
         var drawn = TimeoutSample()
         for term in UInt64(0)..<40 {
-            let isDrawn = drawn.take(term == 3 ? 11 : 12, term: Term(term))
+            let isDrawn = drawn.record(term == 3 ? 11 : 12, term: Term(term))
             #expect(isDrawn)
         }
     }

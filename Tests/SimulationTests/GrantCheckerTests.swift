@@ -10,14 +10,14 @@ struct GrantCheckerTests {
     /// A permission of user 0, given at 10 and taken away from 50 to 60, at revision 5; checking is on from 5 on.
     private func history(_ kind: GrantHistory.Kind = .write) -> GrantHistory {
         var history = GrantHistory()
-        history.openings = [(0, 5, 1)]
+        history.authDisabledPeriods = [(0, 5, 1)]
         var grant = GrantHistory.Grant(
             user: 0, kind: kind, span: KeySpan(Array("a0.".utf8), end: Array("a0/".utf8)))
-        grant.given = 10
-        grant.givenRevision = 2
-        grant.takingBegan = 50
-        grant.taken = 60
-        grant.takenRevision = 5
+        grant.grantedAt = 10
+        grant.grantedRevision = 2
+        grant.revokeBegan = 50
+        grant.revokedAt = 60
+        grant.revokedRevision = 5
         history.grants = [grant]
         return history
     }
@@ -27,7 +27,7 @@ struct GrantCheckerTests {
         need: GrantHistory.Kind = .write, isBeyond: Bool = false, isLocal: Bool = false
     ) -> GrantHistory.Use {
         GrantHistory.Use(
-            user: user, invoked: invoked, ended: ended, grant: 0, need: need, isBeyond: isBeyond,
+            user: user, invoked: invoked, ended: ended, grant: 0, need: need, exceedsGrant: isBeyond,
             isLocal: isLocal, revision: revision, text: "put")
     }
 
@@ -59,7 +59,7 @@ struct GrantCheckerTests {
         #expect(isBroken(use(61, 70, revision: 6, isLocal: true), history()))
         // An attempt to give it may have arrived after it was taken away.
         var doubtful = history()
-        doubtful.grants[0].isDoubtful = true
+        doubtful.grants[0].isUncertain = true
         #expect(!isBroken(use(61, 70, revision: 6), doubtful))
     }
 
@@ -91,10 +91,10 @@ struct GrantCheckerTests {
     func logins() {
         func isDoubted(_ asked: UInt64, _ ended: UInt64, isForged: Bool = false) -> Bool {
             var told = history()
-            told.openings.append((100, 110, 4))
-            told.doubtfulLogins = [
-                GrantHistory.DoubtfulLogin(
-                    user: 0, asked: asked, ended: ended, isForged: isForged)
+            told.authDisabledPeriods.append((100, 110, 4))
+            told.suspectLogins = [
+                GrantHistory.SuspectLogin(
+                    user: 0, requestedAt: asked, ended: ended, hasWrongPassword: isForged)
             ]
             return !GrantChecker.check(told).isEmpty
         }
@@ -109,7 +109,7 @@ struct GrantCheckerTests {
     @Test("A1: nothing is held against permissions while checking is off")
     func unchecked() {
         var open = history()
-        open.openings.append((20, 25, 4))
+        open.authDisabledPeriods.append((20, 25, 4))
         #expect(!isBroken(use(22, 30, revision: 3, user: 1), open))
         #expect(isBroken(use(26, 30, revision: 3, user: 1), open))
         // A member that lags may not have heard that it is on again.

@@ -29,14 +29,14 @@ final class CounterClient: SimulatedClient {
     func stop() { isStopped = true }
 
     private func later() {
-        world.schedule(after: world.clientDice.heavyTail(mean: .milliseconds(20))) { [self] in
+        world.schedule(after: world.clientRandom.heavyTail(mean: .milliseconds(20))) { [self] in
             if !isStopped { read() }
         }
     }
 
     private func ask(_ request: Request, _ done: @escaping (Operation.Outcome) -> Void) {
         isBusy = true
-        let place = world.clientDice.below(world.nodes.count)
+        let place = world.clientRandom.below(world.nodes.count)
         world.clients.run(number, place, request, timeout: .seconds(3)) { [self] outcome in
             isBusy = false
             done(outcome)
@@ -50,9 +50,9 @@ final class CounterClient: SimulatedClient {
     private func read() {
         ask(.range(RangeRead(KeySpan(Self.key), serializable: true))) { [self] outcome in
             guard case .answered(_, let response) = outcome,
-                case .range(let answer) = response.body
+                case .range(let range) = response.body
             else { return }
-            raise(answer.keyValues.first)
+            raise(range.keyValues.first)
         }
     }
 
@@ -139,7 +139,7 @@ struct HarnessExampleTests {
         let prepare: (World) -> Void = { world in
             Self.prepare(world)
             // Else the simulator's own rules end the run before the check is asked.
-            world.judges = .ownChecks
+            world.checkScope = .ownChecks
         }
         // More than half of the seeds show it: a change of the store, which deals all chances anew, can't hide it.
         let isFound = (UInt64(1)...12).contains { seed in
@@ -150,9 +150,9 @@ struct HarnessExampleTests {
 
     @Test("harness: only one's own checks end a run that says so")
     func ownChecks() throws {
-        for (judges, rule) in [(Judges.all, "theirs"), (.ownChecks, "mine")] {
+        for (judges, rule) in [(CheckScope.all, "theirs"), (.ownChecks, "mine")] {
             let failure = try calmFailure { world in
-                world.judges = judges
+                world.checkScope = judges
                 world.checks.append { _, contents in
                     contents.count > 2 ? Failure(rule: "mine", text: "") : nil
                 }
@@ -175,9 +175,9 @@ struct HarnessExampleTests {
 
     @Test("harness: what no history has is held against the store unless a run says otherwise")
     func unseen() throws {
-        for (judges, isClean) in [(Judges.all, false), (.allButHistory, true)] {
+        for (judges, isClean) in [(CheckScope.all, false), (.allButHistory, true)] {
             let failure = try calmFailure { world in
-                world.judges = judges
+                world.checkScope = judges
                 Self.writeUnseen(world)
             }
             #expect((failure == nil) == isClean, "\(failure?.text ?? "")")
@@ -202,8 +202,8 @@ struct HarnessExampleTests {
                 world.fail("example", "a machine was cut off")
             }
         }
-        let smaller = Minimiser.minimise(scenario, seed: 1, runsMax: 60, prepare: prepare)
-        #expect((smaller.faults ?? []).map(\.word) == [FaultKeyword.isolate], "\(smaller)")
+        let smaller = Minimizer.minimize(scenario, seed: 1, runsMax: 60, prepare: prepare)
+        #expect((smaller.faults ?? []).map(\.keyword) == [FaultKeyword.isolate], "\(smaller)")
         #expect(smaller.workloads == [] && smaller.operations == [], "\(smaller)")
         let world = SimulationRun.world(
             scenario, seed: 1, change: smaller, keepsLines: true, prepare: prepare)

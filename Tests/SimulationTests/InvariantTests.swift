@@ -31,19 +31,19 @@ struct InvariantTests {
     func matching() {
         var known = KnownEntries()
         for terms: [UInt64] in [[1, 1, 3], [1, 2], [1, 1, 3, 3], [4]] {
-            let found = known.take(log(terms), after: .zero)
+            let found = known.record(log(terms), after: .zero)
             #expect(found == nil)
         }
-        let found = known.take(log([1, 2, 3]), after: .zero)
+        let found = known.record(log([1, 2, 3]), after: .zero)
         #expect(found == entry(3, 3).id)
-        let unseen = known.take(log([1, 2, 3]), after: LogIndex(3))
+        let unseen = known.record(log([1, 2, 3]), after: LogIndex(3))
         #expect(unseen == nil)
     }
 
     @Test("log matching: an entry that has changed is found")
     func content() {
         var known = KnownEntries()
-        _ = known.take(log([1]), after: .zero)
+        _ = known.record(log([1]), after: .zero)
         for (content, isSame) in [(UInt8(0), true), (1, false)] {
             let other = entry(1, 1, content)
             #expect(known.isUnchanged(other, hash: Invariants.hash(other)) == isSame)
@@ -56,7 +56,7 @@ struct InvariantTests {
     func forged() throws {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         let leader = try #require(world.clients.operators.leader?.process)
         let other = try #require(world.nodes.first { $0 !== leader.node })
@@ -71,7 +71,7 @@ struct InvariantTests {
         #expect(world.failure == nil, "\(world.failure?.text ?? "")")
         let put = Put([1], [2])
         world.clients.run(
-            ClientGroup.prober, leader.node.place, .put(put), timeout: .seconds(5)
+            ClientGroup.prober, leader.node.machine, .put(put), timeout: .seconds(5)
         ) { _ in }
         world.run(until: Moment(microseconds: .seconds(20)))
         #expect(world.failure?.rule == "log matching")
@@ -79,15 +79,15 @@ struct InvariantTests {
 
     @Test("sound disk: who stops for an error, or finds damage, needs a disk that was at fault")
     func soundDisk() throws {
-        let damage = StorageError.corruptPage(page: 2, reason: "nobody knows")
+        let corruption = StorageError.corruptPage(page: 2, reason: "nobody knows")
         for isAtFault in [false, true] {
-            for news in [ReplicaNotification.logFailed(.busy(what: "nothing")), .damaged(damage)] {
+            for news in [ReplicaNotification.logFailed(.busy(what: "nothing")), .corrupt(corruption)] {
                 let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
                 defer { world.release() }
-                world.found()
+                world.bootstrap()
                 world.run(until: Moment(microseconds: .seconds(10)))
                 let node = world.nodes[0]
-                #expect(node.disk.isSound)
+                #expect(node.disk.isHealthy)
                 if isAtFault { node.disk.faults.writeErrors = 1 }
                 node.disk.faults = DiskFaults()
                 let process = try #require(node.process)
@@ -102,7 +102,7 @@ struct InvariantTests {
     func opening() {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
         defer { world.release() }
-        let disk = SimulatedDisk(dice: RandomStream(seed: 1, .disk), counter: FaultCounter())
+        let disk = SimulatedDisk(random: RandomStream(seed: 1, .disk), counter: FaultCounter())
         let errors: [StorageError] = [
             .disk(.full(path: "log")), .disk(.failed(path: "db", operation: "read", code: 5)),
             .disk(.failed(path: "db", operation: "fdatasync", code: 5)),

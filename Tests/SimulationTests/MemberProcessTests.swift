@@ -10,16 +10,16 @@ import Testing
 @Suite("member process")
 struct MemberProcessTests {
     /// A cluster that was just founded, and of which no client asks anything.
-    private func founded(_ text: String) throws -> World {
+    private func bootstrapped(_ text: String) throws -> World {
         let scenario = try ScenarioParser.parse(text + "\nworkload kv", file: "process.txt")
         let world = World(setup: Swarm.setup(scenario, seed: 1), keepsLines: false)
-        world.found()
+        world.bootstrap()
         return world
     }
 
     @Test("slow disk: a checkpoint waits for it, as the log does")
     func slowCheckpoint() throws {
-        let world = try founded("members 1")
+        let world = try bootstrapped("members 1")
         defer { world.release() }
         let node = world.nodes[0]
         node.disk.faults.syncMicroseconds = .seconds(1)
@@ -34,7 +34,7 @@ struct MemberProcessTests {
 
     /// How long a member that starts with nothing in memory takes until it has done a write.
     private func timeToWrite(readMicroseconds: UInt64) throws -> UInt64 {
-        let world = try founded("members 1")
+        let world = try bootstrapped("members 1")
         defer { world.release() }
         world.run(until: Moment(microseconds: .seconds(10)))
         let node = world.nodes[0]
@@ -43,7 +43,7 @@ struct MemberProcessTests {
         node.disk.faults.readMicroseconds = readMicroseconds
         let began = world.now
         var isDone = false
-        world.askForWrite([0]) { isDone = true }
+        world.writeUntilSuccess([0]) { isDone = true }
         world.run(until: began.after(microseconds: .seconds(100))) { isDone }
         #expect(isDone)
         return world.now.since(began)
@@ -59,7 +59,7 @@ struct MemberProcessTests {
 
     @Test("power: one that goes again while a process starts takes nothing that was saved")
     func powerAtStart() throws {
-        let world = try founded("members 1")
+        let world = try bootstrapped("members 1")
         defer { world.release() }
         world.run(until: Moment(microseconds: .seconds(10)))
         let node = world.nodes[0]
@@ -82,11 +82,11 @@ struct MemberProcessTests {
     private func quiet(members: Int) -> World {
         var setup = WorldSetup(seed: 1)
         setup.members = members
-        setup.checkpointLookMicroseconds = .seconds(5)
-        setup.looksPerCheckpoint = 1
+        setup.checkpointPollMicroseconds = .seconds(5)
+        setup.pollsPerCheckpoint = 1
         setup.scrubbedPages = 1000
         let world = World(setup: setup, keepsLines: false)
-        world.found()
+        world.bootstrap()
         return world
     }
 
@@ -97,9 +97,9 @@ struct MemberProcessTests {
         world.run(until: Moment(microseconds: .seconds(20)))
         let node = world.nodes[0]
         node.disk.flipBit(inPage: 2)
-        #expect(node.disk.rottenPages == [2])
+        #expect(node.disk.corruptPages == [2])
         world.run(until: Moment(microseconds: .seconds(30)))
-        #expect(node.disk.rottenPages.isEmpty)
+        #expect(node.disk.corruptPages.isEmpty)
         #expect(world.marks.counts[Mark.scrubFoundDamage.rawValue] == 1)
         #expect(world.marks.counts[Mark.damageFound.rawValue] == 0)
     }
@@ -137,7 +137,7 @@ struct MemberProcessTests {
 
         @Test("upgrade: the store gets its later tables once members of this release lead")
         func upgrade() throws {
-            let world = try founded("members 3\nupgrade 100%")
+            let world = try bootstrapped("members 3\nupgrade 100%")
             defer { world.release() }
             world.run(until: Moment(microseconds: .seconds(20)))
             for node in world.nodes { #expect(try !isCurrent(node)) }

@@ -15,7 +15,7 @@ struct PauseTests {
 
         init(pausedFor seconds: UInt64) {
             world = World(setup: Swarm.setup(Scenario(), seed: 1), keepsLines: false)
-            world.found()
+            world.bootstrap()
             node = world.nodes[0]
             node.pausedUntil = Moment(microseconds: .seconds(seconds))
         }

@@ -39,7 +39,7 @@ extension Drill {
 
     /// The first member of a grown cluster comes back empty, or as it was before the cluster grew.
     private func forgetCluster(keepsImage: Bool) throws {
-        world.found()
+        world.bootstrap()
         let first = world.nodes[0]
         try prepare("it serves", writes(first))
         let old = keepsImage ? try image(of: first) : []
@@ -47,9 +47,9 @@ extension Drill {
         let others = Array(world.nodes.dropFirst())
         try prepare("all serve", others.allSatisfy { writes($0) })
         try restore(old, on: first)
-        let isLate = dice.chance(percent: 50)
+        let isLate = random.chance(percent: 50)
         if isLate { for other in others { cut(first, other) } }
-        pass(dice.within(0...UInt64.seconds(3)))
+        pass(random.within(0...UInt64.seconds(3)))
         world.start(first)
         if isLate {
             try prepare("it serves while it is cut off", writes(first))
@@ -65,7 +65,7 @@ extension Drill {
 
     /// A cluster is wiped and grown again, and then a member of the earlier one starts.
     private func startStaleMember() throws {
-        world.found()
+        world.bootstrap()
         let first = world.nodes[0]
         try prepare("it serves", writes(first))
         try grow(first)
@@ -91,7 +91,7 @@ extension Drill {
         // To the member that is cut off, the clone is the same machine at another address.
         world.end(leader, .killed)
         try restore(copy, on: original)
-        (original.isElsewhere, original.isClone) = (true, true)
+        (original.isRelocated, original.isClone) = (true, true)
         world.network.healAll()
         world.start(original)
         try demand("a clone makes no majority", !writes(lonely, attempts: 10))
@@ -102,18 +102,18 @@ extension Drill {
         let (leader, restored, behind) = try three()
         let old = try image(of: restored)
         // The third member keeps the leader in office, and gets no entries.
-        let ways = [behind, restored].map { Network.way(leader.place, $0.place) }
-        world.network.filters[ways[0]] = [.appends]
-        for _ in 0..<dice.within(1...5) { try prepare("the majority serves", writes(leader)) }
+        let links = [behind, restored].map { Network.pathIndex(leader.machine, $0.machine) }
+        world.network.filters[links[0]] = [.appends]
+        for _ in 0..<random.within(1...5) { try prepare("the majority serves", writes(leader)) }
         try restore(old, on: restored)
-        world.network.filters[ways[1]] = [.appends]
+        world.network.filters[links[1]] = [.appends]
         world.start(restored)
         pass(.seconds(2))
         try demand("the leader reports the loss", leader.regressionsSeen == 1)
         try demand("the member reports the loss", restored.regressionsSeen == 1)
         world.end(leader, .killed)
         try demand("no leader lacks committed entries", !writes(behind, attempts: 10))
-        for way in ways { world.network.filters[way] = [] }
+        for link in links { world.network.filters[link] = [] }
         world.start(leader)
         try demand("all serve again", world.nodes.allSatisfy { writes($0) })
     }
@@ -139,23 +139,23 @@ extension Drill {
             }
             outline.committed = last
             for node in nodes {
-                node.takeover = MigrationAgent(
-                    world: world, node: node, heritage: heritage,
-                    legacy: EtcdMemberData(past: .common, outline: outline, rows: rows),
+                node.migration = MigrationAgent(
+                    world: world, node: node, etcdCluster: heritage,
+                    etcdData: EtcdMemberData(origin: .common, outline: outline, rows: rows),
                     earlierStarts: earlierStarts)
                 world.start(node)
             }
         }
         migrate(world.nodes, through: 20, earlierStarts: 0)
         try prepare("the first migration", world.nodes.allSatisfy { writes($0, attempts: 100) })
-        let rolledBack = dice.reordered([0, 1, 2]).prefix(2).map { world.nodes[$0] }
+        let rolledBack = random.reordered([0, 1, 2]).prefix(2).map { world.nodes[$0] }
         for node in rolledBack { try restore([], on: node) }
-        let last = 20 + dice.within(1...5)
+        let last = 20 + random.within(1...5)
         migrate(rolledBack, through: last, earlierStarts: 1000)
         try demand("the migration ends", reaches { rolledBack.allSatisfy { $0.process != nil } })
         for node in rolledBack {
-            let pages = heritage.pages[node.process?.takeover?.founded ?? ""]
-            try demand("etcd's writes are kept", pages?.legacy.outline.last == last)
+            let pages = heritage.pages[node.process?.migration?.finalDigest ?? ""]
+            try demand("etcd's writes are kept", pages?.etcdData.outline.last == last)
         }
         try demand("the majority serves", rolledBack.allSatisfy { writes($0) })
         let incarnations = Set(world.nodes.compactMap { $0.process?.status.incarnation })

@@ -18,11 +18,11 @@ struct PictureTests {
     func messages() throws {
         let world = World(setup: Swarm.setup(try scenario(), seed: 1), keepsLines: true)
         defer { world.release() }
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
-        let leader = try #require(world.clients.operators.leader?.place)
+        let leader = try #require(world.clients.operators.leader?.machine)
         let (first, second) = ((leader + 1) % 3, (leader + 2) % 3)
-        world.network.filters[Network.way(leader, first)] = MessageFilter.allCases
+        world.network.filters[Network.pathIndex(leader, first)] = MessageFilter.allCases
         world.network.block(from: leader, to: second, resets: false)
         world.run(until: Moment(microseconds: .seconds(11)))
         world.network.unblock(from: leader, to: second)
@@ -75,12 +75,12 @@ struct PictureTests {
         let healings = lines.filter { $0.kind == .healed }.map(\.time)
         let whole = PictureRows(lines, bands: world.plan.bands, linesMax: lines.count)
         #expect(whole.earlierCount == 0)
-        #expect(whole.bands.map(\.word) == ["brokenForGood"])
+        #expect(whole.bands.map(\.name) == ["brokenForGood"])
         #expect(whole.bands.flatMap { [$0.from, $0.to] } == healings)
 
         // As if the run had ended with the phase of liveness: who is broken shows, however little is drawn.
-        let mended = try #require(lines.lastIndex { $0.kind == .healed })
-        let end = PictureRows(Array(lines[..<mended]), bands: world.plan.bands, linesMax: 3)
+        let healed = try #require(lines.lastIndex { $0.kind == .healed })
+        let end = PictureRows(Array(lines[..<healed]), bands: world.plan.bands, linesMax: 3)
         #expect(end.events.prefix(end.earlierCount).map(\.kind) == [.fault, .fault])
         #expect(end.events.first?.text == "brokenForGood")
     }

@@ -87,8 +87,8 @@ struct RunChangeTests {
     /// When which machines were struck while faults came.
     private func strikes(_ world: World, _ kind: FaultKind) -> [String] {
         let end = Moment(microseconds: world.setup.safetyMicroseconds)
-        return world.plan.bands.filter { $0.word == kind.name && $0.from < end }.map {
-            "\($0.places) at \($0.from.microseconds)"
+        return world.plan.bands.filter { $0.name == kind.name && $0.from < end }.map {
+            "\($0.machines) at \($0.from.microseconds)"
         }
     }
 
@@ -112,7 +112,7 @@ struct RunChangeTests {
         let none = SimulationRun.world(
             try scenario(), seed: 5, change: try RunChange("operations=none"))
         #expect(none.failure == nil, "\(none.failure?.text ?? "")")
-        #expect(none.clients.begun > 50)
+        #expect(none.clients.startedCount > 50)
         let asked = none.clients.history.operations.map(\.client)
         #expect(asked.allSatisfy { $0 == ClientGroup.prober })
         let some = SimulationRun.world(

@@ -31,7 +31,7 @@ struct ScenarioParserTests {
         #expect(scenario.delay == 100...5000)
         #expect(scenario.loss == 0...15_000)
         #expect(scenario.reorder == 300_000...300_000)
-        #expect(scenario.chance == 0...20_000)
+        #expect(scenario.buggify == 0...20_000)
         #expect(scenario.upgrade == 500_000...500_000)
         #expect(scenario.slow == 5000...4_000_000)
         #expect(scenario.retention == 4096...4096)
@@ -39,8 +39,8 @@ struct ScenarioParserTests {
         #expect(scenario.history == 1_000_000...1_000_000)
         #expect(scenario.workloads.first?["think"] == 5000)
         #expect(scenario.workloads.last?["ahead"] == 5)
-        #expect(scenario.rules.map(\.word) == [.power, .relocate])
-        #expect(scenario.rules.first?.last == 10_000...120_000_000)
+        #expect(scenario.rules.map(\.keyword) == [.power, .relocate])
+        #expect(scenario.rules.first?.duration == 10_000...120_000_000)
     }
 
     @Test(
@@ -113,12 +113,12 @@ struct ScenarioParserTests {
             fault move every 3s
             fault rush every 4s
             """, file: "x.txt")
-        #expect(documented.chance == 10_000...20_000)
-        #expect(documented.organised == 500_000...500_000)
-        let words: [FaultKeyword] = [.deaf, .move, .rush]
-        #expect(documented.rules.map(\.word) == words)
-        #expect(former.chance == documented.chance)
-        #expect(former.organised == documented.organised)
+        #expect(documented.buggify == 10_000...20_000)
+        #expect(documented.automaticMembership == 500_000...500_000)
+        let words: [FaultKeyword] = [.asymmetric, .transfer, .concurrentChurn]
+        #expect(documented.rules.map(\.keyword) == words)
+        #expect(former.buggify == documented.buggify)
+        #expect(former.automaticMembership == documented.automaticMembership)
         #expect(former.rules == documented.rules)
         let change = try RunChange("faults=deaf,move:2")
         #expect(change.description == "faults=asymmetric,transfer:2")
@@ -140,7 +140,7 @@ struct ScenarioParserTests {
             fault crash every 1s last 0..1s
             """, file: "x.txt")
         #expect(scenario.workloads.map { $0.options.first?.value } == [0, 4])
-        #expect(scenario.rules.first?.last == 0...1_000_000)
+        #expect(scenario.rules.first?.duration == 0...1_000_000)
     }
 
     @Test("scenario: one without a workload is refused")

@@ -75,7 +75,7 @@ struct SeedTests {
         let whole = try ScenarioParser.parse(
             String(contentsOf: file, encoding: .utf8), file: "kv.txt")
         let short = whole.shortened()
-        #expect(short.rules.map(\.word) == whole.rules.map(\.word))
+        #expect(short.rules.map(\.keyword) == whole.rules.map(\.keyword))
         let world = SimulationRun.world(short, seed: 1)
         #expect(world.failure == nil, "\(world.failure?.text ?? "")")
         // Two seconds and more of silence are part of the judgement.
@@ -118,10 +118,10 @@ struct SeedTests {
         var scenario = try ScenarioFiles.short("disk")
         scenario.rules = [
             FaultRule(
-                word: .fulldisk, every: UInt64.milliseconds(500)...UInt64.seconds(1),
-                last: UInt64.seconds(1)...UInt64.seconds(2)),
+                keyword: .fulldisk, every: UInt64.milliseconds(500)...UInt64.seconds(1),
+                duration: UInt64.seconds(1)...UInt64.seconds(2)),
             FaultRule(
-                word: .move, every: UInt64.milliseconds(300)...UInt64.milliseconds(600), last: 0...0
+                keyword: .transfer, every: UInt64.milliseconds(300)...UInt64.milliseconds(600), duration: 0...0
             ),
         ]
         scenario.keepsAllRules = true
@@ -142,10 +142,10 @@ struct SeedTests {
         scenario.members = 3...3
         scenario.rules = [
             FaultRule(
-                word: .rot, every: UInt64.milliseconds(200)...UInt64.milliseconds(600), last: 0...0),
+                keyword: .rot, every: UInt64.milliseconds(200)...UInt64.milliseconds(600), duration: 0...0),
             FaultRule(
-                word: .restart, every: UInt64.seconds(1)...UInt64.seconds(2),
-                last: UInt64.milliseconds(10)...UInt64.milliseconds(500)),
+                keyword: .restart, every: UInt64.seconds(1)...UInt64.seconds(2),
+                duration: UInt64.milliseconds(10)...UInt64.milliseconds(500)),
         ]
         scenario.keepsAllRules = true
         var found = 0
@@ -180,7 +180,7 @@ struct SeedTests {
         var scenario = try ScenarioFiles.short("members")
         scenario.members = 3...3
         scenario.rules = [
-            FaultRule(word: .lostdisk, every: UInt64.seconds(1)...UInt64.seconds(2), last: 0...0)
+            FaultRule(keyword: .lostdisk, every: UInt64.seconds(1)...UInt64.seconds(2), duration: 0...0)
         ]
         scenario.keepsAllRules = true
         scenario.duration = UInt64.seconds(12)...UInt64.seconds(12)

@@ -14,7 +14,7 @@ struct ServiceTests {
     /// A cluster of three that has a leader, and of which no client asks anything.
     private func quiet() -> World {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         return world
     }
@@ -42,7 +42,7 @@ struct ServiceTests {
     @Test("stream end: a server that ends watches has a reason for it")
     func reasons() throws {
         let excuses: [(MemberProcess) -> Void] = [
-            { _ in }, { $0.takesCalls = false }, { $0.status.isLearner = true },
+            { _ in }, { $0.acceptsCalls = false }, { $0.status.isLearner = true },
             { $0.node.disk.faults.readErrors = 1 },
         ]
         for (number, excuse) in excuses.enumerated() {
@@ -61,12 +61,12 @@ struct ServiceTests {
         for isForgotten in [false, true] {
             let world = quiet()
             defer { world.release() }
-            let leader = try #require(world.clients.operators.leader?.place)
+            let leader = try #require(world.clients.operators.leader?.machine)
             let place = (leader + 1) % 3
             let strict = watch(world, place, needsLeader: true)
             let other = watch(world, place)
             if isForgotten {
-                for loop in try #require(world.nodes[place].process).loops { loop.front.abandon() }
+                for loop in try #require(world.nodes[place].process).loops { loop.router.abandon() }
             }
             isolate(place, in: world)
             world.run(until: world.now.after(microseconds: .seconds(20)))
@@ -87,7 +87,7 @@ struct ServiceTests {
             world.run(until: world.now.after(microseconds: .seconds(5)))
             world.clients.stop()
             if isSilent { for node in world.nodes { node.pausedUntil = .never } }
-            world.awaitNotices()
+            world.awaitProgressNotifications()
             #expect(world.failure?.rule == (isSilent ? "service" : nil))
         }
     }
@@ -104,7 +104,7 @@ struct ServiceTests {
         var setup = Swarm.setup(scenario, seed: 1)
         setup.eventWeight = 1_000_000
         let world = World(setup: setup, keepsLines: false)
-        world.found()
+        world.bootstrap()
         world.runAll()
         #expect(world.failure == nil, "\(world.failure?.text ?? "")")
         #expect(world.marks.counts[Mark.loopPassedOver.rawValue] > 0)
@@ -115,7 +115,7 @@ struct ServiceTests {
         let world = quiet()
         defer { world.release() }
         let starts = world.nodes.reduce(0) { $0 + $1.starts }
-        world.replaceLeader()
+        world.checkFailover()
         #expect(world.failure == nil, "\(world.failure?.text ?? "")")
         #expect(world.marks.counts[Mark.replacedWithinTimeout.rawValue] == 1)
         #expect(world.nodes.reduce(0) { $0 + $1.starts } == starts + 1)
@@ -126,12 +126,12 @@ struct ServiceTests {
     func notReplaced() throws {
         let world = quiet()
         defer { world.release() }
-        let leader = try #require(world.clients.operators.leader?.place)
+        let leader = try #require(world.clients.operators.leader?.machine)
         let network: Network = world.network
         let (first, second) = ((leader + 1) % 3, (leader + 2) % 3)
         network.block(from: first, to: second, resets: false)
         network.block(from: second, to: first, resets: false)
-        world.replaceLeader()
+        world.checkFailover()
         #expect(world.failure?.rule == "failover")
     }
 }

@@ -9,7 +9,7 @@ import Testing
 @Suite("simulated disk")
 struct SimulatedDiskTests {
     private func disk(_ seed: UInt64 = 1) -> SimulatedDisk {
-        SimulatedDisk(dice: RandomStream(seed: seed, .disk), counter: FaultCounter())
+        SimulatedDisk(random: RandomStream(seed: seed, .disk), counter: FaultCounter())
     }
 
     private func contents(_ disk: SimulatedDisk, _ path: String) throws -> [UInt8] {
@@ -93,24 +93,24 @@ struct SimulatedDiskTests {
     }
 
     @Test("disk: a file is damaged until what was damaged is written again and saved")
-    func damage() throws {
+    func corruption() throws {
         let disk = disk()
         let file = try disk.open("a", create: true)
         try write(file, 1, 0..<1024)
         try file.sync()
         try disk.syncDirectory(".")
         #expect(disk.flipBit(in: ["a"]))
-        #expect(disk.damagedFiles == ["a"])
+        #expect(disk.corruptFiles == ["a"])
         // A loss of power takes what was written over it.
         try write(file, 2, 0..<1024)
-        #expect(disk.damagedFiles.isEmpty)
+        #expect(disk.corruptFiles.isEmpty)
         disk.powerLost(.nothing)
-        #expect(disk.damagedFiles == ["a"])
+        #expect(disk.corruptFiles == ["a"])
         let again = try disk.open("a", create: false)
         try write(again, 2, 0..<1024)
         try again.sync()
         disk.powerLost(.nothing)
-        #expect(disk.damagedFiles.isEmpty)
+        #expect(disk.corruptFiles.isEmpty)
     }
 
     @Test("disk: a name that was not synced with its directory is lost")

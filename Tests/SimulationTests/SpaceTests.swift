@@ -14,7 +14,7 @@ struct SpaceTests {
     /// A cluster of three that has a leader, and of which no client asks anything.
     private func quiet() -> World {
         let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
-        world.found()
+        world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         return world
     }
@@ -89,18 +89,18 @@ struct SpaceTests {
         let checksum = digest.finish()
         for isChanged in [false, true] {
             if isChanged { pages[5000] ^= 1 }
-            var backup = BackupSum()
+            var backup = BackupChecksum()
             backup.add(pages)
-            #expect(!backup.isWhole)
+            #expect(!backup.isComplete)
             backup.add(checksum)
-            #expect(backup.isWhole != isChanged)
+            #expect(backup.isComplete != isChanged)
             #expect(Int(backup.pageCount) * PageLimits.pageBytes == pages.count)
-            #expect(world.invariants.hasStood(at: backup.databaseHash) != isChanged)
+            #expect(world.invariants.hadState(at: backup.databaseHash) != isChanged)
         }
     }
 
     /// Sends two parts of an answer of four bytes on a call, and ends it.
-    private func answer(
+    private func response(
         _ parts: [[UInt8]], ending status: EtcdError? = nil
     ) -> (message: [UInt8]?, failure: Failure?) {
         let world = quiet()
@@ -120,11 +120,11 @@ struct SpaceTests {
 
     @Test("parts: a message is there with its last part; one that ends before needs a reason")
     func wholeMessage() {
-        let whole = answer([[1, 2, 3], [4]])
+        let whole = response([[1, 2, 3], [4]])
         #expect(whole.message == [1, 2, 3, 4] && whole.failure == nil)
-        let short = answer([[1, 2], [3]])
+        let short = response([[1, 2], [3]])
         #expect(short.message == nil && short.failure?.rule == "whole message")
-        let broken = answer([[1, 2], [3]], ending: .compacted)
+        let broken = response([[1, 2], [3]], ending: .compacted)
         #expect(broken.message == nil && broken.failure == nil)
     }
 }

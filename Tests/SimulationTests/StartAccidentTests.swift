@@ -41,10 +41,10 @@ extension Drill {
 
     /// The only machine, with an empty disk and no process.
     private func emptyMachine() throws -> SimulatedNode {
-        world.found()
+        world.bootstrap()
         let node = world.nodes[0]
         try restore([], on: node)
-        node.surveysFiles = true
+        node.inspectsFiles = true
         return node
     }
 
@@ -52,7 +52,7 @@ extension Drill {
     private func loseFiles(_ bits: Int) throws {
         let node = try emptyMachine()
         world.start(node)
-        for _ in 0..<dice.within(2...20) { try prepare("it serves", writes(node)) }
+        for _ in 0..<random.within(2...20) { try prepare("it serves", writes(node)) }
         let acknowledged = try #require(node.process).status.revision
         let names = ["identity", "db", "db.pages", "db.meta", "log"]
         let lost = names.indices.filter { bits >> $0 & 1 == 1 }.map {
@@ -72,7 +72,7 @@ extension Drill {
     /// Its peers have refused it earlier, and are down now.
     private func startAfterRefusal() throws {
         let node = try emptyMachine()
-        try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk).disown(
+        try DataDirectory(path: MemberProcess.directoryPath, disk: node.disk).removeIdentity(
             because: "lost")
         node.disk.powerLost(.nothing)
         world.start(node)
@@ -83,7 +83,7 @@ extension Drill {
         let node = try emptyMachine()
         node.disk.operationsLeft = count
         _ = world.admitsStart(of: node)
-        node.disk.powerLost(dice.pick(PowerLoss.allCases) ?? .nothing)
+        node.disk.powerLost(random.pick(PowerLoss.allCases) ?? .nothing)
         node.disk.operationsLeft = nil
         world.start(node)
         try demand("an interrupted first start is repeated", writes(node))

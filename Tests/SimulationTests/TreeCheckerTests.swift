@@ -70,7 +70,7 @@ struct TreeCheckerTests {
         #expect(isBroken { $0.events[1].seen = 900_000 }, "a key ends early")
         #expect(isBroken { $0.waits[0].from = 4 }, "a wait misses the first change")
         #expect(isBroken { $0.calls[2].outcome = .refused(index: 5, code: 105) }, "a refusal")
-        #expect(isBroken { $0.calls[0].outcome = .unheard }, "nobody asked for a change")
+        #expect(isBroken { $0.calls[0].outcome = .undelivered }, "nobody asked for a change")
         #expect(
             isBroken {
                 $0.calls[0].invoked = 30; $0.calls[0].ended = 35

@@ -253,7 +253,7 @@ import TestSupport
         #expect(store.unreadableSlot != nil)
         #expect(store.committedState == rig.store.committedState)
         #expect(try store.image() == rig.store.image())
-        try store.renewUnreadableSlot()
+        try store.rewriteUnreadableSlot()
         #expect(store.unreadableSlot == nil)
         let (payload, checkpoint) = try nextCheckpoint(store, after: rig)
         while try !checkpoint.step(pages: 100) {}
@@ -299,7 +299,7 @@ import TestSupport
         let store = try PageRig.recover(rig.disk, log: rig.log, intent: rig.intent)
 
         #expect(store.checkpointState == older)
-        #expect(try store.scrub(from: 1, count: 1000).badPages == [])
+        #expect(try store.scrub(from: 1, count: 1000).corruptPages == [])
         // Nor does the next checkpoint ask for them, for a reader; some of them it brings back
         let snapshot = try store.openSnapshot()
         let (_, checkpoint) = try nextCheckpoint(

@@ -152,7 +152,7 @@ import TestSupport
         }
         slot.pointee.pin.store(late, ordering: .sequentiallyConsistent)
         #expect(try rig.checkpoint())
-        rig.store.readers.give(slot)
+        rig.store.readers.release(slot)
         #expect(rig.disk.contents("data/db") == (try rig.store.image()))
     }
 
@@ -166,7 +166,7 @@ import TestSupport
         for round in 0..<10 {
             try rig.commit("UPDATE t SET b = zeroblob(\(2900 + round))")
             #expect(try rig.checkpoint())
-            let listed = rig.store.underGate { $0.residual.count }
+            let listed = rig.store.withLock { $0.residual.count }
             #expect(listed <= Int(rig.store.committedState.pageCount))
         }
         #expect(try snapshot.rest().count == Int(snapshot.totalBytes))
@@ -181,15 +181,15 @@ import TestSupport
         try rig.commit("UPDATE t SET b = zeroblob(900)")
         #expect(try rig.checkpoint())
         let keptBytes = rig.store.overlayBytes
-        #expect(snapshot.takeBack())
-        #expect(!snapshot.takeBack())
+        #expect(snapshot.revokePin())
+        #expect(!snapshot.revokePin())
         #expect(throws: StorageError.self) { try snapshot.rest() }
 
         try rig.store.enterPinned(slot)
-        #expect(!rig.store.takeBack(slot))
+        #expect(!rig.store.revokePin(slot))
         #expect(rig.store.statistics().oldestPinnedIndex == snapshot.state.index)
         rig.store.readers.leave(slot)
-        #expect(rig.store.takeBack(slot))
+        #expect(rig.store.revokePin(slot))
         #expect(rig.store.statistics().oldestPinnedIndex == rig.lastIndex)
         rig.store.unpinCopy(slot)
         rig.store.collect()
@@ -299,7 +299,7 @@ import TestSupport
 
         #expect(throws: final) { try checkpoint.step(pages: 64) }
         #expect(throws: final) { try rig.store.beginCheckpoint() }
-        #expect(!final.isPassing)
+        #expect(!final.isTransient)
     }
 
     @Test("a disk that is full fails one checkpoint; when there is space again the next succeeds")

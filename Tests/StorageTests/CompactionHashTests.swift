@@ -50,11 +50,11 @@ import Testing
         #expect(try meta.compactionHash(at: 4) == nil)
         while try compactor.step(limit: 2) {}
         let first = try #require(try meta.compactionHash(at: 4))
-        #expect(first.former == -1 && first.checksum == Self.checksum("abc"))
+        #expect(first.previousRevision == -1 && first.checksum == Self.checksum("abc"))
         try compactor.begin(at: 8)
         while try compactor.step(limit: 1) {}
         let second = try #require(try meta.compactionHash(at: 8))
-        #expect(second.former == 4 && second.checksum == Self.checksum("abcd"))
+        #expect(second.previousRevision == 4 && second.checksum == Self.checksum("abcd"))
         #expect(try meta.compactionHash(at: 4) == nil)
     }
 

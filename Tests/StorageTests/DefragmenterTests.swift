@@ -60,7 +60,7 @@ import Testing
         // When a pass goes over it
         var pass = Defragmenter.Pass()
         var stepCount = 1
-        while try store.compactor.packer.step(&pass, limit: 1000) { stepCount += 1 }
+        while try store.compactor.defragmenter.step(&pass, limit: 1000) { stepCount += 1 }
         // Then about three fifths are in use
         #expect(try Self.pagesInUse(store) * 100 < full * 67)
         #expect(stepCount > 3)
@@ -77,7 +77,7 @@ import Testing
         try Self.fill(store, valueSizes: [256, 0, 1000, 40, 3000, 700, 5000, 64, 20_000, 4030])
         let changes = try store.connection.integer("SELECT total_changes()")
         var pass = Defragmenter.Pass()
-        while try store.compactor.packer.step(&pass, limit: 1000) {}
+        while try store.compactor.defragmenter.step(&pass, limit: 1000) {}
         #expect(pass.rowCount == 2 * Self.keyCount)
         #expect(try store.connection.integer("SELECT total_changes()") == changes)
     }
@@ -95,7 +95,7 @@ import Testing
         var pass = Defragmenter.Pass()
         var isMore = true
         while isMore {
-            isMore = try stores[0].compactor.packer.step(&pass, limit: 1)
+            isMore = try stores[0].compactor.defragmenter.step(&pass, limit: 1)
             for _ in 0..<10 {
                 let key = Self.key(random.next(below: Self.keyCount))
                 let value = [UInt8](repeating: 8, count: random.next(below: 600))

@@ -137,12 +137,12 @@ struct DiskFaultyTests {
     func forgotten() throws {
         let (disk, file) = try Self.durableFile()
         try Self.write(Self.bytes(2, 512), file, at: 0)
-        file.forgetCached()
+        file.dropCache()
         #expect(disk.contents("f").first == 2)
         disk.inject(.ioError, onNext: .sync)
         #expect(throws: DiskError.self) { try file.sync() }
         #expect(disk.contents("f").first == 2)
-        file.forgetCached()
+        file.dropCache()
         #expect(disk.contents("f").first == 1)
     }
 

@@ -10,11 +10,11 @@ import Testing
     func amounts() {
         let segment = UInt64(LogLimits.segmentBytes)
         let free: UInt64 = 1 << 40
-        #expect(PosixDisk.isOneSpace(free, free))
-        #expect(PosixDisk.isOneSpace(free, free - segment))
-        #expect(PosixDisk.isOneSpace(free - segment, free))
-        #expect(!PosixDisk.isOneSpace(free, free - segment - 1))
-        #expect(PosixDisk.isOneSpace(0, 0))
+        #expect(PosixDisk.mayBeSameFileSystem(free, free))
+        #expect(PosixDisk.mayBeSameFileSystem(free, free - segment))
+        #expect(PosixDisk.mayBeSameFileSystem(free - segment, free))
+        #expect(!PosixDisk.mayBeSameFileSystem(free, free - segment - 1))
+        #expect(PosixDisk.mayBeSameFileSystem(0, 0))
     }
 
     @Test("space: a directory shares it with the one above, not with another file system")

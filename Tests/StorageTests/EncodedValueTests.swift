@@ -217,7 +217,7 @@ import Testing
         let before = try store.reader.history()
         let free = try store.compactor.space.freePages()
         var pass = Defragmenter.Pass()
-        while try store.compactor.packer.step(&pass, limit: 100) {}
+        while try store.compactor.defragmenter.step(&pass, limit: 100) {}
         #expect(try store.compactor.space.freePages() > free + 30)
         #expect(try MVCCStore(connection: store.connection).reader.history() == before)
     }
@@ -226,10 +226,10 @@ import Testing
     func blocks() throws {
         let plain = SampleValue.object(9000, seed: 1)
         let block = try #require(CompressedBlock.compress(plain))
-        #expect(CompressedBlock.expand(block, bytesMax: 9000) == plain)
-        #expect(CompressedBlock.expand(block, bytesMax: 8999) == nil)
+        #expect(CompressedBlock.decompress(block, bytesMax: 9000) == plain)
+        #expect(CompressedBlock.decompress(block, bytesMax: 8999) == nil)
         for count in block.indices {
-            #expect(CompressedBlock.expand(Array(block[..<count]), bytesMax: 9000) == nil)
+            #expect(CompressedBlock.decompress(Array(block[..<count]), bytesMax: 9000) == nil)
         }
         #expect(CompressedBlock.compress(SampleValue.random(9000, seed: 1)) == nil)
         #expect(CompressedBlock.compress(SampleValue.dense(9000, seed: 1)) == nil)

@@ -67,7 +67,7 @@ import Testing
                     ModelChange(
                         key: Array(cursor.key), value: Array(try cursor.value()),
                         record: cursor.record))
-                if found.count % 2 == 0 { cursor.rest() }
+                if found.count % 2 == 0 { cursor.suspend() }
             }
             return found
         }

@@ -59,9 +59,9 @@ struct MVCCStore {
                 var rows: [RangeRow] = []
                 var rests = false
                 while true {
-                    if rests { cursor.rest() }
+                    if rests { cursor.suspend() }
                     rests.toggle()
-                    let bound = ReadingBound(of: reader, work: 0, pageLoads: 0)
+                    let bound = ReadBudget(of: reader, work: 0, pageLoads: 0)
                     switch try cursor.move(until: bound) {
                     case .key: break
                     case .paused: continue

@@ -227,7 +227,7 @@ import Testing
         var isMore = true
         while isMore {
             isMore = try store.compactor.step(limit: 1000)
-            if stepCount == 0 { #expect(store.compactor.hasReadMuch) }
+            if stepCount == 0 { #expect(store.compactor.wasCutShort) }
             stepCount += 1
             mostLoads = max(mostLoads, store.connection.pageLoads - loads)
             loads = store.connection.pageLoads
@@ -301,14 +301,14 @@ import Testing
         store.writer.finishRequest()
         let cursor = try ChangeCursor(reader: store.reader, from: PackedRevision(main: 0))
         // There is nothing to rest on yet
-        cursor.rest()
+        cursor.suspend()
         for key in 1...3 as ClosedRange<UInt8> {
             #expect(try cursor.next())
-            cursor.rest()
-            try cursor.wake()
+            cursor.suspend()
+            try cursor.resume()
             #expect(Array(cursor.key) == [key])
         }
-        cursor.rest()
+        cursor.suspend()
         #expect(try !cursor.next())
     }
 

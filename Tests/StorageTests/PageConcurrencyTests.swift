@@ -108,7 +108,7 @@ import TestSupport
             do {
                 while !seen.isDone.load(ordering: .relaxed) {
                     let result = try store.scrub(from: 1, count: 1 << 20)
-                    if result.badPages != [] { seen.faults.add(1, ordering: .relaxed) }
+                    if result.corruptPages != [] { seen.faults.add(1, ordering: .relaxed) }
                 }
             } catch {
                 Issue.record(error)

@@ -123,8 +123,8 @@ import TestSupport
     func largeIntent() {
         let pages = (1...2_000_000 as ClosedRange<UInt32>).map { (page: $0, hash: UInt64.max) }
         let intent = CheckpointIntent(fromIndex: 0, state: .empty, pages: pages)
-        let room = LogLimits.payloadBytesMax(segmentBytes: LogLimits.segmentBytes)
-        #expect(intent.encoded().count <= room)
+        let capacity = LogLimits.payloadBytesMax(segmentBytes: LogLimits.segmentBytes)
+        #expect(intent.encoded().count <= capacity)
     }
 
     @Test("an intent that is not one is refused", arguments: 0..<200)

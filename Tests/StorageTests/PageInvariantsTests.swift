@@ -13,7 +13,7 @@ import Testing
         let rig = try PageRig()
         try rig.commit("CREATE TABLE t(a)", "INSERT INTO t VALUES(1)")
         let store = rig.store
-        func fault() -> String? { store.underGate { store.pageFault($0) } }
+        func fault() -> String? { store.withLock { store.pageViolation($0) } }
         #expect(fault() == nil)
 
         // A checkpoint that fails has come as far as this page.
@@ -26,7 +26,7 @@ import Testing
         store.table[1].pointee.isResidual = true
         #expect(fault() == "1 residual pages, counted 0")
         store.table[1].pointee.isResidual = false
-        store.underGate { $0.buffers.push($0.buffers.take(page: 1, index: 1), store.table[1]) }
+        store.withLock { $0.buffers.push($0.buffers.take(page: 1, index: 1), store.table[1]) }
         #expect(fault() == "page 1: version 1 stands after 1")
     }
 
@@ -36,10 +36,10 @@ import Testing
         try rig.commit("CREATE TABLE t(a)")
         try rig.seal("INSERT INTO t VALUES(1)")
         let store = rig.store
-        func fault() -> String? { store.underGate { store.orderFault($0) } }
+        func fault() -> String? { store.withLock { store.orderViolation($0) } }
         #expect(fault() == nil)
 
-        store.underGate { $0.collect(&store.batches, oldest: 2, store.table) }
+        store.withLock { $0.collect(&store.batches, oldest: 2, store.table) }
         #expect(fault() == "versions before 2 are gone, committed 1")
     }
 }

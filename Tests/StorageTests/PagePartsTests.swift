@@ -41,32 +41,32 @@ import Testing
         }
         #expect(cache.isFull)
         frames[0].header.pointee.referenced.store(1, ordering: .relaxed)
-        #expect(cache.nextToGo() == frames[1])
+        #expect(cache.nextVictim() == frames[1])
         cache.remove(frames[1])
         #expect(cache.count == 2)
         // The last one has taken its place
-        #expect(cache.nextToGo() == frames[2])
+        #expect(cache.nextVictim() == frames[2])
         cache.remove(frames[2])
-        #expect(cache.nextToGo() == frames[0])
+        #expect(cache.nextVictim() == frames[0])
     }
 
     @Test("file: one writes it at a time, no checkpoint during a hold, and nobody after a failure")
     func claim() throws {
         var claim = FileClaim(of: .empty)
         func checkpoint(isPressing: Bool = false) throws(StorageError) -> Bool {
-            try claim.takeForCheckpoint(isPressing: isPressing)
+            try claim.takeForCheckpoint(isUrgent: isPressing)
         }
         #expect(try checkpoint())
         #expect(throws: StorageError.busy(what: "a checkpoint is running")) { try checkpoint() }
-        claim.reach(Self.state(index: 4, pageCount: 1))
-        claim.giveBack()
+        claim.advance(Self.state(index: 4, pageCount: 1))
+        claim.release()
         #expect(claim.base.index == 4)
         claim.hold(true)
         #expect(try !checkpoint() && !claim.isTaken)
         #expect(try checkpoint(isPressing: true))
-        claim.giveBack()
+        claim.release()
         try claim.takeForRepair()
-        claim.giveBack()
+        claim.release()
         let failure = claim.fail(.corrupt(file: "db", offset: 0, reason: "first"))
         #expect(claim.fail(.corrupt(file: "db", offset: 0, reason: "second")) == failure)
         claim.hold(false)
@@ -83,7 +83,7 @@ import Testing
             buffers.push(frame, table[1])
         }
         let oldest = table[1].pointee.version(at: 1)
-        buffers.cutBelow(table[1], 2)
+        buffers.retireBelow(table[1], 2)
         var counts = (buffers.versionCount, buffers.retiredCount)
         #expect(counts == (2, 1))
         #expect(table[1].pointee.version(at: 1) == nil)
@@ -125,7 +125,7 @@ import Testing
         table.reserve(through: 3)
         var buffers = PageBuffers(cacheBytes: 16 * PageLimits.pageBytes)
         var pages = ResidualPages()
-        #expect(!pages.isWorthTrying(oldest: 5))
+        #expect(!pages.shouldRetry(oldest: 5))
         // The file holds them too
         for (page, index) in [(1, 4), (2, 7), (3, 5)] as [(UInt32, UInt64)] {
             let frame = buffers.take(page: page, index: index)
@@ -133,15 +133,15 @@ import Testing
             buffers.push(frame, table[page])
             for _ in 0..<2 { pages.add(page, table[page]) }
         }
-        #expect(pages.count == 3 && pages.isWorthTrying(oldest: 5))
+        #expect(pages.count == 3 && pages.shouldRetry(oldest: 5))
         let base = Self.state(index: 9, pageCount: 3)
         pages.release(oldest: 5, base: base, from: &buffers, table)
         #expect(pages.count == 1 && table[2].pointee.isResidual)
         let counts = (buffers.versionCount, buffers.cachedCount)
         #expect(counts == (1, 2))
-        #expect(!pages.isWorthTrying(oldest: 5) && pages.isWorthTrying(oldest: 6))
-        pages.forgetTry()
-        #expect(pages.isWorthTrying(oldest: 5))
+        #expect(!pages.shouldRetry(oldest: 5) && pages.shouldRetry(oldest: 6))
+        pages.forceRetry()
+        #expect(pages.shouldRetry(oldest: 5))
     }
 
     @Test("failures: each is told once, and of a burst the first ones")

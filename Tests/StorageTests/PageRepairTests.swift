@@ -24,7 +24,7 @@ import Testing
     }
 
     /// Has pages mended by a peer's copies and the log from an entry on; returns those that are whole again.
-    private func mend(
+    private func repair(
         _ bad: [UInt32], of rig: PageRig, by peer: PageStore, logBeginsAt first: UInt64 = 1,
         bytesMax: Int = 20_000
     ) throws -> [UInt32] {
@@ -57,7 +57,7 @@ import Testing
         for page in bad { rig.disk.flipBit("data/db", offset: Int(page - 1) * 4096 + 77) }
 
         // The log need not begin where a copy was made: what the other one has seen since left the page alone.
-        let whole = try mend(
+        let whole = try repair(
             bad, of: rig, by: peer.pages, logBeginsAt: peer.pages.committedState.index + 1,
             bytesMax: seed % 2 == 0 ? 1 : 100_000)
 
@@ -65,7 +65,7 @@ import Testing
         #expect(whole == bad.filter { $0 <= peer.pages.committedState.pageCount })
         #expect(whole.count > 10)
         let left = bad.filter { !whole.contains($0) }
-        #expect(try rig.store.scrub(from: 1, count: Int(count)).badPages == left)
+        #expect(try rig.store.scrub(from: 1, count: Int(count)).corruptPages == left)
         for page in left { rig.disk.flipBit("data/db", offset: Int(page - 1) * 4096 + 77) }
         #expect(rig.disk.contents("data/db") == good)
     }
@@ -80,11 +80,11 @@ import Testing
         #expect(!changed.isEmpty && !same.isEmpty)
         for page in 1...count { rig.disk.flipBit("data/db", offset: Int(page - 1) * 4096 + 77) }
 
-        let whole = try mend(
+        let whole = try repair(
             Array(1...count), of: rig, by: peer.pages, logBeginsAt: rig.lastIndex + 1)
 
         #expect(whole == same)
-        #expect(try rig.store.scrub(from: 1, count: Int(count)).badPages == changed)
+        #expect(try rig.store.scrub(from: 1, count: Int(count)).corruptPages == changed)
     }
 
     @Test("a copy that is bad itself is not sent; the others are")
@@ -94,7 +94,7 @@ import Testing
         let disk = peer.disk.afterCrashCopy()
         disk.flipBit("data/db", offset: 6 * 4096 + 1)
         let other = try SnapshotMember(disk: disk)
-        #expect(try mend([7, 8], of: rig, by: other.pages) == [8])
+        #expect(try repair([7, 8], of: rig, by: other.pages) == [8])
     }
 
     @Test("pages that memory has newer versions of are left to a new start")

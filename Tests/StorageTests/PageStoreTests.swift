@@ -83,11 +83,11 @@ import TestSupport
         for index in 2...100_001 as ClosedRange<UInt64> {
             rig.store.publish(through: index, term: 1)
         }
-        let kept = rig.store.underGate { $0.states.count }
+        let kept = rig.store.withLock { $0.states.count }
         #expect(kept == 100_000)
         try reader.connection.execute("COMMIT")
         rig.store.collect()
-        let left = rig.store.underGate { $0.states.count }
+        let left = rig.store.withLock { $0.states.count }
         #expect(left == 0)
 
         // Whoever looked at the second here would free it: they are out of order.
@@ -229,9 +229,9 @@ import TestSupport
         try rig.commit("UPDATE t SET a = 'abd'")
         let payload = try #require(rig.log[1])
 
-        let damage = try spoil(follower.store)
+        let corruption = try spoil(follower.store)
 
-        #expect(throws: damage) {
+        #expect(throws: corruption) {
             try follower.store.apply(index: 2, term: 1, payload: payload)
         }
         #expect(follower.store.tipState.index == 1)
@@ -247,12 +247,12 @@ import TestSupport
         try rig.commit("CREATE TABLE t(a)", "INSERT INTO t VALUES('abc')")
         if isInFile { #expect(try rig.checkpoint()) }
 
-        let damage = try spoil(rig.store)
+        let corruption = try spoil(rig.store)
 
         let refusal: StorageError =
-            isInFile ? .changedInMemory(page: 3) : damage
+            isInFile ? .changedInMemory(page: 3) : corruption
         #expect(throws: refusal) { try rig.commit("UPDATE t SET a = 'abd'") }
-        #expect(rig.store.takeFailures() == (isInFile ? [] : [damage]))
+        #expect(rig.store.takeFailures() == (isInFile ? [] : [corruption]))
         guard isInFile else { return }
         try rig.discard(after: 1)
         try rig.commit("UPDATE t SET a = 'abd'")

@@ -51,7 +51,7 @@ import Testing
         #expect(try copy.integer("PRAGMA page_count") == size / 4096)
         #expect(try copy.integer("SELECT count(*) FROM log WHERE typeof(val) = 'text'") == 0)
         #expect(try copy.integer("SELECT count(*) FROM value_base") == 0)
-        #expect(try StoreCheck(connection: copy).lostKeyCount() == 0)
+        #expect(try StoreCheck(connection: copy).danglingKeyCount() == 0)
         #expect(try KeyReader(connection: copy).history() == history)
         return copy
     }
@@ -115,7 +115,7 @@ import Testing
     func takenBack() throws {
         let (rig, _) = try rig { try $0.write([1], SampleValue.object(9000, seed: 1)) }
         let reader = try rig.store.openPlainSnapshot()
-        #expect(reader.takeBack())
+        #expect(reader.revokePin())
         #expect(throws: StorageError.self) { try reader.measure() }
     }
 

@@ -60,7 +60,7 @@ import Testing
         let cursor = try pass(reader, at: revision, .full)
         var keys: [[UInt8]] = []
         var pauseCount = 0
-        var bound = ReadingBound(of: reader, work: 1_000_000, pageLoads: 30)
+        var bound = ReadBudget(of: reader, work: 1_000_000, pageLoads: 30)
         var move = try cursor.move(until: bound)
         while move != .end {
             if move == .key {
@@ -68,8 +68,8 @@ import Testing
                 #expect(try cursor.withValue { $0.count } == Self.valueBytes)
             } else {
                 pauseCount += 1
-                cursor.rest()
-                bound = ReadingBound(of: reader, work: 1_000_000, pageLoads: 30)
+                cursor.suspend()
+                bound = ReadBudget(of: reader, work: 1_000_000, pageLoads: 30)
             }
             move = try cursor.move(until: bound)
         }

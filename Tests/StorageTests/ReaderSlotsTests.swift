@@ -19,15 +19,15 @@ import Testing
         let taken = [slots.take(), slots.take()]
         let first = try #require(taken[0])
         let second = try #require(taken[1])
-        #expect(!published.isThere && published.pin(in: first) == nil)
+        #expect(!published.isAvailable && published.pin(in: first) == nil)
         #expect(published.replace(by: Self.state(5)) == nil)
         #expect(published.pin(in: first)?.index == 5)
         published.replace(by: Self.state(8))?.deallocate()
-        #expect(published.pin(in: second)?.index == 8 && published.isThere)
+        #expect(published.pin(in: second)?.index == 8 && published.isAvailable)
         #expect(slots.oldestPin(atMost: 9) == 5 && slots.pins(below: 9) == [5, 8])
-        slots.rest(first)
+        slots.clear(first)
         #expect(slots.oldestPin(atMost: 9) == 8 && slots.pins(below: 8).isEmpty)
-        slots.give(second)
+        slots.release(second)
         #expect(slots.oldestPin(atMost: 9) == 9)
         #expect(slots.take() == second)
     }
@@ -92,7 +92,7 @@ import Testing
             guard let start = bytes.baseAddress else { return false }
             var reader = ByteReader(start, count: bytes.count)
             guard let found = EntryHeader(&reader), found.databaseHash == 9,
-                var body = other.unpack(found, &reader), let whole = body.bytes(count)
+                var body = other.decompress(found, &reader), let whole = body.bytes(count)
             else { return false }
             return whole.load(as: UInt8.self) == 7
                 && (whole + count - 1).load(as: UInt8.self) == 3 && body.remaining == 0

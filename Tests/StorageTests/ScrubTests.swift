@@ -29,7 +29,7 @@ import Testing
         var next: UInt32? = 1
         while let page = next {
             let result = try rig.store.scrub(from: page, count: 30)
-            bad += result.badPages
+            bad += result.corruptPages
             read += result.pagesRead
             #expect(result.postponedPages == 0)
             next = result.nextPage
@@ -37,7 +37,7 @@ import Testing
         #expect(bad == [1, 7, 64, 65, UInt32(count)])
         #expect(read == count)
         let all = try rig.store.scrub(from: 1, count: 1 << 30)
-        #expect(all.badPages == bad)
+        #expect(all.corruptPages == bad)
         #expect(all.nextPage == nil)
         #expect(try rig.store.scrub(from: UInt32(count) + 1, count: 1).pagesRead == 0)
     }
@@ -86,12 +86,12 @@ import Testing
         let rig = try rig()
         let count = rig.store.checkpointState.pageCount
         rig.disk.inject(.ioError, onNext: .read)
-        #expect(try rig.store.scrub(from: 5, count: 1).badPages == [])
+        #expect(try rig.store.scrub(from: 5, count: 1).corruptPages == [])
         // Once for the run, once for its page
         let file = try rig.disk.open("data/db", create: false)
         try file.truncate(to: UInt64(count - 1) * 4096 - 1)
         let found = try rig.store.scrub(from: count - 3, count: 4)
-        #expect(found.badPages == [count - 1, count])
+        #expect(found.corruptPages == [count - 1, count])
     }
 
     // A reader names one page, and each repair is a new start: without this, a bad stretch takes as many as it has
@@ -106,11 +106,11 @@ import Testing
         let near = [20, 90] + Array(310...349)
         for page in near + [640] { flip(rig, page: page) }
 
-        let found = try rig.store.badPages(near: [330], while: { true })
+        let found = try rig.store.corruptPages(near: [330], while: { true })
 
         #expect(found.first == 330)
         #expect(found.sorted() == near.map { UInt32($0) })
-        #expect(try rig.store.badPages(near: [330], while: { false }) == [330])
+        #expect(try rig.store.corruptPages(near: [330], while: { false }) == [330])
     }
 
     // Of scenario corruption, seed 9120093: the last pages were written somewhere else. Without this, the member
@@ -123,11 +123,11 @@ import Testing
         let file = try disk.open("data/db", create: false)
         try file.truncate(to: UInt64(count - 2) * 4096 + 100)
         let store = try PageRig.recover(disk, log: rig.log, intent: rig.intent)
-        #expect(try store.scrub(from: 1, count: 1 << 30).badPages == [count - 1, count])
+        #expect(try store.scrub(from: 1, count: 1 << 30).corruptPages == [count - 1, count])
         let expected = try #require(store.expected(of: count))
         let copy = try #require(try rig.store.image(of: count, notAfter: expected.index))
         try store.repair([copy])
-        #expect(try store.scrub(from: 1, count: 1 << 30).badPages == [count - 1])
+        #expect(try store.scrub(from: 1, count: 1 << 30).corruptPages == [count - 1])
     }
 
     @Test("scrub: what a checkpoint is writing is not taken for damage, what it leaves alone is")
@@ -142,7 +142,7 @@ import Testing
         while !isDone {
             isDone = try checkpoint.step(pages: 3)
             let result = try rig.store.scrub(from: 1, count: 1000)
-            #expect(result.badPages == (isDone ? [3] : []))
+            #expect(result.corruptPages == (isDone ? [3] : []))
             #expect(isDone || result.postponedPages > 0)
         }
     }
@@ -154,7 +154,7 @@ import Testing
         rig.disk.inject(.full(written: 5000), onNext: .write)
         #expect(throws: StorageError.self) { try rig.checkpoint() }
         let result = try rig.store.scrub(from: 1, count: 1000)
-        #expect(result.badPages == [])
+        #expect(result.corruptPages == [])
         #expect(result.postponedPages > 0)
         #expect(try rig.checkpoint())
         #expect(try rig.store.scrub(from: 1, count: 1000).postponedPages == 0)
@@ -177,7 +177,7 @@ import Testing
         try cold.repair([copy])
 
         #expect(rig.disk.contents("data/db") == good)
-        #expect(try cold.scrub(from: 1, count: 1000).badPages == [])
+        #expect(try cold.scrub(from: 1, count: 1000).corruptPages == [])
         #expect(try cold.integrity() == "ok")
         let after = rig.disk.afterCrash(.nothing)
         #expect(after.contents("data/db") == good)
@@ -206,11 +206,11 @@ import Testing
         let rig = try rig()
         let page: UInt32 = 30
         flip(rig, page: 30)
-        #expect(try rig.store.scrub(from: 1, count: 1000).badPages == [page])
+        #expect(try rig.store.scrub(from: 1, count: 1000).corruptPages == [page])
         let expected = try #require(rig.store.expected(of: page))
         let own = try #require(try rig.store.image(of: page, notAfter: expected.index))
         try rig.store.repair([own])
-        #expect(try rig.store.scrub(from: 1, count: 1000).badPages == [])
+        #expect(try rig.store.scrub(from: 1, count: 1000).corruptPages == [])
         #expect(try rig.store.image() == rig.disk.contents("data/db"))
     }
 
@@ -220,11 +220,11 @@ import Testing
         let before = rig.disk.contents("data/db")
         let count = rig.store.checkpointState.pageCount
         let copy = try #require(try rig.store.image(of: 9))
-        let neighbour = try #require(try rig.store.image(of: 8))
+        let neighbor = try #require(try rig.store.image(of: 8))
         func refuses(_ change: (inout PageImage) -> Void) {
             var other = copy
             change(&other)
-            #expect(throws: StorageError.self) { try rig.store.repair([neighbour, other]) }
+            #expect(throws: StorageError.self) { try rig.store.repair([neighbor, other]) }
         }
         refuses { $0.page = 10 }
         refuses { $0.page = 0 }
@@ -280,10 +280,10 @@ import Testing
             #expect(throws: StorageError.self) { try rig.store.repair([copy]) }
             let disk = rig.disk.afterCrash(survival)
             let store = try PageRig.recover(disk, log: rig.log, intent: rig.intent)
-            let bad = try store.scrub(from: 1, count: 1000).badPages
+            let bad = try store.scrub(from: 1, count: 1000).corruptPages
             #expect(bad == (survival == .everything ? [] : [20]))
             try store.repair([copy])
-            #expect(try store.scrub(from: 1, count: 1000).badPages == [])
+            #expect(try store.scrub(from: 1, count: 1000).corruptPages == [])
         }
     }
 
@@ -298,7 +298,7 @@ import Testing
             disk: rig.disk.afterCrash(.evens), directory: "data", intent: rig.intent)
         #expect(store.isRecovering)
         let result = try store.scrub(from: 1, count: 1000)
-        #expect(result.badPages == [])
+        #expect(result.corruptPages == [])
         #expect(result.postponedPages > 0)
         #expect(store.expected(of: 10) == nil)
         #expect(throws: StorageError.self) { try store.repair([copy]) }
@@ -326,7 +326,7 @@ import Testing
                 let disk = trial.disk.afterCrash(survival)
                 let store = try PageRig.recover(disk, log: trial.log, intent: trial.intent)
                 let result = try store.scrub(from: 1, count: 1000)
-                #expect(result.badPages == [])
+                #expect(result.corruptPages == [])
                 torn += result.postponedPages
             }
         }

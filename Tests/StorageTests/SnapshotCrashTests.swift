@@ -66,7 +66,7 @@ import Testing
             if again.installation == .nothing {
                 #expect(again.pages.committedState == before)
                 let staging = try again.staging()
-                if staging.have.newestIndex > before.index { resumed += 1 }
+                if staging.baseline.newestIndex > before.index { resumed += 1 }
                 try scene.leader.commit("INSERT INTO t VALUES(77, 'later')")
                 #expect(try staging.receive(scene.leader.store))
                 _ = try staging.finish()

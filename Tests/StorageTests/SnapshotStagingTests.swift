@@ -16,7 +16,7 @@ import Testing
     }
 
     private func pieces(bytesMax: Int = 8000) throws -> (StoreState, [[UInt8]]) {
-        let source = try leader.store.openSnapshotSource(for: .nothing)
+        let source = try leader.store.openSnapshotSource(for: .empty)
         var pieces: [[UInt8]] = []
         while let piece = try source.next(bytesMax: bytesMax) { pieces.append(piece) }
         return (source.state, pieces)
@@ -29,22 +29,22 @@ import Testing
         let (state, pieces) = try pieces(bytesMax: 1)
         let staging = try member.staging()
         try staging.begin(state)
-        let before = staging.have
+        let before = staging.baseline
         let whole = try #require(pieces.first { $0.count > 4096 })
-        var damaged: [[UInt8]] = [
+        var corrupt: [[UInt8]] = [
             [], Array(whole.dropLast()), whole + [0], [2] + whole.dropFirst(),
         ]
         for offset in stride(from: 0, to: whole.count, by: 7) {
             var piece = whole
             piece[offset] ^= 0x10
-            damaged.append(piece)
+            corrupt.append(piece)
         }
         for length in stride(from: 0, to: whole.count, by: 211) {
-            damaged.append(Array(whole.prefix(length)))
+            corrupt.append(Array(whole.prefix(length)))
         }
-        for piece in damaged {
+        for piece in corrupt {
             #expect(throws: StorageError.self) { try staging.add(piece) }
-            #expect(staging.have == before)
+            #expect(staging.baseline == before)
             // What was on its way behind it would leave a gap
             #expect(throws: StorageError.busy(what: "no snapshot is being received")) {
                 try staging.add(whole)
@@ -110,7 +110,7 @@ import Testing
         try staging.begin(state)
         for (position, piece) in pieces.enumerated() where position != 1 { try staging.add(piece) }
         #expect(throws: StorageError.self) { try staging.finish() }
-        #expect(staging.have == .nothing)
+        #expect(staging.baseline == .empty)
         #expect(try SnapshotMember(disk: member.disk).installation == .nothing)
 
         #expect(try staging.receive(leader.store))
@@ -139,7 +139,7 @@ import Testing
         #expect(try staging.receive(leader.store))
         #expect(throws: StorageError.self) { try staging.finish() }
 
-        #expect(staging.have == .nothing)
+        #expect(staging.baseline == .empty)
         #expect(try staging.receive(leader.store))
         let state = try staging.finish()
         // A checkpoint of another history stands in no way, for nothing of it is used
@@ -157,24 +157,24 @@ import Testing
         #expect(try !staging.receive(leader.store, pieces: 1, bytesMax: 5000))
         try staging.save()
         let base = member.pages.checkpointState
-        let have = staging.have
+        let have = staging.baseline
         #expect(have.segments.count == 2)
-        #expect(try member.staging().have == have)
-        for (other, left) in [(base, have), (.empty, .nothing)] {
+        #expect(try member.staging().baseline == have)
+        for (other, left) in [(base, have), (.empty, .empty)] {
             let disk = try member.disk.memberCopy()
             let found = try SnapshotStaging.open(disk: disk, directory: "data", base: other)
-            #expect(found.have == left)
+            #expect(found.baseline == left)
         }
         var diverged = base
         diverged.databaseHash ^= 1
         let found = try SnapshotStaging.open(
             disk: try member.disk.memberCopy(), directory: "data", base: diverged)
-        #expect(found.have.segments.count == 1)
+        #expect(found.baseline.segments.count == 1)
         // Nor if the file is as new by itself
         let newer = try SnapshotStaging.open(
             disk: try member.disk.memberCopy(), directory: "data",
             base: leader.store.committedState)
-        #expect(newer.have == SnapshotBaseline(leader.store.committedState))
+        #expect(newer.baseline == SnapshotBaseline(leader.store.committedState))
     }
 
     @Test("what was staged is kept over a restart, until the log has caught up without it")
@@ -185,10 +185,10 @@ import Testing
         let staging = try member.staging()
         #expect(try !staging.receive(leader.store, pieces: 2))
         try staging.save()
-        let have = staging.have
+        let have = staging.baseline
 
         let again = try SnapshotMember(disk: member.disk)
-        #expect(try again.staging().have == have)
+        #expect(try again.staging().baseline == have)
         try again.follow(leader, through: leader.lastIndex)
         #expect(try again.checkpoint())
 
@@ -204,7 +204,7 @@ import Testing
         let index = leader.store.committedState.index
         for (own, isGone) in [(index - 1, false), (index, true)] {
             let result = try SnapshotStaging.discard(
-                overtakenBy: own, disk: member.disk, directory: "data")
+                supersededBy: own, disk: member.disk, directory: "data")
             #expect(result == isGone)
             #expect(try member.disk.list("data/incoming").isEmpty == isGone)
         }
@@ -235,9 +235,9 @@ import Testing
     func tooManyCorrupt() throws {
         try member.follow(leader, through: leader.lastIndex)
         #expect(try member.checkpoint())
-        #expect(member.pages.snapshotHave(corrupt: Array(1...4096))?.wanted.count == 4096)
-        #expect(member.pages.snapshotHave(corrupt: Array(1...4097)) == nil)
-        #expect(try member.staging(corrupt: Array(1...4097)).have == .nothing)
+        #expect(member.pages.snapshotBaseline(corrupt: Array(1...4096))?.wanted.count == 4096)
+        #expect(member.pages.snapshotBaseline(corrupt: Array(1...4097)) == nil)
+        #expect(try member.staging(corrupt: Array(1...4097)).baseline == .empty)
     }
 
     @Test("what the receiver has is said in bytes that are read back, and in no others")
@@ -246,7 +246,7 @@ import Testing
         #expect(try member.checkpoint())
         let staging = try member.staging(corrupt: [2, 9, 1_000_000])
         #expect(try !staging.receive(leader.store, pieces: 1, bytesMax: 5000))
-        let have = staging.have
+        let have = staging.baseline
         #expect(have.segments.count == 2)
         let bytes = have.encoded()
         #expect(SnapshotBaseline(decoding: bytes) == have)
@@ -273,7 +273,7 @@ import Testing
         for attempt in 0..<200 {
             try leader.commit("UPDATE t SET b = b || 'y' WHERE a = \(39 - attempt % 40)")
             _ = try staging.receive(leader.store, pieces: 1, bytesMax: 40_000 - attempt * 190)
-            #expect(staging.have.segments.count <= 64)
+            #expect(staging.baseline.segments.count <= 64)
         }
         #expect(try staging.receive(leader.store))
         #expect(try staging.finish() == leader.store.committedState)
@@ -296,7 +296,7 @@ import Testing
         }
         #expect(refusals == 1)
         #expect(member.disk.contents("data/incoming/pages").isEmpty)
-        #expect(staging.have == .nothing)
+        #expect(staging.baseline == .empty)
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
     }
@@ -307,12 +307,12 @@ import Testing
         let staging = try member.staging()
         try staging.begin(state)
         try staging.add(pieces[0])
-        let before = staging.have
+        let before = staging.baseline
         member.disk.inject(.full(written: 700), onNext: .write)
         #expect(throws: StorageError.disk(.full(path: "data/incoming/pages"))) {
             try staging.add(pieces[1])
         }
-        #expect(staging.have == before)
+        #expect(staging.baseline == before)
         try staging.begin(state)
         for piece in pieces.dropFirst() { try staging.add(piece) }
         #expect(try staging.finish() == state)
@@ -399,7 +399,7 @@ import Testing
 
     @Test("staged pages that went bad on the disk are not installed")
     func rottenStaging() throws {
-        #expect(try member.staging().have == .nothing)
+        #expect(try member.staging().baseline == .empty)
         let staging = try member.staging()
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
@@ -462,7 +462,7 @@ import Testing
         #expect(again.installation == .installed(state))
         #expect(again.log.contents.firstIndex == 1)
         #expect(try again.pages.image() == leader.store.image())
-        #expect(try again.pages.scrub(from: 1, count: 1000).badPages == [])
+        #expect(try again.pages.scrub(from: 1, count: 1000).corruptPages == [])
     }
 
     @Test("a database that cannot be opened is replaced by a snapshot that uses none of it")

@@ -85,7 +85,7 @@ extension SnapshotStaging {
         _ leader: PageStore, pieces: Int = .max, bytesMax: Int = 20_000,
         between: () throws(StorageError) -> Void = {}
     ) throws(StorageError) -> Bool {
-        let source = try leader.openSnapshotSource(for: have)
+        let source = try leader.openSnapshotSource(for: baseline)
         try begin(source.state)
         var count = 0
         while let piece = try source.next(bytesMax: bytesMax) {

@@ -13,8 +13,8 @@ import Testing
         try leader.fill(rows: 0..<60)
         let member = try SnapshotMember()
         let staging = try member.staging()
-        #expect(staging.have == .nothing)
-        let source = try leader.store.openSnapshotSource(for: staging.have)
+        #expect(staging.baseline == .empty)
+        let source = try leader.store.openSnapshotSource(for: staging.baseline)
         #expect(source.pagesToSend == Int(leader.store.committedState.pageCount))
         #expect(try staging.receive(leader.store))
         let state = try staging.finish()
@@ -44,12 +44,12 @@ import Testing
         try leader.commit("UPDATE t SET b = 'short' WHERE a = 50")
         try leader.commit("UPDATE t SET b = 'shorter' WHERE a = 50")
 
-        let have = try #require(member.pages.snapshotHave())
+        let have = try #require(member.pages.snapshotBaseline())
         let source = try leader.store.openSnapshotSource(for: have)
         #expect(source.pagesToSend > 0)
         #expect(source.pagesToSend < 5)
         let staging = try member.staging()
-        #expect(staging.have == have)
+        #expect(staging.baseline == have)
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
 
@@ -115,7 +115,7 @@ import Testing
         leader.store.publish(through: leader.lastIndex + 1, term: 2)
 
         let staging = try member.staging()
-        let source = try leader.store.openSnapshotSource(for: staging.have)
+        let source = try leader.store.openSnapshotSource(for: staging.baseline)
         #expect(source.pagesToSend == 0)
         #expect(try source.next(bytesMax: 1 << 20) == nil)
         try staging.begin(source.state)
@@ -130,13 +130,13 @@ import Testing
         let leader = try PageRig()
         try leader.fill(rows: 0..<2)
         try leader.commit("INSERT INTO t VALUES(1000, randomblob(60000))")
-        let source = try leader.store.openSnapshotSource(for: .nothing)
+        let source = try leader.store.openSnapshotSource(for: .empty)
         var sizes: [Int] = []
         while let piece = try source.next(bytesMax: 9000) { sizes.append(piece.count) }
         #expect(sizes.allSatisfy { $0 <= 9000 })
         #expect(sizes.count >= 8)
         #expect(source.pagesSent == source.pagesToSend)
-        let tiny = try leader.store.openSnapshotSource(for: .nothing)
+        let tiny = try leader.store.openSnapshotSource(for: .empty)
         var count = 0
         while try tiny.next(bytesMax: 1) != nil { count += 1 }
         #expect(count == tiny.pagesToSend)
@@ -153,7 +153,7 @@ import Testing
         leader.store.publish(through: leader.lastIndex + 1, term: 2)
 
         let staging = try member.staging(corrupt: [6, 6, 0, 1_000_000])
-        let source = try leader.store.openSnapshotSource(for: staging.have)
+        let source = try leader.store.openSnapshotSource(for: staging.baseline)
         #expect(source.pagesToSend == 1)
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
@@ -175,7 +175,7 @@ import Testing
         #expect(try !staging.receive(leader.store, pieces: 2, bytesMax: 5000))
 
         #expect(throws: StorageError.self) {
-            try lagging.pages.openSnapshotSource(for: staging.have)
+            try lagging.pages.openSnapshotSource(for: staging.baseline)
         }
         #expect(throws: StorageError.self) {
             try staging.begin(lagging.pages.committedState)
@@ -209,7 +209,7 @@ import Testing
     func tooOld() throws {
         let leader = try PageRig()
         try leader.fill(rows: 0..<20)
-        let source = try leader.store.openSnapshotSource(for: .nothing)
+        let source = try leader.store.openSnapshotSource(for: .empty)
         #expect(!source.isTooOld(overlayBytesMax: 0))
         try leader.fill(rows: 20..<40)
         #expect(!source.isTooOld(overlayBytesMax: 0))
@@ -271,7 +271,7 @@ import Testing
         let third = try SnapshotMember()
         try third.follow(leader, through: 1 + UInt64(numbers.next(below: Int(installed.index))))
         _ = try third.checkpoint()
-        let have = try #require(third.pages.snapshotHave())
+        let have = try #require(third.pages.snapshotBaseline())
         let other = try leader.store.openSnapshotSource(for: have)
         #expect(try member.pages.openSnapshotSource(for: have).pagesToSend == other.pagesToSend)
         let staging = try third.staging()

@@ -172,7 +172,7 @@ final class FaultyFile: DiskFile, @unchecked Sendable {
         disk.guarded { inode.truncate(to: Int(size)) }
     }
 
-    func forgetCached() {
+    func dropCache() {
         disk.guarded { inode.forgetCached() }
     }
 

@@ -21,7 +21,7 @@ struct BufferLendingTests {
 
     @Test(
         "push-back: small answers that a socket does not take keep one large buffer, not one each")
-    func smallAnswers() throws {
+    func smallResponses() throws {
         let harness = try Harness()
         try harness.pump()
         let gate = FlushGate()

@@ -68,7 +68,7 @@ struct ConnectionAllowanceTests {
                 .connectionsRefused(count: 10, peer: "10.0.0.1:20", limit: 1),
             ])
         #expect(reports.all.allSatisfy { $0.description.contains("raise LimitNOFILE") })
-        allowance.giveBack()
+        allowance.release()
         #expect(allowance.take(for: "10.0.0.1:1", at: start))
     }
 

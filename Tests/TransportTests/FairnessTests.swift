@@ -9,7 +9,7 @@ import Testing
 @testable import Transport
 
 /// A socket that has enough after the first write.
-private final class RoomForOne: ChannelOutboundHandler {
+private final class SingleWriteSocket: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
@@ -91,7 +91,7 @@ struct FairnessTests {
     }
 
     @Test("push-back: a client that reads nothing cannot have ever more calls answered")
-    func unreadAnswers() throws {
+    func unreadResponses() throws {
         var limits = ConnectionLimits()
         limits.outputBytesMax = 1_000_000
         let harness = try Harness(limits: limits, client: ClientSession(windowBytes: 0))
@@ -131,7 +131,7 @@ struct FairnessTests {
     }
 
     /// A client that has asked for three large answers, and one with a small answer, of which neither reads.
-    private func unreadAnswers(
+    private func unreadResponses(
         of bytesMax: Int
     ) throws -> (hog: Harness, other: Harness, large: [ClientStream], small: ClientStream) {
         var loopLimits = LoopLimits()
@@ -154,7 +154,7 @@ struct FairnessTests {
 
     @Test("push-back: clients have time to read, and then what they hardly read is dropped")
     func unreadOnTheLoop() throws {
-        let (hog, other, large, small) = try unreadAnswers(of: 4_000_000)
+        let (hog, other, large, small) = try unreadResponses(of: 4_000_000)
         #expect(hog.context.bufferedBytes == 4_500_020)
         #expect(large.allSatisfy { $0.closeCode == nil })
 
@@ -181,7 +181,7 @@ struct FairnessTests {
 
     @Test("push-back: a client that reads steadily keeps what waits for it, however much")
     func steadyReader() throws {
-        let (hog, other, large, small) = try unreadAnswers(of: 4_000_000)
+        let (hog, other, large, small) = try unreadResponses(of: 4_000_000)
 
         for _ in 0..<4 {
             hog.loop.advanceTime(by: .milliseconds(900))
@@ -201,7 +201,7 @@ struct FairnessTests {
 
     @Test("push-back: nobody is slow while the loop is too busy to hear anybody")
     func busyLoop() throws {
-        let (hog, other, _, _) = try unreadAnswers(of: 4_000_000)
+        let (hog, other, _, _) = try unreadResponses(of: 4_000_000)
         let reader = try Harness(client: ClientSession(windowBytes: 64 << 20), beside: hog)
         try reader.pump()
         // A turn that takes two seconds, with more to write than fits into one.
@@ -235,7 +235,7 @@ struct FairnessTests {
         let gate = FlushGate()
         let pipeline = harness.channel.pipeline.syncOperations
         try pipeline.addHandler(gate, position: .first)
-        try pipeline.addHandler(RoomForOne(), position: .after(gate))
+        try pipeline.addHandler(SingleWriteSocket(), position: .after(gate))
         harness.rpc.onReceived = { call, _ in
             call.send([UInt8](repeating: 3, count: 1_500_000))
             call.finish(.ok)
@@ -260,7 +260,7 @@ struct FairnessTests {
 
     @Test("push-back: twice as much is too much at once, and keeps no other client out")
     func unreadBurst() throws {
-        let (hog, other, large, small) = try unreadAnswers(of: 2_000_000)
+        let (hog, other, large, small) = try unreadResponses(of: 2_000_000)
 
         #expect(large.map(\.closeCode) == [nil, 11, nil])
         #expect(small.closeCode == nil)

@@ -12,7 +12,7 @@ struct GzipTests {
     private static let headers = [("content-type", "application/grpc"), ("grpc-encoding", "gzip")]
 
     private static func packed(_ message: [UInt8]) throws -> [UInt8] {
-        try #require(Gzip.pack(message))
+        try #require(Gzip.compress(message))
     }
 
     @Test("codec: what is packed comes back, also from several files in one")
@@ -20,51 +20,51 @@ struct GzipTests {
         let message = (0..<100_000).map { UInt8(truncatingIfNeeded: $0 / 100) }
         let packed = try Self.packed(message)
         #expect(packed.count < message.count / 20)
-        #expect(Gzip.unpack(packed, bytesMax: message.count) == .message(message))
-        #expect(Gzip.unpack(packed + packed, bytesMax: 200_000) == .message(message + message))
-        #expect(Gzip.unpack([], bytesMax: 1) == .message([]))
+        #expect(Gzip.decompress(packed, bytesMax: message.count) == .message(message))
+        #expect(Gzip.decompress(packed + packed, bytesMax: 200_000) == .message(message + message))
+        #expect(Gzip.decompress([], bytesMax: 1) == .message([]))
         // Made by another implementation.
         let hello: [UInt8] = [
             0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 0xcb, 0x48, 0xcd, 0xc9, 0xc9, 7, 0, 0x86, 0xa6,
             0x10, 0x36, 5, 0, 0, 0,
         ]
-        #expect(Gzip.unpack(hello, bytesMax: 5) == .message(Array("hello".utf8)))
+        #expect(Gzip.decompress(hello, bytesMax: 5) == .message(Array("hello".utf8)))
     }
 
     @Test("codec: what would not become smaller, or is large, is sent as it is")
     func notPacked() {
-        #expect(Gzip.pack([]) == nil)
-        #expect(Gzip.pack([1, 2, 3]) == nil)
-        #expect(Gzip.pack((0..<200).map { UInt8($0) }) == nil)
-        #expect(Gzip.pack([UInt8](repeating: 0, count: Limits.packedMessageBytesMax + 1)) == nil)
+        #expect(Gzip.compress([]) == nil)
+        #expect(Gzip.compress([1, 2, 3]) == nil)
+        #expect(Gzip.compress((0..<200).map { UInt8($0) }) == nil)
+        #expect(Gzip.compress([UInt8](repeating: 0, count: Limits.compressibleBytesMax + 1)) == nil)
     }
 
     @Test("codec: a bomb is refused by the size that it claims, or where it passes the limit")
     func bombs() throws {
         let zeros = [UInt8](repeating: 0, count: 1_000_000)
         var bomb = try Self.packed(zeros)
-        #expect(Gzip.unpack(bomb, bytesMax: 999_999) == .tooLarge(1_000_000))
-        #expect(Gzip.unpack(bomb, bytesMax: 1_000_000) == .message(zeros))
+        #expect(Gzip.decompress(bomb, bytesMax: 999_999) == .tooLarge(1_000_000))
+        #expect(Gzip.decompress(bomb, bytesMax: 1_000_000) == .message(zeros))
         // One that claims to be small.
         bomb.replaceSubrange(bomb.count - 4..<bomb.count, with: [1, 0, 0, 0])
-        #expect(Gzip.unpack(bomb, bytesMax: 999_999) == .tooLarge(1_000_000))
-        #expect(Gzip.unpack(bomb + bomb, bytesMax: 20_000) == .tooLarge(20_001))
+        #expect(Gzip.decompress(bomb, bytesMax: 999_999) == .tooLarge(1_000_000))
+        #expect(Gzip.decompress(bomb + bomb, bytesMax: 20_000) == .tooLarge(20_001))
     }
 
     @Test("codec: damaged bytes are no message")
-    func damaged() throws {
+    func corrupt() throws {
         let packed = try Self.packed([UInt8](repeating: 7, count: 1000))
         for count in 1..<packed.count {
             // The last bytes of a part may claim any size.
-            switch Gzip.unpack(Array(packed.prefix(count)), bytesMax: 1000) {
+            switch Gzip.decompress(Array(packed.prefix(count)), bytesMax: 1000) {
             case .message: Issue.record("\(count) bytes of \(packed.count) are a message")
-            case .tooLarge, .damaged: break
+            case .tooLarge, .corrupt: break
             }
         }
         for place in [0, 2, packed.count - 6] {
             var wrong = packed
             wrong[place] ^= 0x55
-            guard case .damaged = Gzip.unpack(wrong, bytesMax: 1000) else {
+            guard case .corrupt = Gzip.decompress(wrong, bytesMax: 1000) else {
                 Issue.record("a wrong byte \(place) was not seen")
                 continue
             }
@@ -89,8 +89,8 @@ struct GzipTests {
         #expect(call.stream.grpcStatus == 0)
         #expect(call.stream.value("grpc-encoding") == "gzip")
         #expect(call.stream.data.first == 1)
-        let answer = try #require(call.stream.messages.first)
-        #expect(Gzip.unpack(answer, bytesMax: 500) == .message(message))
+        let response = try #require(call.stream.messages.first)
+        #expect(Gzip.decompress(response, bytesMax: 500) == .message(message))
         try harness.close()
     }
 

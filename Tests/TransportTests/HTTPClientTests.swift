@@ -25,13 +25,13 @@ struct HTTPClientTests {
     ) throws -> String? {
         let reader = HTTPResponseReader(method: method)
         var rest = Array(bytes)[...]
-        var answer: HTTPClient.Answer?
-        while answer == nil, !rest.isEmpty {
-            answer = try rest.prefix(step).withUnsafeBytes { try reader.read($0) }
+        var response: HTTPClient.Response?
+        while response == nil, !rest.isEmpty {
+            response = try rest.prefix(step).withUnsafeBytes { try reader.read($0) }
             rest = rest.dropFirst(step)
         }
-        if answer == nil, closes { answer = try reader.end() }
-        return answer.map { "\($0.status) \(String(decoding: $0.body, as: UTF8.self))" }
+        if response == nil, closes { response = try reader.end() }
+        return response.map { "\($0.status) \(String(decoding: $0.body, as: UTF8.self))" }
     }
 
     @Test("a response is read whole after any interim ones", arguments: complete, [1, 7, 1000])
@@ -62,7 +62,7 @@ struct HTTPClientTests {
     func bounded() {
         let body = [UInt8](repeating: 0x20, count: HTTPResponseReader.bytesMax)
         #expect(
-            throws: Transport.ClientError.foreign(reason: "the HTTP response is larger than 4 MiB")
+            throws: Transport.ClientError.protocolError(reason: "the HTTP response is larger than 4 MiB")
         ) {
             try read(Array("\(Self.ok)\r\n".utf8) + body)
         }

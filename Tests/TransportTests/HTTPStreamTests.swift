@@ -175,7 +175,7 @@ struct HTTPStreamTests {
     }
 
     @Test("HTTP/1.1: unread answers count on the loop, and the greatest are dropped")
-    func unreadAnswers() throws {
+    func unreadResponses() throws {
         var loopLimits = LoopLimits()
         loopLimits.outputBytesMax = 1_000_000
         let first = try StreamHarness(loopLimits: loopLimits)
@@ -226,8 +226,8 @@ struct HTTPStreamTests {
         stream.begin(status: 200, headers: [])
         stream.write([65])
         stream.end()
-        let answer = try harness.read()
-        #expect(answer.hasSuffix("\r\n\r\nA") && !answer.contains("chunked"))
+        let response = try harness.read()
+        #expect(response.hasSuffix("\r\n\r\nA") && !response.contains("chunked"))
         #expect(!harness.channel.isActive)
     }
 
@@ -307,10 +307,10 @@ struct HTTPStreamTests {
     ) throws -> (StreamHarness, HTTPStream) {
         let harness = try StreamHarness(loopLimits: loopLimits)
         try harness.write(Self.upgrade)
-        let answer = try harness.read()
-        #expect(answer.hasPrefix("HTTP/1.1 101 "))
+        let response = try harness.read()
+        #expect(response.hasPrefix("HTTP/1.1 101 "))
         // RFC 6455 section 1.3 has this very key.
-        #expect(answer.contains("s3pPLMBiTxaQ9kYGzzhZRbK+xOo="))
+        #expect(response.contains("s3pPLMBiTxaQ9kYGzzhZRbK+xOo="))
         return (harness, try #require(harness.http.opened.first).stream)
     }
 
@@ -392,8 +392,8 @@ struct HTTPStreamTests {
     func notAccepted() throws {
         let harness = try StreamHarness()
         try harness.write(Self.upgrade.replacing("/socket", with: "/whole"))
-        let answer = try harness.read()
-        #expect(answer.hasPrefix("HTTP/1.1 418 ") && answer.contains("Connection: close\r\n"))
+        let response = try harness.read()
+        #expect(response.hasPrefix("HTTP/1.1 418 ") && response.contains("Connection: close\r\n"))
         #expect(!harness.channel.isActive)
     }
 }

@@ -75,7 +75,7 @@ struct HTTPTests {
     }
 
     @Test("HTTP/2: an answer for a request the client has reset is dropped")
-    func lateAnswer() throws {
+    func lateResponse() throws {
         let harness = try Harness()
         var respond: (@Sendable (HTTPResponse) -> Void)?
         harness.http.onRequest = { respond = $1 }
@@ -84,8 +84,8 @@ struct HTTPTests {
         harness.client.reset(call.id)
         try harness.pump()
 
-        let answer = try #require(respond)
-        answer(HTTPResponse(status: 200))
+        let response = try #require(respond)
+        response(HTTPResponse(status: 200))
         try harness.pump()
 
         #expect(call.stream.headers.isEmpty)
@@ -103,14 +103,14 @@ struct HTTPTests {
         let put = "PUT /two?q=%41 HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\n\r\nabc"
         let last = "GET /three HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
         try client.write(Array((put + last).utf8))
-        let answers = String(decoding: try client.readToEnd(), as: UTF8.self)
+        let responses = String(decoding: try client.readToEnd(), as: UTF8.self)
 
-        let bodies = answers.split(separator: "\r\n").compactMap { line in
+        let bodies = responses.split(separator: "\r\n").compactMap { line in
             line.hasPrefix("PUT /two [q=A] 3") || line.hasPrefix("GET /three [] 0")
                 ? line.prefix(8) : nil
         }
         #expect(bodies == ["PUT /two", "GET /thr"])
-        #expect(answers.contains("Connection: close"))
+        #expect(responses.contains("Connection: close"))
         try server.stop()
         #expect(server.log.all.isEmpty)
     }
@@ -139,8 +139,8 @@ struct HTTPTests {
         try client.write(
             Array("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 11\r\n\r\n0123456789a".utf8))
 
-        let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.hasPrefix("HTTP/1.1 413 "))
+        let response = String(decoding: try client.readToEnd(), as: UTF8.self)
+        #expect(response.hasPrefix("HTTP/1.1 413 "))
         try server.stop()
     }
 
@@ -158,9 +158,9 @@ struct HTTPTests {
             Array("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: \(count)\r\n\r\n".utf8))
         try client.write([UInt8](repeating: 65, count: count))
 
-        let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.hasPrefix("HTTP/1.1 413 ") && answer.contains("Connection: close\r\n"))
-        #expect(answer.hasSuffix("\r\n\r\nRequest Entity Too Large\n"))
+        let response = String(decoding: try client.readToEnd(), as: UTF8.self)
+        #expect(response.hasPrefix("HTTP/1.1 413 ") && response.contains("Connection: close\r\n"))
+        #expect(response.hasSuffix("\r\n\r\nRequest Entity Too Large\n"))
         try server.stop()
     }
 
@@ -195,9 +195,9 @@ struct HTTPTests {
 
         try client.write(Array((chunked + "5\r\n12345\r\nnonsense\r\n\r\nGET /\r\n").utf8))
 
-        let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.hasPrefix("HTTP/1.1 413 "))
-        #expect(!answer.contains(" 400 "))
+        let response = String(decoding: try client.readToEnd(), as: UTF8.self)
+        #expect(response.hasPrefix("HTTP/1.1 413 "))
+        #expect(!response.contains(" 400 "))
         try server.stop()
     }
 
@@ -228,8 +228,8 @@ struct HTTPTests {
 
         try client.write(Array("GET / HTTP/1.1\r\nhost: x\r\na: \(long)\r\n\r\n".utf8))
 
-        let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.hasPrefix("HTTP/1.1 431 "))
+        let response = String(decoding: try client.readToEnd(), as: UTF8.self)
+        #expect(response.hasPrefix("HTTP/1.1 431 "))
         try server.stop()
     }
 
@@ -257,8 +257,8 @@ struct HTTPTests {
 
         try client.write(Array("NONSENSE\r\n\r\n".utf8))
 
-        let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.hasPrefix("HTTP/1.1 400 "))
+        let response = String(decoding: try client.readToEnd(), as: UTF8.self)
+        #expect(response.hasPrefix("HTTP/1.1 400 "))
         try server.stop()
         #expect(server.log.all.count == 1)
     }
@@ -282,16 +282,16 @@ struct HTTPTests {
         try channel.writeInbound(ByteBuffer(string: "GET / HTTP/1.1\r\nhost: x\r\n\r\n"))
         loop.run()
         #expect(try channel.readOutbound(as: ByteBuffer.self) == nil)
-        let answerLater = try #require(respond)
-        answerLater(HTTPResponse(status: 503, body: [65]))
+        let respondLater = try #require(respond)
+        respondLater(HTTPResponse(status: 503, body: [65]))
         loop.run()
 
-        var answer = ""
+        var response = ""
         while let buffer = try channel.readOutbound(as: ByteBuffer.self) {
-            answer += String(buffer: buffer)
+            response += String(buffer: buffer)
         }
-        #expect(answer.hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
-        #expect(answer.hasSuffix("\r\n\r\nA"))
+        #expect(response.hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
+        #expect(response.hasSuffix("\r\n\r\nA"))
         _ = try channel.finish()
     }
 }

@@ -99,10 +99,10 @@ extension HTTPStreamTests {
             let harness = try StreamHarness()
             let header = "host: x\r\nsec-websocket-protocol: \(wanted)"
             try harness.write(Self.upgrade.replacing("host: x", with: header))
-            let answer = try harness.read()
-            #expect(answer.hasPrefix("HTTP/1.1 101 "))
-            #expect(answer.contains("Sec-WebSocket-Protocol: Bearer\r\n") == isChosen)
-            #expect(!answer.contains("abc.7") && !answer.contains("chat"))
+            let response = try harness.read()
+            #expect(response.hasPrefix("HTTP/1.1 101 "))
+            #expect(response.contains("Sec-WebSocket-Protocol: Bearer\r\n") == isChosen)
+            #expect(!response.contains("abc.7") && !response.contains("chat"))
             _ = try harness.channel.finish()
         }
     }
@@ -136,8 +136,8 @@ extension HTTPStreamTests {
         try harness.write(Self.upgrade)
         harness.http.opened[0].stream.respond(HTTPResponse(status: 200))
 
-        let answers = try harness.read()
-        #expect(answers.hasPrefix("HTTP/1.1 200 ") && answers.contains("HTTP/1.1 101 "))
+        let responses = try harness.read()
+        #expect(responses.hasPrefix("HTTP/1.1 200 ") && responses.contains("HTTP/1.1 101 "))
         #expect(harness.http.opened.last?.stream.isWebSocket == true)
         try harness.write(frame(0x81, "one"))
         #expect(harness.http.received == ["one"])

@@ -27,7 +27,7 @@ struct HalfCloseTests {
     @Test(
         "half close: an answer that takes its time arrives, over TCP and TLS",
         arguments: [false, true])
-    func lateAnswer(isTLS: Bool) throws {
+    func lateResponse(isTLS: Bool) throws {
         let certificates = try TestCertificates()
         let pair = try certificates.make("server", hosts: ["IP:127.0.0.1"])
         let tls = TLSConfiguration(certificateFile: pair.certificateFile, keyFile: pair.keyFile)
@@ -37,9 +37,9 @@ struct HalfCloseTests {
 
         try client.write(Array((Self.short + Self.short).utf8))
         try client.endWriting()
-        let answers = String(decoding: try client.readToEnd(), as: UTF8.self)
+        let responses = String(decoding: try client.readToEnd(), as: UTF8.self)
 
-        #expect(answers.ranges(of: "HTTP/1.1 200 OK\r\n").count == 2 && answers.hasSuffix("late"))
+        #expect(responses.ranges(of: "HTTP/1.1 200 OK\r\n").count == 2 && responses.hasSuffix("late"))
         #expect(!isTLS || client.hasHeardEnd)
         try server.stop()
         #expect(server.log.all.isEmpty)
@@ -64,7 +64,7 @@ struct HalfCloseTests {
 
     @Test("half close: an idle connection ends, and half a request is 400")
     func withoutRequest() throws {
-        for (text, answer) in [("", ""), (String(Self.request.dropLast(2)), "HTTP/1.1 400 ")] {
+        for (text, response) in [("", ""), (String(Self.request.dropLast(2)), "HTTP/1.1 400 ")] {
             let harness = try StreamHarness()
             try harness.write(Self.short)
             #expect(try harness.read().hasPrefix("HTTP/1.1 418 "))
@@ -72,7 +72,7 @@ struct HalfCloseTests {
 
             harness.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
 
-            #expect(try harness.read().hasPrefix(answer))
+            #expect(try harness.read().hasPrefix(response))
             #expect(!harness.channel.isActive)
         }
     }

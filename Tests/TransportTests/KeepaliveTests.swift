@@ -32,7 +32,7 @@ struct KeepaliveTests {
         #expect(harness.client.goAwayCode == 11)
         #expect(harness.client.goAwayText == "too_many_pings")
         #expect(!harness.channel.isActive)
-        #expect(harness.rpc.callEvents.last == .cancelled(.connectionClosed))
+        #expect(harness.rpc.callEvents.last == .canceled(.connectionClosed))
         #expect(
             harness.log.all == [
                 .enhanceYourCalm(
@@ -50,7 +50,7 @@ struct KeepaliveTests {
         for _ in 0..<10 { try ping(harness, after: 5) }
 
         #expect(harness.client.goAwayCode == nil)
-        #expect(harness.client.pingAnswers == 10)
+        #expect(harness.client.pingAcks == 10)
         try harness.close()
     }
 
@@ -253,7 +253,7 @@ struct KeepaliveTests {
         #expect(late.stream.grpcStatus == 14)
         #expect(late.stream.grpcMessage == "too late")
         #expect(patient.stream.grpcStatus == nil)
-        #expect(harness.rpc.callEvents.last == .cancelled(.deadline))
+        #expect(harness.rpc.callEvents.last == .canceled(.deadline))
         try harness.close()
     }
 
@@ -329,7 +329,7 @@ struct KeepaliveTests {
         try harness.pump()
 
         #expect(call.stream.closeCode == 8)
-        #expect(harness.rpc.callEvents.last == .cancelled(.deadline))
+        #expect(harness.rpc.callEvents.last == .canceled(.deadline))
         try harness.close()
     }
 
@@ -401,7 +401,7 @@ struct KeepaliveTests {
             #expect(stream.grpcMessage == "etcdserver: server stopped")
         }
         #expect(call.stream.messages == [[1]])
-        #expect(harness.rpc.callEvents.last == .cancelled(.reset))
+        #expect(harness.rpc.callEvents.last == .canceled(.reset))
         #expect(!harness.channel.isActive)
         try harness.close()
     }
@@ -417,7 +417,7 @@ struct KeepaliveTests {
         try harness.pump()
 
         #expect(call.stream.grpcStatus == 14)
-        #expect(harness.rpc.callEvents.last == .cancelled(.reset))
+        #expect(harness.rpc.callEvents.last == .canceled(.reset))
         #expect(!harness.channel.isActive)
         try harness.close()
     }
@@ -494,7 +494,7 @@ struct KeepaliveTests {
         harness.client.input(try harness.take())
         #expect(harness.client.goAwayCode != nil)
         #expect(!harness.channel.isActive)
-        #expect(harness.rpc.callEvents.last == .cancelled(.connectionClosed))
+        #expect(harness.rpc.callEvents.last == .canceled(.connectionClosed))
         try harness.close()
     }
 }

@@ -20,10 +20,10 @@ struct ListenerTests {
         let call = session.request("/test.Echo/Unary", body: framed([1, 2]))
         try grpc.run(session) { call.stream.closeCode != nil }
         try web.write(Array("GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n".utf8))
-        let answer = try web.read(until: "GET /metrics [] 0")
+        let response = try web.read(until: "GET /metrics [] 0")
 
         #expect(call.stream.messages == [[1, 2]])
-        #expect(answer.hasPrefix("HTTP/1.1 200 OK\r\n"))
+        #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
         #expect(server.listener.connectionCount == 2)
         let counts = server.registry.counts
         #expect(counts.connectionsAccepted == 2)
@@ -98,8 +98,8 @@ struct ListenerTests {
 
         try client.write(Array("GET /a HTTP/1.1\r\nhost: x\r\n\r\n".utf8))
 
-        let answer = String(decoding: try client.readToEnd(), as: UTF8.self)
-        #expect(answer.contains("GET /a [] 0"))
+        let response = String(decoding: try client.readToEnd(), as: UTF8.self)
+        #expect(response.contains("GET /a [] 0"))
         try server.stop()
         #expect(server.log.all.isEmpty)
     }
@@ -132,7 +132,7 @@ struct ListenerTests {
         #expect(eventually { server.registry.counts.messageBytesReceived == 1 })
 
         server.listener.drain()
-        server.registry.awaitLastCalls()
+        server.registry.awaitDrain()
         server.listener.close()
 
         try client.run(session) { false }

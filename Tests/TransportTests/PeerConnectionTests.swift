@@ -230,7 +230,7 @@ struct PeerConnectionTests {
         var limits = PeerLimits()
         limits.backoffMaxNanoseconds = 3_600_000_000_000
         limits.backoffMinNanoseconds = limits.backoffMaxNanoseconds
-        limits.steadyNanoseconds = .max
+        limits.stableNanoseconds = .max
         let one = try PeerTestMember(1, limits: limits)
         let two = try PeerTestMember(2)
         one.handler.state.withLock { $0.closesAtOnce = true }
@@ -401,7 +401,7 @@ struct PeerConnectionTests {
             identity: PeerIdentity(clusterID: 7, memberID: 2, name: ""), tls: nil, group: loop,
             handler: handler, limits: limits, report: { _ in })
         let channel = EmbeddedChannel(loop: loop)
-        let greeter = PeerAcceptingGreeter(
+        let greeter = PeerAcceptingNegotiator(
             settings: settings, registry: PeerRegistry(limits: limits), address: "a", host: "a")
         _ = try PeerSockets.install(
             greeter, on: channel, settings: settings, address: "a", role: nil, remoteIP: nil)
@@ -419,7 +419,7 @@ struct PeerConnectionTests {
             sent.append(try channel.readOutbound(as: ByteBuffer.self)?.readableBytes ?? 0)
         }
 
-        let ping = PeerWire.frameHeadBytes + 1
+        let ping = PeerWire.frameHeaderBytes + 1
         #expect(sent == [0, ping, 0, ping, 0, ping, 0])
         _ = try channel.finish()
         loop.run()

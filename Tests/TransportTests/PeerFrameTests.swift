@@ -203,17 +203,17 @@ struct PeerFrameTests {
     }
 
     @Test("answer: every refusal survives the wire; an unknown one is a fault")
-    func answers() throws {
+    func responses() throws {
         let identity = PeerIdentity(clusterID: 5, memberID: 6, name: "n")
         for refusal in [nil] + PeerRefusal.allCases.map(Optional.some) {
-            let answer = PeerAnswer(
+            let response = PeerHelloResponse(
                 refusal: refusal, version: 1, identity: identity, text: "because")
-            var envelope = answer.encoded
+            var envelope = response.encoded
             let body = try #require(try PeerWire.openEnvelope(&envelope))
-            #expect(try PeerAnswer(body: body) == answer)
+            #expect(try PeerHelloResponse(body: body) == response)
         }
         #expect(throws: PeerFault.unknownStatus(200)) {
-            try PeerAnswer(body: ByteBuffer(bytes: [200]))
+            try PeerHelloResponse(body: ByteBuffer(bytes: [200]))
         }
     }
 }

@@ -21,7 +21,7 @@ import Testing
         let known = Array(try body(plain).readableBytesView)
         for number in 0..<8 {
             var hello = plain
-            hello.history.isUnreached = number & 1 != 0
+            hello.history.hasNoInboundPeer = number & 1 != 0
             hello.history.isURLUnconfirmed = number & 2 != 0
             hello.history.migration = UInt64(number & 4)
             let bytes = try body(hello)

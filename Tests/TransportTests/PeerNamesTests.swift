@@ -29,7 +29,7 @@ private final class TestDNS: Sendable {
         state.withLock { $0.silent?.contains(host) ?? true }
     }
 
-    func addresses(of host: String) -> Result<[SocketAddress], PeerNameFault> {
+    func addresses(of host: String) -> Result<[SocketAddress], PeerResolverError> {
         state.withLock { $0.asked.append(host) }
         while isSilent(host) { pass(milliseconds: 1) }
         guard !state.withLock({ $0.knowsNothing }) else { return .failure(.unknown) }
@@ -45,7 +45,7 @@ private final class TestDNS: Sendable {
 struct PeerNamesTests {
     private func settings(of member: PeerTestMember, _ dns: TestDNS) -> PeerSettings {
         var settings = member.settings
-        settings.names = PeerNames { dns.addresses(of: $0) }
+        settings.resolver = PeerResolver { dns.addresses(of: $0) }
         return settings
     }
 
@@ -137,7 +137,7 @@ struct PeerNamesTests {
         let patient = settings(of: one, dns)
         var hasty = patient
         hasty.limits.lookupNanoseconds = 50_000_000
-        hasty.limits.lookupAgainNanoseconds = 50_000_000
+        hasty.limits.lookupRefreshNanoseconds = 50_000_000
         let early = try failure(dial(hasty, "two.example", port))
         #expect(early.contains("DNS does not respond for two.example"))
 
@@ -187,11 +187,11 @@ struct PeerNamesTests {
         let dns = TestDNS()
         defer { dns.setSilent([]) }
         dns.setSilent(nil)
-        let names = PeerNames { dns.addresses(of: $0) }
+        let names = PeerResolver { dns.addresses(of: $0) }
         let loop = one.settings.group.next()
         let found = (0...PeerBounds.lookupsMax).map { number in
             let promise = loop.makePromise(of: [SocketAddress].self)
-            names.find("m\(number).example", limits: PeerLimits(), for: promise)
+            names.resolve("m\(number).example", limits: PeerLimits(), for: promise)
             return promise.futureResult
         }
         #expect(eventually { dns.asked.count == PeerBounds.lookupsMax })

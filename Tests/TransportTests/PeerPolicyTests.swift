@@ -10,7 +10,7 @@ struct PeerPolicyTests {
     @Test("backoff: the first retry is at once, then waits double to the greatest, with jitter")
     func backoff() {
         var backoff = PeerBackoff(
-            minNanoseconds: 20, maxNanoseconds: 1_000, lastingMaxNanoseconds: 1_000, seed: 3)
+            minNanoseconds: 20, maxNanoseconds: 1_000, persistentMaxNanoseconds: 1_000, seed: 3)
         let waits = (0..<10).map { _ in backoff.next() }
         let steps: [Int64] = [0, 20, 40, 80, 160, 320, 640, 1_000, 1_000, 1_000]
         for (wait, step) in zip(waits, steps) {
@@ -26,10 +26,10 @@ struct PeerPolicyTests {
     )
     func lastingBackoff() {
         var backoff = PeerBackoff(
-            minNanoseconds: 20, maxNanoseconds: 100, lastingMaxNanoseconds: 1_000, seed: 3)
+            minNanoseconds: 20, maxNanoseconds: 100, persistentMaxNanoseconds: 1_000, seed: 3)
         let steps: [Int64] = [0, 20, 40, 80, 160, 320, 640, 1_000, 1_000]
         for step in steps {
-            let wait = backoff.next(isLasting: true)
+            let wait = backoff.next(isPersistent: true)
             #expect(wait <= step && wait >= step - step / 2, "\(wait) of \(step)")
         }
         #expect((50...100).contains(backoff.next()))
@@ -40,7 +40,7 @@ struct PeerPolicyTests {
     func backoffSeed() {
         func waits(_ seed: UInt64) -> [Int64] {
             var backoff = PeerBackoff(
-                minNanoseconds: 1_000, maxNanoseconds: 9_000, lastingMaxNanoseconds: 9_000,
+                minNanoseconds: 1_000, maxNanoseconds: 9_000, persistentMaxNanoseconds: 9_000,
                 seed: seed)
             return (0..<8).map { _ in backoff.next() }
         }
@@ -50,7 +50,7 @@ struct PeerPolicyTests {
 
     @Test("failures: each key is reported once per interval, with the count since then")
     func failures() {
-        let failures = PeerFailures(intervalNanoseconds: 100)
+        let failures = PeerFailureThrottle(intervalNanoseconds: 100)
         #expect(failures.count("a", at: 0) == 1)
         #expect(failures.count("a", at: 50) == nil)
         #expect(failures.count("b", at: 50) == 1)
@@ -61,7 +61,7 @@ struct PeerPolicyTests {
 
     @Test("failures: as many as allowed are reported in an interval, the rest with the next")
     func failuresInBursts() {
-        let failures = PeerFailures(intervalNanoseconds: 100, reportsMax: 2)
+        let failures = PeerFailureThrottle(intervalNanoseconds: 100, reportsMax: 2)
         #expect(failures.count("a", at: 0) == 1)
         #expect(failures.count("a", at: 1) == 1)
         #expect(failures.count("a", at: 2) == nil)
@@ -72,7 +72,7 @@ struct PeerPolicyTests {
 
     @Test("failures: of too many keys the one reported longest ago is forgotten")
     func failuresBound() {
-        let failures = PeerFailures(intervalNanoseconds: 100)
+        let failures = PeerFailureThrottle(intervalNanoseconds: 100)
         for number in 0...PeerBounds.failureAddressesMax {
             #expect(failures.count("\(number)", at: 0) == 1)
         }
@@ -94,10 +94,10 @@ struct PeerPolicyTests {
         #expect(outbox.take().count == 2)
         // What is not in the socket's queue yet still counts.
         #expect(outbox.put(frame(9)) == .refused)
-        #expect(!outbox.gone(bytes: 40))
+        #expect(!outbox.release(bytes: 40))
         #expect(outbox.put(frame(40)) == .wake)
-        #expect(outbox.gone(bytes: 60))
-        #expect(!outbox.gone(bytes: 40))
+        #expect(outbox.release(bytes: 60))
+        #expect(!outbox.release(bytes: 40))
     }
 
     @Test("outbox: an empty one takes frames beyond the bound, or they could never be sent")

@@ -23,9 +23,9 @@ struct PeerRefusalTests {
     func wrongCluster() throws {
         let one = try PeerTestMember(1, cluster: 8)
         let two = try PeerTestMember(2)
-        let answer = try refusal(one.dial(two.listen(), to: 2))
-        #expect(answer?.code == .wrongCluster)
-        #expect(answer?.text.contains("in cluster 7, the other in 8") == true)
+        let response = try refusal(one.dial(two.listen(), to: 2))
+        #expect(response?.code == .wrongCluster)
+        #expect(response?.text.contains("in cluster 7, the other in 8") == true)
         #expect(two.events.has("refused a snapshot connection from member 1"))
         #expect(two.handler.connected.isEmpty && two.handler.state.withLock { $0.hellos }.isEmpty)
         try one.stop()
@@ -49,9 +49,9 @@ struct PeerRefusalTests {
         let one = try PeerTestMember(1)
         let two = try PeerTestMember(2)
         let url = try two.listen()
-        let answer = refusal(one.dial(url, to: 3))
-        #expect(answer?.code == .wrongMember)
-        #expect(answer?.text.contains("this is member 2, not 3") == true)
+        let response = refusal(one.dial(url, to: 3))
+        #expect(response?.code == .wrongMember)
+        #expect(response?.text.contains("this is member 2, not 3") == true)
         #expect(refusal(two.dial(url, to: 2))?.code == .wrongMember)
         try one.stop()
         try two.stop()
@@ -64,8 +64,8 @@ struct PeerRefusalTests {
         let one = try PeerTestMember(1)
         let two = try PeerTestMember(2)
         two.handler.state.withLock { $0.removal = "it is no member any more" }
-        let answer = try refusal(one.dial(two.listen(), to: 3))
-        #expect(answer?.code == .removedMember && answer?.text == "it is no member any more")
+        let response = try refusal(one.dial(two.listen(), to: 3))
+        #expect(response?.code == .removedMember && response?.text == "it is no member any more")
         #expect(two.handler.state.withLock { $0.hellos }.isEmpty)
         try one.stop()
         try two.stop()
@@ -78,8 +78,8 @@ struct PeerRefusalTests {
         let one = try PeerTestMember(1)
         let two = try PeerTestMember(2)
         two.handler.state.withLock { $0.admission = .refuse(code, "ask the operator") }
-        let answer = try refusal(one.dial(two.listen(), to: 2))
-        #expect(answer?.code == code && answer?.text == "ask the operator")
+        let response = try refusal(one.dial(two.listen(), to: 2))
+        #expect(response?.code == code && response?.text == "ask the operator")
         #expect(two.events.has("(\(code)): ask the operator"))
         try one.stop()
         try two.stop()
@@ -112,9 +112,9 @@ struct PeerRefusalTests {
         return Array(hello.encoded.readableBytesView)
     }
 
-    private func answer(_ bytes: [UInt8]) throws -> PeerAnswer? {
+    private func response(_ bytes: [UInt8]) throws -> PeerHelloResponse? {
         var buffer = ByteBuffer(bytes: bytes)
-        return try PeerWire.openEnvelope(&buffer).map { try PeerAnswer(body: $0) }
+        return try PeerWire.openEnvelope(&buffer).map { try PeerHelloResponse(body: $0) }
     }
 
     @Test("version: members without one in common part with both ranges in the text")
@@ -127,10 +127,10 @@ struct PeerRefusalTests {
                 $0.oldestVersion = newest + 1
                 $0.newestVersion = newest + 2
             })
-        let answer = try answer(raw.readToEnd())
-        #expect(answer?.refusal == .versionMismatch)
+        let response = try response(raw.readToEnd())
+        #expect(response?.refusal == .versionMismatch)
         let ranges = "protocol 1 to \(newest), the other \(newest + 1) to \(newest + 2)"
-        #expect(answer?.text.contains(ranges) == true)
+        #expect(response?.text.contains(ranges) == true)
         try two.stop()
     }
 
@@ -139,9 +139,9 @@ struct PeerRefusalTests {
         let two = try PeerTestMember(2)
         let raw = try BlockingClient(port: two.listen().port)
         try raw.write(hello { $0.newestVersion = 9 })
-        let answer = try answer(raw.read())
-        #expect(answer?.refusal == nil && answer?.memberID == 2)
-        #expect(answer?.version == PeerHello.versions.upperBound)
+        let response = try response(raw.read())
+        #expect(response?.refusal == nil && response?.memberID == 2)
+        #expect(response?.version == PeerHello.versions.upperBound)
         try two.stop()
     }
 
@@ -238,7 +238,7 @@ struct PeerRefusalTests {
     func silence() throws {
         var limits = PeerLimits()
         limits.pingNanoseconds = 100_000_000
-        limits.silentPingsMax = 5
+        limits.missedPingsMax = 5
         let two = try PeerTestMember(2, limits: limits)
         let url = try two.listen()
         let raw = try BlockingClient(port: url.port)
@@ -263,7 +263,7 @@ struct PeerRefusalTests {
     @Test("door: connections that say nothing keep no member out: the oldest makes room")
     func greetingBound() throws {
         var limits = PeerLimits()
-        limits.greetingMax = 2
+        limits.pendingHandshakesMax = 2
         let two = try PeerTestMember(2, limits: limits)
         let url = try two.listen()
         let idle = try (0..<2).map { _ in try BlockingClient(port: url.port) }
@@ -288,7 +288,7 @@ struct PeerRefusalTests {
             failed: { results.set(.failure($0)) }, closed: { _ in })
         let channel = EmbeddedChannel()
         let handshake = try PeerSockets.install(
-            PeerDialingGreeter(dial, settings: one.settings), on: channel,
+            PeerDialingNegotiator(dial, settings: one.settings), on: channel,
             settings: one.settings, address: "a", role: nil, remoteIP: nil)
         #expect(results.value == nil)
 
@@ -312,7 +312,7 @@ struct PeerRefusalTests {
         let registry = PeerRegistry(limits: settings.limits)
         let channel = EmbeddedChannel(loop: loop)
         _ = try PeerSockets.install(
-            PeerAcceptingGreeter(settings: settings, registry: registry, address: "a", host: "a"),
+            PeerAcceptingNegotiator(settings: settings, registry: registry, address: "a", host: "a"),
             on: channel, settings: settings, address: "a", role: nil, remoteIP: nil)
         try channel.connect(to: SocketAddress(ipAddress: "10.0.0.1", port: 1)).wait()
         try channel.writeInbound(ByteBuffer(bytes: hello()))
@@ -343,13 +343,13 @@ struct PeerRefusalTests {
     }
 
     private func error(
-        to answer: [UInt8], limits: PeerLimits = PeerLimits()
+        to response: [UInt8], limits: PeerLimits = PeerLimits()
     ) throws -> PeerError? {
         let one = try PeerTestMember(1, limits: limits)
         let server = try ServerBootstrap(group: one.settings.group)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(Canned(answer))
+                    try channel.pipeline.syncOperations.addHandler(Canned(response))
                 }
             }
             .bind(host: "127.0.0.1", port: 0).wait()
@@ -363,8 +363,8 @@ struct PeerRefusalTests {
 
     private func reply(cluster: UInt64 = 7, member: UInt64 = 2, version: UInt16 = 1) -> [UInt8] {
         let identity = PeerIdentity(clusterID: cluster, memberID: member, name: "")
-        let answer = PeerAnswer(refusal: nil, version: version, identity: identity, text: "")
-        return Array(answer.encoded.readableBytesView)
+        let response = PeerHelloResponse(refusal: nil, version: version, identity: identity, text: "")
+        return Array(response.encoded.readableBytesView)
     }
 
     private func refusedByUs(_ error: PeerError?) -> PeerRefusal? {
@@ -401,7 +401,7 @@ struct PeerRefusalTests {
     @Test("dialer: no listener, no name and no certificate are errors that say so")
     func unreachable() throws {
         let one = try PeerTestMember(1)
-        one.settings.names = PeerNames { _ in .failure(.unknown) }
+        one.settings.resolver = PeerResolver { _ in .failure(.unknown) }
         let two = try PeerTestMember(2)
         let url = try two.listen()
         try two.stopListening()

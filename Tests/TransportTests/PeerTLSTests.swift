@@ -113,7 +113,7 @@ struct PeerTLSTests {
         let shown = try configuration(certificates, "member", hosts: ["DNS:\(certified)"])
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: 0)
         let one = try PeerTestMember(1, tls: shown)
-        one.settings.names = PeerNames { _ in .success([address]) }
+        one.settings.resolver = PeerResolver { _ in .success([address]) }
         let two = try PeerTestMember(2, tls: shown)
         var url = try two.listen(isTLS: true, host: host)
         _ = try #require(one.dial(url, to: 2)).get()
@@ -177,14 +177,14 @@ struct PeerTLSTests {
                 Issue.record("connected")
                 return
             }
-            #expect(error.isLasting, "\(error)")
+            #expect(error.isPersistent, "\(error)")
             // One that is not there may be back at any moment.
             try two.stopListening()
             guard case .failure(let absence) = one.dial(url, to: 2) else {
                 Issue.record("connected")
                 return
             }
-            #expect(!absence.isLasting, "\(absence)")
+            #expect(!absence.isPersistent, "\(absence)")
             try one.stop()
             try two.stop()
         }

@@ -103,8 +103,8 @@ struct PipeliningTests {
         for (place, first) in bursts.enumerated() {
             try harness.write(first + String(repeating: Self.short, count: 100))
             if !first.isEmpty { harness.http.opened[0].stream.respond(HTTPResponse(status: 200)) }
-            let answers = try harness.read().ranges(of: "HTTP/1.1 418").count
-            #expect(answers > 10 && answers <= Limits.requestPartsPerTurn, "\(place)")
+            let responses = try harness.read().ranges(of: "HTTP/1.1 418").count
+            #expect(responses > 10 && responses <= Limits.requestPartsPerTurn, "\(place)")
 
             harness.loop.advanceTime(by: .nanoseconds(Limits.turnPauseNanoseconds))
             #expect(

@@ -19,7 +19,7 @@ struct SharedPortTests {
     func both() throws {
         let certificates = try TestCertificates()
         let server = try TestListener(
-            tls: tls(certificates), change: { $0.takesPlainText = true })
+            tls: tls(certificates), change: { $0.acceptsPlainText = true })
         let port = server.listener.localPort
         for client in [
             try BlockingClient(port: port), try BlockingClient(port: port, tls: ClientTLS()),
@@ -34,8 +34,8 @@ struct SharedPortTests {
             try BlockingClient(port: port, tls: ClientTLS(protocols: [])),
         ] {
             try client.write(Array("GET /health HTTP/1.1\r\nhost: x\r\n\r\n".utf8))
-            let answer = try client.read(until: "GET /health [] 0")
-            #expect(answer.hasPrefix("HTTP/1.1 200 OK\r\n"))
+            let response = try client.read(until: "GET /health [] 0")
+            #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
         }
         try server.stop()
         #expect(server.log.all.isEmpty)

@@ -111,7 +111,7 @@ struct StreamingTests {
 
         #expect(!serverCall.isOpen)
         #expect(
-            harness.rpc.callEvents == [.start(2), .received([1]), .cancelled(.reset)])
+            harness.rpc.callEvents == [.start(2), .received([1]), .canceled(.reset)])
         #expect(harness.connection.calls.isEmpty)
         try harness.close()
     }
@@ -125,8 +125,8 @@ struct StreamingTests {
 
         try harness.close()
 
-        let cancelled = harness.rpc.callEvents.filter { $0 == .cancelled(.connectionClosed) }
-        #expect(cancelled.count == 2)
+        let canceled = harness.rpc.callEvents.filter { $0 == .canceled(.connectionClosed) }
+        #expect(canceled.count == 2)
         #expect(harness.connection.session == nil)
         #expect(harness.context.connections.isEmpty)
     }
@@ -140,7 +140,7 @@ struct StreamingTests {
         try harness.pump()
 
         #expect(call.stream.grpcStatus == 13)
-        #expect(harness.rpc.callEvents == [.start(2), .cancelled(.reset)])
+        #expect(harness.rpc.callEvents == [.start(2), .canceled(.reset)])
         try harness.close()
     }
 

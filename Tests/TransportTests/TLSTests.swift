@@ -78,8 +78,8 @@ struct TLSTests {
             #expect(call.stream.messages == [[1]])
         } else {
             try client.write(Array("GET /health HTTP/1.1\r\nhost: x\r\n\r\n".utf8))
-            let answer = try client.read(until: "GET /health [] 0")
-            #expect(answer.hasPrefix("HTTP/1.1 200 OK\r\n"))
+            let response = try client.read(until: "GET /health [] 0")
+            #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
         }
         try server.stop()
     }
@@ -93,9 +93,9 @@ struct TLSTests {
 
         // In HTTP/1.0 the body comes as it is, and its end is that of the connection.
         try client.write(Array("GET / HTTP/1.0\r\n\r\n".utf8))
-        let answer = try client.readToEnd()
+        let response = try client.readToEnd()
 
-        #expect(Array(answer.suffix(2 * TwoParts.part.count)) == TwoParts.part + TwoParts.part)
+        #expect(Array(response.suffix(2 * TwoParts.part.count)) == TwoParts.part + TwoParts.part)
         #expect(client.hasHeardEnd)
         try server.stop()
     }

@@ -16,7 +16,7 @@ package final class ClientMemory: Sendable {
     package let capacity: Int
     private let used = Atomic<Int>(0)
     /// The part of `used` that clients may hold for as long as they like.
-    private let lasting = Atomic<Int>(0)
+    private let longLived = Atomic<Int>(0)
     private let largeLimit: Atomic<Int>
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
     private let report: @Sendable (MemoryShortage, _ client: String) -> Void
@@ -32,26 +32,26 @@ package final class ClientMemory: Sendable {
 
     /// The bytes that are charged.
     package var usedBytes: Int { used.load(ordering: .relaxed) }
-    var lastingBytes: Int { lasting.load(ordering: .relaxed) }
+    var longLivedBytes: Int { longLived.load(ordering: .relaxed) }
     var largeBytesMax: Int { largeLimit.load(ordering: .relaxed) }
 
-    func add(_ bytes: Int, lasting lastingBytes: Int) {
+    func add(_ bytes: Int, longLived longLivedBytes: Int) {
         used.wrappingAdd(bytes, ordering: .relaxed)
-        if lastingBytes != 0 { lasting.wrappingAdd(lastingBytes, ordering: .relaxed) }
+        if longLivedBytes != 0 { longLived.wrappingAdd(longLivedBytes, ordering: .relaxed) }
     }
 
     /// Lowers the threshold for large messages while the process is closer to its limit than the charges explain.
     ///
     /// - Parameter freeBytes: what the process may still allocate; it may be negative.
-    package func note(freeBytes: Int) {
+    package func update(freeBytes: Int) {
         // One large message always fits, or a limit that is too small would refuse them permanently.
-        let minimum = lastingBytes + capacity / 4
+        let minimum = longLivedBytes + capacity / 4
         largeLimit.store(
             min(capacity / 100 * 80, max(usedBytes + freeBytes, minimum)), ordering: .relaxed)
     }
 
     /// Counts and reports a shortage that affected a client.
-    package func note(_ shortage: MemoryShortage, client: String) {
+    package func record(_ shortage: MemoryShortage, client: String) {
         shortages.withLock { $0[shortage.rawValue] += 1 }
         report(shortage, client)
     }
@@ -72,18 +72,18 @@ package enum MemoryShortage: Int, CaseIterable, Sendable {
 /// Memory that stays charged for as long as this object lives; one thread at a time may use it.
 package final class MemoryCharge {
     private let memory: ClientMemory
-    private let isLasting: Bool
+    private let isLongLived: Bool
 
     /// The charged size, which its owner changes as it grows or shrinks.
     package var bytes = 0 {
-        didSet { memory.add(bytes - oldValue, lasting: isLasting ? bytes - oldValue : 0) }
+        didSet { memory.add(bytes - oldValue, longLived: isLongLived ? bytes - oldValue : 0) }
     }
 
-    /// - Parameter isLasting: whether the client decides how long it is held.
-    package init(_ bytes: Int, to memory: ClientMemory, isLasting: Bool = false) {
-        (self.memory, self.isLasting, self.bytes) = (memory, isLasting, bytes)
-        memory.add(bytes, lasting: isLasting ? bytes : 0)
+    /// - Parameter isLongLived: whether the client decides how long it is held.
+    package init(_ bytes: Int, to memory: ClientMemory, isLongLived: Bool = false) {
+        (self.memory, self.isLongLived, self.bytes) = (memory, isLongLived, bytes)
+        memory.add(bytes, longLived: isLongLived ? bytes : 0)
     }
 
-    deinit { memory.add(-bytes, lasting: isLasting ? -bytes : 0) }
+    deinit { memory.add(-bytes, longLived: isLongLived ? -bytes : 0) }
 }

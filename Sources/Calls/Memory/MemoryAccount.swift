@@ -6,7 +6,7 @@
 package final class MemoryAccount {
     package let memory: ClientMemory
     private var pending = 0
-    private var pendingLasting = 0
+    private var pendingLongLived = 0
     private let pendingMax: Int
 
     package init(_ memory: ClientMemory = ClientMemory()) {
@@ -23,15 +23,15 @@ package final class MemoryAccount {
     }
 
     /// The same for a connection, a stream or a watch, whose client decides how long it lasts.
-    package func chargeLasting(_ bytes: Int) {
-        pendingLasting += bytes
+    package func chargeLongLived(_ bytes: Int) {
+        pendingLongLived += bytes
         pending += bytes
-        if max(abs(pending), abs(pendingLasting)) > pendingMax { flush() }
+        if max(abs(pending), abs(pendingLongLived)) > pendingMax { flush() }
     }
 
     private func flush() {
-        memory.add(pending, lasting: pendingLasting)
-        (pending, pendingLasting) = (0, 0)
+        memory.add(pending, longLived: pendingLongLived)
+        (pending, pendingLongLived) = (0, 0)
     }
 
     private var usedBytes: Int { memory.usedBytes + pending }
@@ -41,7 +41,7 @@ package final class MemoryAccount {
     }
 
     /// Whether clients that hold memory without making progress have to be canceled.
-    package var isShort: Bool { usedBytes > memory.largeBytesMax - memory.capacity / 5 }
+    package var isUnderPressure: Bool { usedBytes > memory.largeBytesMax - memory.capacity / 5 }
 
     /// Whether there is memory for large messages, of which so many bytes are not charged yet.
     package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= memory.largeBytesMax }
@@ -76,16 +76,16 @@ package final class MemoryAccount {
 
     /// Whether a request of this size may begin.
     ///
-    /// - Parameter isModest: whether its connection has few other requests waiting.
-    package func admits(request bytes: Int, isModest: Bool) -> Bool {
-        bytes > ClientMemory.smallBytesMax || !isModest
+    /// - Parameter isLightlyLoaded: whether its connection has few other requests waiting.
+    package func admits(request bytes: Int, isLightlyLoaded: Bool) -> Bool {
+        bytes > ClientMemory.smallBytesMax || !isLightlyLoaded
             ? admitsLarge(bytes) : fits(bytes, percent: 100)
     }
 
     /// Whether a request may continue to arrive, of which so many bytes are charged.
     package func admits(incomplete bytes: Int) -> Bool {
         bytes <= ClientMemory.tinyBytesMax
-            || admits(request: 0, isModest: bytes <= ClientMemory.smallBytesMax)
+            || admits(request: 0, isLightlyLoaded: bytes <= ClientMemory.smallBytesMax)
     }
 
     /// Whether a paused stream may keep so many charged bytes; those of keepalives go after large requests.
@@ -100,15 +100,15 @@ package final class MemoryAccount {
     ///
     /// Those leave a part of the memory free, which messages always get.
     ///
-    /// - Parameter isModest: whether its client has few such things, so that it may use a reserve.
-    package func admits(lasting bytes: Int, isModest: Bool) -> Bool {
-        memory.lastingBytes + pendingLasting + bytes <= memory.capacity / 100 * (isModest ? 55 : 45)
+    /// - Parameter isLightlyLoaded: whether its client has few such things, so that it may use a reserve.
+    package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
+        memory.longLivedBytes + pendingLongLived + bytes <= memory.capacity / 100 * (isLightlyLoaded ? 55 : 45)
     }
 
     /// Whether a connection may be added.
     ///
     /// Connections leave a reserve for the streams of those that are open.
     package func admits(connection bytes: Int) -> Bool {
-        admits(lasting: bytes + memory.capacity / 20, isModest: true)
+        admits(longLived: bytes + memory.capacity / 20, isLightlyLoaded: true)
     }
 }

@@ -27,13 +27,13 @@ package struct ArchiveRequest: FieldMessage, Hashable {
     }
 
     package var action = Action.read
-    package var place = ""
+    package var location = ""
     package var chain = ""
     /// For `recordRollback`.
     package var rollbackSecond: Int64 = 0
 
-    package init(_ action: Action, place: String = "", chain: String = "") {
-        (self.action, self.place, self.chain) = (action, place, chain)
+    package init(_ action: Action, location: String = "", chain: String = "") {
+        (self.action, self.location, self.chain) = (action, location, chain)
     }
 
     package static var empty: Self { Self(.read) }
@@ -41,7 +41,7 @@ package struct ArchiveRequest: FieldMessage, Hashable {
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
         try fields.field(2, &action)
-        try fields.field(3, &place)
+        try fields.field(3, &location)
         try fields.field(4, &chain)
         try fields.field(5, &rollbackSecond)
     }
@@ -52,7 +52,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     /// The timeline that the other fields belong to.
     package var timeline: UInt64 = 0
     /// The directory or bucket that the leaders write; empty if they are not expected to.
-    package var place = ""
+    package var location = ""
     package var chain = ""
     /// How many checks and bases operators have requested.
     package var checks: UInt64 = 0
@@ -69,7 +69,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
         try fields.field(1, &timeline)
-        try fields.field(2, &place)
+        try fields.field(2, &location)
         try fields.field(3, &chain)
         try fields.field(4, &checks)
         try fields.field(5, &baseRequests)

@@ -14,7 +14,7 @@ package struct ParticipantResponse: FieldMessage, Hashable {
         /// It has nothing any more: it can only join.
         package static let lost = State(rawValue: 2)
         /// It founds a cluster, which may not be there yet.
-        package static let founding = State(rawValue: 3)
+        package static let bootstrapping = State(rawValue: 3)
         /// It has a cluster's data.
         package static let running = State(rawValue: 4)
     }
@@ -23,7 +23,7 @@ package struct ParticipantResponse: FieldMessage, Hashable {
     package var name = ""
     package var peerURLs: [String] = []
     /// Drawn anew by each process that waits: what is meant for an earlier one does not reach a later one.
-    package var seat: UInt64 = 0
+    package var sessionID: UInt64 = 0
     /// The cluster that it founds or has.
     package var clusterID: UInt64 = 0
     package var challenge = Bytes()
@@ -37,7 +37,7 @@ package struct ParticipantResponse: FieldMessage, Hashable {
         try fields.field(1, &state)
         try fields.field(2, &name)
         try fields.field(3, &peerURLs)
-        try fields.field(4, &seat)
+        try fields.field(4, &sessionID)
         try fields.field(5, &clusterID)
         try fields.field(6, &challenge)
         try fields.field(7, &hasNoLeader)
@@ -65,7 +65,7 @@ package struct AuthenticatedRequest: FieldMessage, Hashable {
 /// Asks a waiting member to bootstrap a cluster with others.
 package struct BootstrapProposal: FieldMessage, Hashable {
     /// The seat that is meant.
-    package var seat: UInt64 = 0
+    package var sessionID: UInt64 = 0
     /// All initial members, with names and peer URLs.
     package var members: [WireMember] = []
 
@@ -73,7 +73,7 @@ package struct BootstrapProposal: FieldMessage, Hashable {
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
-        try fields.field(1, &seat)
+        try fields.field(1, &sessionID)
         try fields.field(2, &members)
     }
 }
@@ -104,7 +104,7 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
     /// Kubernetes was restored.
     package var isCurrent = false
     /// The number of its first pod, plus one; 0 from whoever does not know it.
-    package var podsStart: Int64 = 0
+    package var firstOrdinalPlusOne: Int64 = 0
     /// A member to remove instead, because it is down and the size is about to shrink; 0 for none.
     ///
     /// The response is then that of MemberRemove. Older releases ignore this field.
@@ -118,18 +118,18 @@ package struct DeclareMembersRequest: FieldMessage, Hashable {
         try fields.field(2, &version)
         try fields.field(3, &statefulSet)
         try fields.field(4, &isCurrent)
-        try fields.field(5, &podsStart)
+        try fields.field(5, &firstOrdinalPlusOne)
         try fields.field(6, &removedID)
     }
 }
 
 /// The desired cluster size, and the members in excess of it.
-package struct DeclareMembersAnswer: FieldMessage, Hashable {
+package struct DeclareMembersResponse: FieldMessage, Hashable {
     /// 0 for any number.
     package var count: Int64 = 0
     package var members: [WireMember] = []
     /// Those that leave, the first one first.
-    package var beyond: [String] = []
+    package var surplus: [String] = []
 
     package static var empty: Self { Self() }
 
@@ -137,6 +137,6 @@ package struct DeclareMembersAnswer: FieldMessage, Hashable {
     {
         try fields.field(1, &count)
         try fields.field(2, &members)
-        try fields.field(3, &beyond)
+        try fields.field(3, &surplus)
     }
 }

@@ -12,7 +12,7 @@ package struct DeferredLengths {
     /// For each message, in the order of their beginning: where its prefix goes, and its length.
     private var prefixes: [(position: Int, length: Int)] = []
     /// The messages that are open, with what `prefixBytes` was when they began.
-    private var unfinished: [(place: Int, prefixBytes: Int)] = []
+    private var openMessages: [(index: Int, prefixBytes: Int)] = []
     private var prefixBytes = 0
 
     /// With room for `capacity` bytes and `messages` messages before it has to grow.
@@ -27,37 +27,37 @@ package struct DeferredLengths {
     /// Begins an embedded message; everything until `close` becomes its content.
     package mutating func open(_ field: Int) {
         content.tag(field, .lengthDelimited)
-        unfinished.append((prefixes.count, prefixBytes))
+        openMessages.append((prefixes.count, prefixBytes))
         prefixes.append((content.count, 0))
     }
 
     /// Ends the innermost open message.
     package mutating func close() {
-        guard let (place, before) = unfinished.popLast() else {
+        guard let (index, prefixBytesAtOpen) = openMessages.popLast() else {
             preconditionFailure("no message is open")
         }
-        let length = content.count - prefixes[place].position + prefixBytes - before
-        prefixes[place].length = length
+        let length = content.count - prefixes[index].position + prefixBytes - prefixBytesAtOpen
+        prefixes[index].length = length
         prefixBytes += WireSize.varint(UInt64(length))
     }
 
     /// The complete bytes; empties this.
     ///
-    /// - Parameter front: Writes fields that are known late, such as a header, in front of all others.
-    package mutating func take(behind front: (inout ProtoWriter) -> Void = { _ in }) -> [UInt8] {
-        precondition(unfinished.isEmpty, "\(unfinished.count) messages are open")
-        var whole = ProtoWriter(capacity: count + WireLimits.insertedBytesExpected)
-        front(&whole)
-        let bare = content.take()
-        var taken = 0
+    /// - Parameter writePrefix: Writes fields that are known late, such as a header, in front of all others.
+    package mutating func take(prepending writePrefix: (inout ProtoWriter) -> Void = { _ in }) -> [UInt8] {
+        precondition(openMessages.isEmpty, "\(openMessages.count) messages are open")
+        var output = ProtoWriter(capacity: count + WireLimits.insertedBytesExpected)
+        writePrefix(&output)
+        let body = content.take()
+        var copied = 0
         for (position, length) in prefixes {
-            whole.append(encoded: bare[taken..<position])
-            whole.varint(UInt64(length))
-            taken = position
+            output.append(encoded: body[copied..<position])
+            output.varint(UInt64(length))
+            copied = position
         }
-        whole.append(encoded: bare[taken...])
+        output.append(encoded: body[copied...])
         prefixes.removeAll(keepingCapacity: true)
         prefixBytes = 0
-        return whole.take()
+        return output.take()
     }
 }

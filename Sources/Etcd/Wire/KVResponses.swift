@@ -45,9 +45,9 @@ extension ProtoWriter {
     package mutating func endDeleteRangeResponse(
         from start: Int, _ header: ResponseHeader, deleted: Int64
     ) {
-        insert(at: start) { front in
-            front.header(header)
-            front.int64(2, deleted)
+        insert(at: start) { prefix in
+            prefix.header(header)
+            prefix.int64(2, deleted)
         }
     }
 
@@ -76,9 +76,9 @@ extension DeferredLengths {
     }
 
     /// Appends the answer of one operation, which is in wire format already.
-    package mutating func responseOp(_ kind: ResponseOpKind, encoded answer: [UInt8]) {
+    package mutating func responseOp(_ kind: ResponseOpKind, encoded response: [UInt8]) {
         openResponseOp(kind)
-        content.append(encoded: answer)
+        content.append(encoded: response)
         closeResponseOp()
     }
 }

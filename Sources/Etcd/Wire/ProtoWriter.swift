@@ -183,8 +183,8 @@ package struct ProtoWriter: Sendable {
 
     /// Puts fields that are known late, such as a header, in front of what follows `position`.
     package mutating func insert(at position: Int, _ body: (inout ProtoWriter) -> Void) {
-        var front = ProtoWriter(capacity: WireLimits.insertedBytesExpected)
-        body(&front)
-        bytes.insert(contentsOf: front.bytes, at: position)
+        var prefix = ProtoWriter(capacity: WireLimits.insertedBytesExpected)
+        body(&prefix)
+        bytes.insert(contentsOf: prefix.bytes, at: position)
     }
 }

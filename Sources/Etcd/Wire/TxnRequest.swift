@@ -110,7 +110,7 @@ package struct Compare: WireMessage, Hashable {
 
 extension TxnRequest {
     /// Whether an encoded transaction has no operation that may write, told without its keys and values.
-    package static func onlyReads(_ message: [UInt8]) -> Bool {
+    package static func isReadOnlyMessage(_ message: [UInt8]) -> Bool {
         do throws(WireError) {
             var reader = ProtoReader(message)
             while let field = try reader.nextField() {
@@ -151,22 +151,22 @@ package enum RequestOp: WireMessage, Hashable {
             switch field.number {
             case 1:
                 var request = RangeRequest()
-                if case .range(let former) = self { request = former }
+                if case .range(let previous) = self { request = previous }
                 try reader.message(field, into: &request)
                 self = .range(consume request)
             case 2:
                 var request = PutRequest()
-                if case .put(let former) = self { request = former }
+                if case .put(let previous) = self { request = previous }
                 try reader.message(field, into: &request)
                 self = .put(consume request)
             case 3:
                 var request = DeleteRangeRequest()
-                if case .deleteRange(let former) = self { request = former }
+                if case .deleteRange(let previous) = self { request = previous }
                 try reader.message(field, into: &request)
                 self = .deleteRange(consume request)
             case 4:
                 var request = TxnRequest()
-                if case .txn(let former) = self { request = former }
+                if case .txn(let previous) = self { request = previous }
                 self = .none  // so that the lists inside are extended in place, not copied
                 try reader.message(field, into: &request)
                 self = .txn(consume request)

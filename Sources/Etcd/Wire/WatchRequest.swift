@@ -18,13 +18,13 @@ package enum WatchRequest: WireMessage, Hashable {
             switch field.number {
             case 1:
                 var request = WatchCreateRequest()
-                if case .create(let former) = self { request = former }
+                if case .create(let previous) = self { request = previous }
                 self = .none  // so that the lists inside are extended in place, not copied
                 try reader.message(field, into: &request)
                 self = .create(request)
             case 2:
                 var request = WatchCancelRequest()
-                if case .cancel(let former) = self { request = former }
+                if case .cancel(let previous) = self { request = previous }
                 try reader.message(field, into: &request)
                 self = .cancel(request)
             case 3:

@@ -23,7 +23,7 @@ package enum WireError: Error, Equatable, Sendable {
     /// The message holds more than `WireLimits.repeatedMessagesMax` compares and operations.
     case tooManyItems
     /// A field came again after others; only writing as JSON, which needs them in order, minds.
-    case disordered(field: UInt32)
+    case outOfOrder(field: UInt32)
     /// A member of a newer version forwarded a request of a kind that this one does not know.
     case unknownKind(UInt64)
 }
@@ -49,7 +49,7 @@ extension WireError: CustomStringConvertible {
             "messages nested too deep at byte \(offset)"
         case .tooManyItems:
             "too many repeated messages, or parts of one"
-        case .disordered(let field):
+        case .outOfOrder(let field):
             "field \(field) is out of order"
         case .unknownKind(let kind):
             "unknown kind of request \(kind)"

@@ -6,7 +6,7 @@ package import Storage
 
 extension ArchiveChain {
     /// The result of a search.
-    package struct Moment {
+    package struct TimeLookupResult {
         package let lookup: TimeLookup
         /// Whether nothing shows that the chain still had all changes at that time.
         package let isAfterEnd: Bool
@@ -34,7 +34,7 @@ extension ArchiveChain {
     /// - Parameter jumps: its own and those of later chains.
     package func lookUp(
         _ second: Int64, jumps: [ClockJump], in store: any ArchiveStore
-    ) throws(ArchiveError) -> Moment? {
+    ) throws(ArchiveError) -> TimeLookupResult? {
         let labels = Self.withoutReversals(jumps.labels(at: second), jumps)
         guard let end, let high = try bounds(atLabel: labels.upperBound, in: store) else {
             return nil
@@ -46,8 +46,8 @@ extension ArchiveChain {
             lookup.revisions = min(earliest, lookup.revisions.lowerBound)...latest
             lookup.labeled = max(1, try bounds(atLabel: second, in: store)?.earliest ?? 1)
         }
-        guard high.latest == nil else { return Moment(lookup: lookup, isAfterEnd: false) }
-        return Moment(lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)
+        guard high.latest == nil else { return TimeLookupResult(lookup: lookup, isAfterEnd: false) }
+        return TimeLookupResult(lookup: lookup, isAfterEnd: try completeSecond(in: store) < labels.upperBound)
     }
 
     /// Widens a range of labels until neither end is one that a clock showed twice.

@@ -33,13 +33,13 @@ package struct ArchiveChain {
     ///
     /// - Parameters:
     ///   - timeline: nil for all.
-    ///   - isTailEnough: whether to leave out the segments before each chain's newest base.
+    ///   - tailOnly: whether to leave out the segments before each chain's newest base.
     package static func list(
-        in store: any ArchiveStore, timeline: UInt64? = nil, isTailEnough: Bool = false
+        in store: any ArchiveStore, timeline: UInt64? = nil, tailOnly: Bool = false
     ) throws(ArchiveError) -> [ArchiveChain] {
         try names(in: store).filter { timeline ?? $0.timeline == $0.timeline }.map {
             (name) throws(ArchiveError) in
-            try ArchiveChain(name, in: store, isTailEnough: isTailEnough)
+            try ArchiveChain(name, in: store, tailOnly: tailOnly)
         }
     }
 
@@ -77,7 +77,7 @@ package struct ArchiveChain {
     }
 
     /// The newest state to which the log leads from a base; nil if it does not even complete the base.
-    func reach(of base: BaseName) -> ArchivePosition? {
+    func reachableEnd(of base: BaseName) -> ArchivePosition? {
         var (index, end) = (base.start, base.end)
         while let next = segment(after: index) { (index, end) = (next.end.index, next.end) }
         return index >= base.end.index ? end : nil
@@ -87,7 +87,7 @@ package struct ArchiveChain {
     package var windows: [Window] {
         var windows: [Window] = []
         for base in bases where windows.last.map({ base.start > $0.end.index }) ?? true {
-            if let end = reach(of: base) { windows.append(Window(base: base, end: end)) }
+            if let end = reachableEnd(of: base) { windows.append(Window(base: base, end: end)) }
         }
         return windows
     }
@@ -115,7 +115,7 @@ package struct ArchiveChain {
         do throws(ArchiveError) {
             return try manifest(of: base, in: store)
         } catch {
-            guard error.isOfFile else { throw error }
+            guard error.isFileError else { throw error }
             return nil
         }
     }
@@ -128,12 +128,12 @@ package struct ArchiveChain {
 }
 
 extension ArchiveChain {
-    init(_ name: ChainName, in store: any ArchiveStore, isTailEnough: Bool) throws(ArchiveError) {
+    init(_ name: ChainName, in store: any ArchiveStore, tailOnly: Bool) throws(ArchiveError) {
         func list(_ folder: String, after start: String = "") throws(ArchiveError) -> [String] {
             try store.list(name.path + folder, after: start, before: nil)
         }
         let bases = try list(BaseName.folder).compactMap(BaseName.init)
-        let start = isTailEnough ? bases.last.map { NumberedName.padded($0.start) } : nil
+        let start = tailOnly ? bases.last.map { NumberedName.padded($0.start) } : nil
         self.init(
             name: name, bases: bases,
             segments: try list(SegmentName.folder, after: start ?? "").compactMap(SegmentName.init))

@@ -20,7 +20,7 @@ package struct ArchiveMonitor: Sendable {
     private var completeAt: Tick
     private var isWriter = false
     /// Whether the leader is another member that sends no reports, as older releases do.
-    private var isLeaderSilent = false
+    private var leaderSendsNoReports = false
     /// Whether this member has the backup flags, or the cluster has recorded an archive.
     package private(set) var isExpected = false
     /// Whether the leaders are expected to archive, and this member could not.
@@ -29,7 +29,7 @@ package struct ArchiveMonitor: Sendable {
     package init(member: UInt64, now: Tick) { (self.member, completeAt) = (member, now) }
 
     /// Takes the report of another member.
-    package mutating func take(_ progress: ArchiveProgress, from sender: UInt64, now: Tick) {
+    package mutating func receive(_ progress: ArchiveProgress, from sender: UInt64, now: Tick) {
         reports.removeAll { $0.member == sender || now.since($0.received) > Self.freshMilliseconds }
         reports.append((sender, progress, now))
         guard progress.writer == sender, !isWriter else { return }
@@ -43,7 +43,7 @@ package struct ArchiveMonitor: Sendable {
     /// - Parameter moment: when its archive last had all changes; nil if not in this turn.
     package mutating func noteWriting(_ progress: ArchiveProgress, completeAt moment: Tick?) {
         let revision = progress.hash == 0 ? known.revision : progress.revision
-        (isWriter, isExpected, isLeaderSilent, known) = (true, true, false, progress)
+        (isWriter, isExpected, leaderSendsNoReports, known) = (true, true, false, progress)
         (known.writer, known.revision) = (member, revision)
         if let moment { completeAt = max(completeAt, moment) }
     }
@@ -57,13 +57,13 @@ package struct ArchiveMonitor: Sendable {
     {
         lacksFlags = record?.place.isEmpty == false
         (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
-        isLeaderSilent = leader != 0 && !hasReports(from: leader, now: now)
-        if !isExpected || isLeaderSilent || known.hash == hash { completeAt = now }
+        leaderSendsNoReports = leader != 0 && !hasReports(from: leader, now: now)
+        if !isExpected || leaderSendsNoReports || known.hash == hash { completeAt = now }
     }
 
     /// Whether a member is this one or has reported recently, which releases up to b88ff637 never do.
     package func hasReports(from sender: UInt64, now: Tick) -> Bool {
-        sender == member || fresh(now).contains { $0.member == sender }
+        sender == member || freshReports(now).contains { $0.member == sender }
     }
 
     /// Sets the objective that applies until a writer reports its own.
@@ -71,7 +71,7 @@ package struct ArchiveMonitor: Sendable {
         known.rpoMilliseconds = rpoMilliseconds
     }
 
-    private func fresh(_ now: Tick) -> [(member: UInt64, progress: ArchiveProgress, received: Tick)]
+    private func freshReports(_ now: Tick) -> [(member: UInt64, progress: ArchiveProgress, received: Tick)]
     {
         reports.filter { now.since($0.received) <= Self.freshMilliseconds }
     }
@@ -84,11 +84,11 @@ package struct ArchiveMonitor: Sendable {
             progress.lagMilliseconds = max(progress.lagMilliseconds, known.lagMilliseconds)
             return progress
         }
-        let writers = fresh(now).filter { $0.progress.writer == $0.member }.map(\.progress)
+        let writers = freshReports(now).filter { $0.progress.writer == $0.member }.map(\.progress)
         if let best = writers.min(by: { $0.lagMilliseconds < $1.lagMilliseconds }) { return best }
         (progress.writer, progress.hasConflict) = (0, false)
         if !isExpected { return .empty }
-        if isLeaderSilent { progress.lagMilliseconds = 0 }
+        if leaderSendsNoReports { progress.lagMilliseconds = 0 }
         #if SIMULATION
             if ArchiveBug.onlyWriterReportsLag.isPlanted { progress.lagMilliseconds = 0 }
         #endif

@@ -7,7 +7,7 @@ package import Storage
 
 /// One replay into a file; confined to its thread.
 package final class ArchiveReplay {
-    private static let twoWriters =
+    private static let twoWritersHint =
         ". A copy of the data directory may have been started with the same backup flags"
 
     private let store: any ArchiveStore
@@ -18,7 +18,7 @@ package final class ArchiveReplay {
     private var entries: [ArchivedEntry] = []
     private var segment: SegmentName?
     /// The last entry that was taken from a segment.
-    private var taken: UInt64
+    private var lastReadIndex: UInt64
     /// The batch that `peek` has assembled, or the parts of it so far.
     private var batch: [ArchivedEntry] = []
     private var batchSummary: EntrySummary?
@@ -32,7 +32,7 @@ package final class ArchiveReplay {
     package private(set) var logBytes = 0
 
     /// A batch that has not been applied yet.
-    package struct Next {
+    package struct PendingBatch {
         package let header: StateHeader
         /// It was committed no later than in this second.
         package let second: Int64
@@ -48,7 +48,7 @@ package final class ArchiveReplay {
         pages = try archiving { () throws(StorageError) in
             try PageReplay(file: file, cachedPages: cachedPages)
         }
-        (taken, applied) = (base.start, base.start)
+        (lastReadIndex, applied) = (base.start, base.start)
         (expectedHash, revision) = (base.end.hash, base.end.revision)
     }
 
@@ -65,7 +65,7 @@ package final class ArchiveReplay {
             try applyNext()
         }
         guard pages.databaseHash() == base.end.hash, manifest.pageCount > 0 else {
-            if taken < base.end.index { throw chain.missingSegment(after: taken, in: store) }
+            if lastReadIndex < base.end.index { throw chain.missingSegment(after: lastReadIndex, in: store) }
             throw .corrupt(
                 file: store.location + chain.name.path + BaseName.folder + base.text,
                 reason: "its pages do not have the hash that the cluster had")
@@ -81,7 +81,7 @@ package final class ArchiveReplay {
         let stored = part.pages.array
         guard
             let bytes = part.isCompressed
-                ? CompressedBlock.expand(stored, bytesMax: bytesMax) : stored,
+                ? CompressedBlock.decompress(stored, bytesMax: bytesMax) : stored,
             bytes.count % PageLimits.pageBytes == 0, (1...bytesMax).contains(bytes.count),
             pages.pageCount < PageLimits.pagesMax
         else { throw .corrupt(file: store.location + path, reason: "it does not hold whole pages") }
@@ -89,7 +89,7 @@ package final class ArchiveReplay {
     }
 
     /// The next whole batch; nil at the end of the chain.
-    package func peek() throws(ArchiveError) -> Next? {
+    package func peek() throws(ArchiveError) -> PendingBatch? {
         while batchSummary?.isContinued ?? true {
             guard let entry = try takeEntry() else { return nil }
             guard let summary = entry.changes.withUnsafeBytes({ EntrySummary($0) }) else {
@@ -104,27 +104,27 @@ package final class ArchiveReplay {
             batch.append(entry)
             batchSummary = summary
         }
-        return batchSummary.map { Next(header: $0.header, second: batch[batch.count - 1].second) }
+        return batchSummary.map { PendingBatch(header: $0.header, second: batch[batch.count - 1].second) }
     }
 
     private func takeEntry() throws(ArchiveError) -> ArchivedEntry? {
         while true {
             if let entry = entries.popLast() {
-                guard entry.index > taken else { continue }
-                taken = entry.index
+                guard entry.index > lastReadIndex else { continue }
+                lastReadIndex = entry.index
                 return entry
             }
             if verifiedRevision != nil { try verify() }
-            taken = max(taken, segment?.end.index ?? 0)
-            guard let next = chain.segment(after: taken) else {
-                guard taken < chain.end?.index ?? 0 else { return nil }
-                throw chain.missingSegment(after: taken, in: store)
+            lastReadIndex = max(lastReadIndex, segment?.end.index ?? 0)
+            guard let next = chain.segment(after: lastReadIndex) else {
+                guard lastReadIndex < chain.end?.index ?? 0 else { return nil }
+                throw chain.missingSegment(after: lastReadIndex, in: store)
             }
             entries = try chain.contents(of: next, in: store).entries.reversed()
             segment = next
             guard !chain.isContradicted(next) else {
                 throw corruption(
-                    "another file has other changes for entry \(next.end.index)\(Self.twoWriters)")
+                    "another file has other changes for entry \(next.end.index)\(Self.twoWritersHint)")
             }
             logBytes += next.byteCount
         }
@@ -156,7 +156,7 @@ package final class ArchiveReplay {
     private func verify() throws(ArchiveError) {
         guard pages.databaseHash() == expectedHash else {
             throw corruption(
-                "its entries do not lead to the hash that the cluster had\(chain.hasOverlaps ? Self.twoWriters : "")"
+                "its entries do not lead to the hash that the cluster had\(chain.hasOverlaps ? Self.twoWritersHint : "")"
             )
         }
         verifiedRevision = revision

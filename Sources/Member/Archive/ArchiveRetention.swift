@@ -10,7 +10,7 @@ internal import Storage
 
 /// Finds the files that no point within the retention period needs.
 struct ArchiveRetention {
-    let keepingSeconds: Int64
+    let retentionSeconds: Int64
     let store: any ArchiveStore
     /// The present, if the place is full: the period then ends now, and the times of the bases count too.
     var emergency: (age: Int64, second: Int64?)?
@@ -74,7 +74,7 @@ struct ArchiveRetention {
         of chain: ArchiveChain, skipping count: Int, end: (age: Int64?, second: Int64)
     ) throws(ArchiveError) -> BaseName? {
         for (position, base) in chain.bases.enumerated().dropFirst(count).reversed() {
-            guard emergency != nil || base.since + keepingSeconds <= end.second,
+            guard emergency != nil || base.since + retentionSeconds <= end.second,
                 let manifest = try chain.intactManifest(of: base, in: store)
             else { continue }
             var seconds = ((emergency?.age ?? end.age ?? 0) - manifest.age) / 1000
@@ -86,7 +86,7 @@ struct ArchiveRetention {
                 if ArchiveBug.retentionByWallClock.isPlanted { seconds = end.second - base.since }
             #endif
             let next = chain.bases.dropFirst(position + 1).first
-            if seconds >= keepingSeconds, try isWhole(base, manifest, of: chain.name, next: next) {
+            if seconds >= retentionSeconds, try isComplete(base, manifest, of: chain.name, next: next) {
                 return base
             }
         }
@@ -104,7 +104,7 @@ struct ArchiveRetention {
     }
 
     /// Whether a base has all of its pages, and the log that makes it exact.
-    private func isWhole(
+    private func isComplete(
         _ base: BaseName, _ manifest: BaseManifest, of chain: ChainName, next: BaseName?
     ) throws(ArchiveError) -> Bool {
         guard try chain.hasParts(of: base, manifest, in: store) else { return false }
@@ -113,7 +113,7 @@ struct ArchiveRetention {
         let log = try store.list(chain.path + SegmentName.folder, after: start, before: limit)
         let listed = ArchiveChain(
             name: chain, bases: [base], segments: log.compactMap(SegmentName.init))
-        guard listed.reach(of: base) != nil else { return false }
+        guard listed.reachableEnd(of: base) != nil else { return false }
         // Otherwise later bases stand in for this one.
         guard emergency != nil else { return true }
         do throws(ArchiveError) {
@@ -127,7 +127,7 @@ struct ArchiveRetention {
             }
             return true
         } catch {
-            guard error.isOfFile else { throw error }
+            guard error.isFileError else { throw error }
             return false
         }
     }
@@ -135,7 +135,7 @@ struct ArchiveRetention {
     /// The files that a base does not need; all of them for nil.
     private func files(of chain: ChainName, before base: BaseName?) throws(ArchiveError) -> [String]
     {
-        func own(
+        func matchingPaths(
             _ folder: String, below limit: UInt64?, _ parses: (String) -> Bool
         ) throws(ArchiveError) -> [String] {
             try store.list(chain.path + folder, after: "", before: limit.map(NumberedName.padded))
@@ -146,10 +146,10 @@ struct ArchiveRetention {
         #if SIMULATION
             if ServerBug.retentionBreaksChain.isPlanted { logLimit = start.map { $0 + 50 } }
         #endif
-        return try own(BaseName.folder, below: start) { BaseName($0) != nil }
-            + own(PartName.folder, below: start) { PartName($0) != nil }
-            + own(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
-            + own(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) }) { name in
+        return try matchingPaths(BaseName.folder, below: start) { BaseName($0) != nil }
+            + matchingPaths(PartName.folder, below: start) { PartName($0) != nil }
+            + matchingPaths(SegmentName.folder, below: logLimit) { SegmentName($0) != nil }
+            + matchingPaths(ClockJump.folder, below: base.map { UInt64(clamping: $0.end.revision) }) { name in
                 // A jump can put later times in doubt too.
                 guard var jump = ClockJump(name: name) else { return false }
                 jump.isRetracted = false

@@ -56,7 +56,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     }
 
     /// Whether one file is at fault, so that others may still be usable.
-    package var isOfFile: Bool {
+    package var isFileError: Bool {
         switch self {
         case .missing, .corrupt: true
         case .unavailable, .full, .storage, .stopped: false

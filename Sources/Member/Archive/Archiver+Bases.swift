@@ -12,12 +12,12 @@ extension Archiver {
     private static let removalsPerStep = 8
     /// Failed steps are seconds apart, and nothing else can be done until there is space.
     private static let removalsPerFailure = 1000
-    private static let objectivesPerCheck: UInt64 = 10
+    private static let rpoIntervalsPerCheck: UInt64 = 10
 
     // MARK: age
 
     /// Counts the age of the archive on from what a chain has recorded last; the time since then is not counted.
-    func continueAge(of chain: ArchiveChain?, at moment: Moment) throws(ArchiveError) {
+    func continueAge(of chain: ArchiveChain?, at context: StepContext) throws(ArchiveError) {
         guard ageOrigin == nil || chain != nil && chain?.end?.hash != ownEnd?.position.hash else {
             return
         }
@@ -30,18 +30,18 @@ extension Archiver {
                 age = max(age, try chain.contents(of: last, in: store).age)
             }
         } catch {
-            guard error.isOfFile else { throw error }
+            guard error.isFileError else { throw error }
         }
-        ageOrigin = (age, moment.clocks.monotonic)
+        ageOrigin = (age, context.clocks.monotonic)
     }
 
-    func age(at moment: Moment) -> Int64 {
-        ageOrigin.map { $0.age + moment.clocks.monotonic - $0.monotonic } ?? 0
+    func age(at context: StepContext) -> Int64 {
+        ageOrigin.map { $0.age + context.clocks.monotonic - $0.monotonic } ?? 0
     }
 
     /// The first second that a base completed now can restore, whether or not a recent jump of the clock was right.
-    private func since(at moment: Moment) -> Int64 {
-        min(max(second, moment.clocks.second), 1 << 47) + 1
+    private func firstRestorableSecond(at context: StepContext) -> Int64 {
+        min(max(second, context.clocks.second), 1 << 47) + 1
     }
 
     // MARK: bases
@@ -51,7 +51,7 @@ extension Archiver {
         let last = chain?.baseCheckedAt ?? now
         chain?.baseCheckedAt = last
         guard let name = chain?.name, let base = chain?.base,
-            now.since(last) >= Self.objectivesPerCheck * settings.rpoMilliseconds
+            now.since(last) >= Self.rpoIntervalsPerCheck * settings.rpoMilliseconds
         else { return }
         chain?.baseCheckedAt = now
         let listed = ArchiveChain(name: name, bases: [base], segments: [])
@@ -64,7 +64,7 @@ extension Archiver {
     }
 
     /// A base bounds the time of a restore, and lets retention remove what is before it.
-    private func startBaseIfDue(at moment: Moment) throws(ArchiveError) {
+    private func startBaseIfDue(at context: StepContext) throws(ArchiveError) {
         guard let open = chain, open.upload == nil else { return }
         let (requests, state) = (try record().baseRequests, pages.committedState)
         if let base = open.base {
@@ -74,18 +74,18 @@ extension Archiver {
             let isRequested = requests > open.baseRequests
             guard
                 isRequested || open.logBytesSinceBase >= bytesMax
-                    || abs(since(at: moment) - base.since) >= ageMax
+                    || abs(firstRestorableSecond(at: context) - base.since) >= ageMax
             else { return }
             // An operator has said which cluster the archive belongs to.
-            if isRequested, try lookForRivals(now: moment.now), chain?.hasConflict == true {
-                try startChain(at: moment, followsRollback: true)
+            if isRequested, try checkForConflicts(now: context.now), chain?.hasConflict == true {
+                try startChain(at: context, followsRollback: true)
                 chain?.isConfirmed = true
                 return
             }
         }
         var manifest = BaseManifest(
             writer: settings.member, isOrdered: true, baseRequests: requests)
-        let chains = try ArchiveChain.list(in: store, isTailEnough: true)
+        let chains = try ArchiveChain.list(in: store, tailOnly: true)
         manifest.predecessors = try predecessors(among: chains)
         manifest.followsRollback = open.followsRollback
         // Retention removes the base that first said so.
@@ -102,25 +102,25 @@ extension Archiver {
     /// Writes the next file of a base; true if there is more to do at once.
     ///
     /// If the chain has a base already, a failure delays only the new one, and not the log.
-    func attemptBase(at moment: Moment) throws(ArchiveError) -> Bool {
-        guard moment.now >= nextPart else { return false }
+    func attemptBase(at context: StepContext) throws(ArchiveError) -> Bool {
+        guard context.now >= nextPart else { return false }
         do throws(ArchiveError) {
-            return try proceedWithBase(at: moment)
+            return try proceedWithBase(at: context)
         } catch {
-            guard chain?.base != nil, !error.isOfFile, error != .stopped else { throw error }
-            nextPart = moment.now.advanced(milliseconds: Self.baseRetryMilliseconds)
+            guard chain?.base != nil, !error.isFileError, error != .stopped else { throw error }
+            nextPart = context.now.advanced(milliseconds: Self.baseRetryMilliseconds)
             report(.baseFailed(error))
-            removeAfterFailure(error, at: moment)
+            removeAfterFailure(error, at: context)
             return false
         }
     }
 
-    private func proceedWithBase(at moment: Moment) throws(ArchiveError) -> Bool {
-        if chain?.base == nil || chain?.mayNeedBase == true { try startBaseIfDue(at: moment) }
+    private func proceedWithBase(at context: StepContext) throws(ArchiveError) -> Bool {
+        if chain?.base == nil || chain?.mayNeedBase == true { try startBaseIfDue(at: context) }
         chain?.mayNeedBase = false
         guard var upload = chain?.upload else { return false }
-        guard !upload.hasAllParts else { return try finish(upload, at: moment) }
-        let now = moment.now
+        guard !upload.hasAllParts else { return try finish(upload, at: context) }
+        let now = context.now
         let byteCount = try upload.copyPart(of: pages, pagesMax: settings.partPages, to: store)
         chain?.upload = upload
         guard let rate = settings.bytesPerSecond else { return true }
@@ -132,7 +132,7 @@ extension Archiver {
         return true
     }
 
-    private func finish(_ upload: BaseUpload, at moment: Moment) throws(ArchiveError) -> Bool {
+    private func finish(_ upload: BaseUpload, at context: StepContext) throws(ArchiveError) -> Bool {
         guard let tail = chain?.tail, tail.cursor >= upload.end.index, tail.isEmpty,
             let timeline = try reading(StoreTimeline.init(storedOn:))
         else { return false }
@@ -143,14 +143,14 @@ extension Archiver {
         }
         try writeJumps()
         var upload = upload
-        let (label, age) = (try label(of: upload.end.header.revision), age(at: moment))
+        let (label, age) = (try label(of: upload.end.header.revision), age(at: context))
         (upload.manifest.parent, upload.manifest.parentRevision) = (
             timeline.parent, timeline.parentRevision
         )
         (upload.manifest.age, upload.manifest.rpoMilliseconds) = (age, settings.rpoMilliseconds)
         upload.manifest.isClockInDoubt = !label.isExact && trustedSecond == nil
         let name = try upload.finish(
-            logEnd: tail.end.index, second: label.second, since: since(at: moment), in: store)
+            logEnd: tail.end.index, second: label.second, since: firstRestorableSecond(at: context), in: store)
         chain?.upload = nil
         chain?.base = name
         ownEnd = (tail.chain, tail.end)
@@ -160,27 +160,27 @@ extension Archiver {
         isRetentionDue = true
         report(.wroteBase(revision: name.end.revision, byteCount: upload.byteCount))
         chain?.mayNeedBase = try record().baseRequests > upload.manifest.baseRequests
-        try lookForRivals(now: moment.now)
+        try checkForConflicts(now: context.now)
         return true
     }
 
     // MARK: retention
 
     /// Removes a few obsolete files; true if there are more, which after a failure wait for the next base.
-    func removeSome() -> Bool {
+    func removeObsoleteFiles() -> Bool {
         guard chain?.base != nil else { return false }
         return remove(count: Self.removalsPerStep, emergency: nil)
     }
 
     /// Lets retention run although nothing can be written, because that may be for lack of space.
-    func removeAfterFailure(_ error: ArchiveError, at moment: Moment) {
+    func removeAfterFailure(_ error: ArchiveError, at context: StepContext) {
         #if SIMULATION
             if ArchiveBug.fullPlaceNeverPruned.isPlanted { return }
         #endif
         switch error {
         case .full:
             isRetentionDue = obsolete.isEmpty
-            _ = remove(count: Self.removalsPerFailure, emergency: (age(at: moment), trustedSecond))
+            _ = remove(count: Self.removalsPerFailure, emergency: (age(at: context), trustedSecond))
         case .unavailable where chain != nil:
             _ = remove(count: Self.removalsPerStep, emergency: nil)
         default: break
@@ -209,15 +209,15 @@ extension Archiver {
         -> [String]
     {
         let chains = try ArchiveChain.list(
-            in: store, timeline: try record().timeline, isTailEnough: true)
-        let based = chains.filter { !$0.bases.isEmpty }
+            in: store, timeline: try record().timeline, tailOnly: true)
+        let chainsWithBase = chains.filter { !$0.bases.isEmpty }
         // The chain that is being written may have no base yet.
         guard
-            let current = based.first(where: { $0.name == chain?.name })
-                ?? based.heads.first(where: { $0.writer == settings.member })
+            let current = chainsWithBase.first(where: { $0.name == chain?.name })
+                ?? chainsWithBase.heads.first(where: { $0.writer == settings.member })
         else { return [] }
         let retention = ArchiveRetention(
-            keepingSeconds: settings.retentionSeconds, store: store, emergency: emergency)
+            retentionSeconds: settings.retentionSeconds, store: store, emergency: emergency)
         return try retention.obsoletePaths(
             behind: current,
             among: chains.filter { $0.name == current.name || $0.name != chain?.name })

@@ -9,23 +9,23 @@ internal import Storage
 extension Archiver {
     /// How long a chain may be ahead of this member before that counts as a rollback.
     private static let aheadMilliseconds: UInt64 = 5000
-    private static let rivalSearchMilliseconds: UInt64 = 60_000
+    private static let conflictCheckMilliseconds: UInt64 = 60_000
     static let releasedReason = "the WAL no longer has the entries that follow the archive"
     private static let divergedReason =
         "the archive has changes that this member lacks: its data directory is an older copy, or a copy of it was "
         + "started with the same backup flags"
 
     /// Continues the newest chain of this timeline, or starts one; does neither while that is not yet clear.
-    func resume(at moment: Moment) throws(ArchiveError) {
+    func resume(at context: StepContext) throws(ArchiveError) {
         let record = try record()
         guard record.timeline != 0 else { return }
-        let chains = try ArchiveChain.list(in: store, timeline: record.timeline, isTailEnough: true)
+        let chains = try ArchiveChain.list(in: store, timeline: record.timeline, tailOnly: true)
         if settings.member == 0, !record.chain.isEmpty, missingChain != record.chain,
             !chains.contains(where: { $0.name.text == record.chain && !$0.bases.isEmpty })
         {
             missingChain = record.chain
             let reason =
-                "the cluster wrote the chain \(record.chain) to \(record.place), and this member finds no base of it: "
+                "the cluster wrote the chain \(record.chain) to \(record.location), and this member finds no base of it: "
                 + "check that the place is mounted, and the same for all members"
             report(.gap(after: nil, reason: reason))
         }
@@ -38,7 +38,7 @@ extension Archiver {
         let candidates =
             own.filter { $0.name.text == record.chain }
             + own.filter { $0.name.text != record.chain }
-        try continueAge(of: candidates.first, at: moment)
+        try continueAge(of: candidates.first, at: context)
         var gap: (revision: Int64, isRollback: Bool)?
         for candidate in candidates {
             guard let end = candidate.end else { continue }
@@ -47,15 +47,15 @@ extension Archiver {
             switch resumption {
             case .continues(let tail):
                 try resume(candidate, with: tail)
-                try lookForRivals(now: moment.now)
+                try checkForConflicts(now: context.now)
                 return
             case .uncommitted: return
-            case .ahead where !moment.isAlone:
+            case .ahead where !context.isSoleVoter:
                 // Other members may have continued a chain that they share since an older release.
                 let isShared = settings.member != 0 && candidate.origin?.isOrdered == false
-                let since = moment.hasLeader ? aheadSince ?? moment.now : moment.now
+                let since = context.hasLeader ? aheadSince ?? context.now : context.now
                 aheadSince = since
-                guard moment.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds else {
+                guard context.now.since(since) >= (isShared ? 12 : 1) * Self.aheadMilliseconds else {
                     return
                 }
                 gap = gap ?? (end.revision, true)
@@ -74,11 +74,11 @@ extension Archiver {
         {
             contested = candidates.map(\.name)
         }
-        try startChain(at: moment, followsRollback: gap?.isRollback ?? false)
+        try startChain(at: context, followsRollback: gap?.isRollback ?? false)
         chain?.contested = contested
         // A process that has written the chain has met a copy, and a member with a chain of its own may only lag.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
-            settings.member == 0 || moment.isAlone
+            settings.member == 0 || context.isAlone
         {
             rollbackSecond = second
         }
@@ -98,7 +98,7 @@ extension Archiver {
         opened.bufferedSince = Tick(milliseconds: 0)
         opened.logBytesSinceBase = found.segments.reduce(0) { min($0 + $1.byteCount, 1 << 60) }
         let newest = found.bases.last
-        let reach = newest.flatMap(found.reach)
+        let reach = newest.flatMap(found.reachableEnd)
         if let newest, reach?.index == tail.end.index,
             let manifest = try found.intactManifest(of: newest, in: store),
             try found.name.hasParts(of: newest, manifest, in: store)
@@ -118,7 +118,7 @@ extension Archiver {
         }
     }
 
-    func startChain(at moment: Moment, followsRollback: Bool) throws(ArchiveError) {
+    func startChain(at context: StepContext, followsRollback: Bool) throws(ArchiveError) {
         // Each failed attempt would leave another empty folder.
         let timeline = try record().timeline
         let name = unstartedChain ?? ChainName(timeline: timeline, created: second, nonce: nonce())
@@ -171,43 +171,43 @@ extension Archiver {
         if claiming {
             try WriterMark(token: token, writer: settings.member).write(to: name, in: store)
         }
-        let found = try ArchiveChain(name, in: store, isTailEnough: true)
+        let found = try ArchiveChain(name, in: store, tailOnly: true)
         guard !hasBase || !found.bases.isEmpty else { throw missing }
         chain?.isClaimed = claiming
         return found.end.map { ($0.index, $0.hash) == (end.index, end.hash) } ?? true
     }
 
     /// Looks at the place after an upload.
-    func checkPlace(at moment: Moment) throws(ArchiveError) {
-        try checkBase(now: moment.now)
-        if try mayHaveRivals(now: moment.now), try !lookForRivals(now: moment.now),
+    func checkDestination(at context: StepContext) throws(ArchiveError) {
+        try checkBase(now: context.now)
+        if try mayHaveConflicts(now: context.now), try !checkForConflicts(now: context.now),
             let revision = chain?.tail.end.revision
         {
-            try startChain(at: moment, followsRollback: true)
+            try startChain(at: context, followsRollback: true)
             report(.gap(after: revision, reason: Self.divergedReason))
         }
     }
 
     /// Listing all chains is expensive, so unless there is a new one, those that have ended are looked at rarely.
-    private func mayHaveRivals(now: Tick) throws(ArchiveError) -> Bool {
+    private func mayHaveConflicts(now: Tick) throws(ArchiveError) -> Bool {
         guard let (names, seen) = chain?.neighbors else { return true }
         return try ArchiveChain.names(in: store) != names
-            || names.count > 1 && now.since(seen) >= Self.rivalSearchMilliseconds
+            || names.count > 1 && now.since(seen) >= Self.conflictCheckMilliseconds
     }
 
     /// Notes whether another writer has a chain beside this one; false if one has replaced it.
     @discardableResult
-    func lookForRivals(now: Tick) throws(ArchiveError) -> Bool {
+    func checkForConflicts(now: Tick) throws(ArchiveError) -> Bool {
         #if SIMULATION
             if ArchiveBug.writerUnchecked.isPlanted { return true }
         #endif
-        let chains = try ArchiveChain.list(in: store, isTailEnough: true)
+        let chains = try ArchiveChain.list(in: store, tailOnly: true)
         guard let own = chains.first(where: { $0.name == chain?.name }), !own.bases.isEmpty else {
             return true
         }
-        let rivals = (chains.rivals(of: own) + chains.strangers(to: own.name.timeline)).map(\.name)
-        if !rivals.isEmpty, chain?.hasConflict == false { report(.conflict(rivals)) }
-        chain?.hasConflict = !rivals.isEmpty
+        let conflicts = (chains.conflictingChains(of: own) + chains.unrelatedChains(to: own.name.timeline)).map(\.name)
+        if !conflicts.isEmpty, chain?.hasConflict == false { report(.conflict(conflicts)) }
+        chain?.hasConflict = !conflicts.isEmpty
         let successors = chains.filter { $0.supersedes(own) }
         // Another writer may be at work: on its first base, or in a chain that this one has replaced.
         let isPending = chains.contains { $0.bases.isEmpty && !own.supersedes($0) }

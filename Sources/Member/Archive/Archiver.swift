@@ -15,7 +15,7 @@ package struct ArchiverSettings: Sendable {
     /// How fast a base is written; nil for no limit.
     package var bytesPerSecond: Int64?
     /// The place, as commands are told to open it.
-    package var place = ""
+    package var destination = ""
     /// This member's ID if it writes a chain of its own; 0 if the leaders write one in turn.
     package var member: UInt64 = 0
     /// When this process started, in seconds since 1970.
@@ -55,17 +55,17 @@ package enum ArchiveEvent: Equatable {
 /// Writes a member's committed changes to an archive; confined to one thread.
 package final class Archiver {
     /// The circumstances of one step.
-    package struct Moment {
+    package struct StepContext {
         let now: Tick
         let clocks: ClockReading
         /// Whether this member is the only voter, so that it can neither lag nor be deposed.
-        let isAlone: Bool
+        let isSoleVoter: Bool
         /// Without one, this member cannot know whether it lags.
         let hasLeader: Bool
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
             (self.now, self.clocks) = (now, clocks)
-            (isAlone, hasLeader) = (status.readsLocally, status.leader != 0)
+            (isSoleVoter, hasLeader) = (status.readsLocally, status.leader != 0)
         }
     }
 
@@ -178,8 +178,8 @@ package final class Archiver {
         guard settings.member == 0 else {
             return record.hasMemberChains ? nil : ArchiveRequest(.register)
         }
-        guard (record.place, record.chain) != (settings.place, name) else { return nil }
-        return ArchiveRequest(.register, place: settings.place, chain: name)
+        guard (record.location, record.chain) != (settings.destination, name) else { return nil }
+        return ArchiveRequest(.register, location: settings.destination, chain: name)
     }
 
     /// Forgets the chain, because another member writes it now.
@@ -188,15 +188,15 @@ package final class Archiver {
     /// Does a bounded piece of work, also after an error; true if there is more to do at once.
     ///
     /// - Parameter isLast: whether the member's turn ends, so that only the buffered log is written, at once.
-    package func step(at moment: Moment, isLast: Bool = false) throws(ArchiveError) -> Bool {
-        trustedSecond = clock.judge(moment.clocks).second
-        second = trustedSecond ?? clock.estimate(moment.clocks)
+    package func step(at context: StepContext, isLast: Bool = false) throws(ArchiveError) -> Bool {
+        trustedSecond = clock.evaluate(context.clocks).second
+        second = trustedSecond ?? clock.estimate(context.clocks)
         do throws(ArchiveError) {
-            if chain == nil, !isLast { try resume(at: moment) }
+            if chain == nil, !isLast { try resume(at: context) }
             guard chain != nil else { return false }
-            let hasMoreLog = try archiveLog(at: moment, isUrgent: isLast)
+            let hasMoreLog = try archiveLog(at: context, isUrgent: isLast)
             guard !isLast, chain != nil else { return hasMoreLog }
-            return try attemptBase(at: moment) || removeSome() || hasMoreLog
+            return try attemptBase(at: context) || removeObsoleteFiles() || hasMoreLog
         } catch .missing(let file) {
             if let chain {
                 report(.gap(after: chain.tail.end.revision, reason: "\(file) was removed"))
@@ -205,16 +205,16 @@ package final class Archiver {
             suspend()
             throw .missing(file: file)
         } catch {
-            if !isLast { removeAfterFailure(error, at: moment) }
+            if !isLast { removeAfterFailure(error, at: context) }
             throw error
         }
     }
 
     /// Records that the chain has every change up to now; for the stop of a member that alone can make any.
-    package func confirmEnd(at moment: Moment) throws(ArchiveError) {
-        guard moment.isAlone, let chain, chain.base != nil,
+    package func confirmEnd(at context: StepContext) throws(ArchiveError) {
+        guard context.isSoleVoter, let chain, chain.base != nil,
             chain.tail.end.hash == pages.committedState.databaseHash,
-            let second = clock.judge(moment.clocks, newest: chain.tail.end.second).second
+            let second = clock.evaluate(context.clocks, newest: chain.tail.end.second).second
         else { return }
         try WriterMark(token: token, hash: chain.tail.end.hash, completeSecond: second)
             .write(to: chain.name, in: store)
@@ -223,12 +223,12 @@ package final class Archiver {
     // MARK: the log
 
     /// Buffers new entries, and writes them if that is due; true if more are waiting.
-    private func archiveLog(at moment: Moment, isUrgent: Bool) throws(ArchiveError) -> Bool {
+    private func archiveLog(at context: StepContext, isUrgent: Bool) throws(ArchiveError) -> Bool {
         var committed = pages.committedState.index
         #if SIMULATION
             if ServerBug.archivesUncommitted.isPlanted { committed = log.lastIndex }
         #endif
-        let isUnbroken = try chain?.tail.collect(
+        let isContiguous = try chain?.tail.collect(
             from: log, through: committed, bytesMax: settings.segmentBytes, clock: second)
         guard
             let (isEmpty, isFull) = chain.map({
@@ -236,13 +236,13 @@ package final class Archiver {
             })
         else { return false }
         if !isEmpty {
-            let since = chain?.bufferedSince ?? moment.now
+            let since = chain?.bufferedSince ?? context.now
             chain?.bufferedSince = since
             // An operator waits for a check or a base.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
             let isAwaited =
-                isUrgent || isRequested || isUnbroken == false || chain?.upload?.hasAllParts == true
-            guard isFull || isAwaited || moment.now.since(since) >= settings.bufferMilliseconds
+                isUrgent || isRequested || isContiguous == false || chain?.upload?.hasAllParts == true
+            guard isFull || isAwaited || context.now.since(since) >= settings.bufferMilliseconds
             else {
                 return false
             }
@@ -250,15 +250,15 @@ package final class Archiver {
                 suspend()
                 return !isUrgent
             }
-            try writeSegment(age: age(at: moment))
-            if !isUrgent { try checkPlace(at: moment) }
+            try writeSegment(age: age(at: context))
+            if !isUrgent { try checkDestination(at: context) }
         }
         guard let chain else { return false }
-        if isUnbroken == false, !isUrgent {
-            try startChain(at: moment, followsRollback: false)
+        if isContiguous == false, !isUrgent {
+            try startChain(at: context, followsRollback: false)
             report(.gap(after: chain.tail.end.revision, reason: Self.releasedReason))
         } else if chain.tail.cursor >= committed, chain.base != nil {
-            (completeAt, behindSince) = (moment.now, nil)
+            (completeAt, behindSince) = (context.now, nil)
         }
         return isFull
     }

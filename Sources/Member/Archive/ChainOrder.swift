@@ -119,7 +119,7 @@ extension [ArchiveChain] {
     /// The chains of unrelated clusters that were in the place before a timeline and its relatives.
     ///
     /// That timeline may have been bootstrapped empty by mistake, unless an operator has confirmed it since.
-    package func strangers(to timeline: UInt64) -> [ArchiveChain] {
+    package func unrelatedChains(to timeline: UInt64) -> [ArchiveChain] {
         let relatives = filter { areRelated($0.name.timeline, timeline) }
         return filter { other in
             guard other.origin != nil, !areRelated(other.name.timeline, timeline) else {
@@ -133,7 +133,7 @@ extension [ArchiveChain] {
     }
 
     /// The heads with a base that were written at the same time as a chain, and are not copies of its history.
-    package func rivals(of chain: ArchiveChain) -> [ArchiveChain] {
+    package func conflictingChains(of chain: ArchiveChain) -> [ArchiveChain] {
         heads.filter {
             $0.name != chain.name && !$0.bases.isEmpty && !$0.supersedes(chain)
                 && !$0.isSibling(of: chain)

@@ -18,7 +18,7 @@ enum ChainResumption {
     case diverged
 
     /// Entries without pages that are passed over in the search for the hash at an index.
-    private static let passedEntriesMax: UInt64 = 64
+    private static let skippedEntriesMax: UInt64 = 64
 
     init(
         _ chain: ChainName, endingAt end: ArchivePosition, state: StoreState, log: LogStore
@@ -51,7 +51,7 @@ enum ChainResumption {
         at index: UInt64, in log: LogStore
     ) throws(ArchiveError) -> EntrySummary? {
         do throws(StorageError) {
-            for index in (index - min(index, passedEntriesMax)...index).reversed() {
+            for index in (index - min(index, skippedEntriesMax)...index).reversed() {
                 guard let entry = try log.entries(from: index, through: index, maxBytes: 1)?.first
                 else { break }
                 if let changes = try Entry(entry).pageChanges {

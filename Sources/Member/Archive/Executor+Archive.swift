@@ -29,12 +29,12 @@ extension Executor {
         switch request.action {
         case .register where request.place.isEmpty: record.hasMemberChains = true
         case .register:
-            (record.place, record.chain) = (request.place, request.chain)
+            (record.location, record.chain) = (request.location, request.chain)
         case .recordRollback:
             record.rollbackSecond = max(record.rollbackSecond, request.rollbackSecond)
         case .check: record.checks += 1
         case .requestBase: record.baseRequests += 1
-        case .disable: (record.place, record.chain, record.hasMemberChains) = ("", "", false)
+        case .disable: (record.location, record.chain, record.hasMemberChains) = ("", "", false)
         default: break
         }
         guard record != stored else { return record.encoded() }

@@ -7,7 +7,7 @@ internal import Calls
 package import Etcd
 
 /// What a method needs of its caller.
-package enum AccessNeed: Equatable, Sendable {
+package enum AccessRequirement: Equatable, Sendable {
     /// Nothing: it is how one logs in, or says no more than that the server lives.
     case nothing
     /// That it is a user.
@@ -36,42 +36,42 @@ package enum AccessStage: Equatable, Sendable {
 
 /// One line of the table.
 package struct AccessRule: Equatable, Sendable {
-    package let need: AccessNeed
-    package let place: AccessStage
+    package let requirement: AccessRequirement
+    package let stage: AccessStage
 }
 
 extension Method {
     /// What the method needs of its caller, and who checks it.
     package var access: AccessRule {
         switch self {
-        case .range, .rangeStream, .changes: AccessRule(need: .keys, place: .onReading)
-        case .put, .deleteRange: AccessRule(need: .keys, place: .onExecution)
+        case .range, .rangeStream, .changes: AccessRule(requirement: .keys, stage: .onReading)
+        case .put, .deleteRange: AccessRule(requirement: .keys, stage: .onExecution)
         // One that only reads is checked like a range.
-        case .txn: AccessRule(need: .keys, place: .onExecution)
-        case .compact, .format, .archive: AccessRule(need: .root, place: .onExecution)
-        case .watch: AccessRule(need: .keys, place: .onReading)
-        case .leaseGrant: AccessRule(need: .user, place: .onExecution)
+        case .txn: AccessRule(requirement: .keys, stage: .onExecution)
+        case .compact, .format, .archive: AccessRule(requirement: .root, stage: .onExecution)
+        case .watch: AccessRule(requirement: .keys, stage: .onReading)
+        case .leaseGrant: AccessRule(requirement: .user, stage: .onExecution)
         case .leaseRevoke, .leaseKeepAlive, .leaseTimeToLive:
-            AccessRule(need: .keys, place: .onExecution)
-        case .leaseLeases: AccessRule(need: .keys, place: .onReading)
-        case .memberList: AccessRule(need: .user, place: .onReading)
+            AccessRule(requirement: .keys, stage: .onExecution)
+        case .leaseLeases: AccessRule(requirement: .keys, stage: .onReading)
+        case .memberList: AccessRule(requirement: .user, stage: .onReading)
         case .memberAdd, .memberRemove, .memberUpdate, .memberPromote:
-            AccessRule(need: .root, place: .onExecution)
-        case .alarm: AccessRule(need: .alarm, place: .onExecution)
-        case .status: AccessRule(need: .user, place: .onArrivalAndReading)
-        case .report: AccessRule(need: .user, place: .onArrival)
-        case .hash, .hashKV, .snapshot, .query: AccessRule(need: .root, place: .onArrivalAndReading)
-        case .defragment, .moveLeader, .downgrade: AccessRule(need: .root, place: .onArrival)
+            AccessRule(requirement: .root, stage: .onExecution)
+        case .alarm: AccessRule(requirement: .alarm, stage: .onExecution)
+        case .status: AccessRule(requirement: .user, stage: .onArrivalAndReading)
+        case .report: AccessRule(requirement: .user, stage: .onArrival)
+        case .hash, .hashKV, .snapshot, .query: AccessRule(requirement: .root, stage: .onArrivalAndReading)
+        case .defragment, .moveLeader, .downgrade: AccessRule(requirement: .root, stage: .onArrival)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,
             .userRevokeRole, .roleAdd, .roleDelete, .roleGrantPermission, .roleRevokePermission:
-            AccessRule(need: .root, place: .onExecution)
-        case .userList, .roleList: AccessRule(need: .root, place: .onReading)
-        case .userGet, .roleGet: AccessRule(need: .rootOrOwn, place: .onReading)
-        case .authStatus, .authenticate: AccessRule(need: .nothing, place: .onArrival)
-        case .healthCheck, .healthWatch, .healthList: AccessRule(need: .nothing, place: .onArrival)
+            AccessRule(requirement: .root, stage: .onExecution)
+        case .userList, .roleList: AccessRule(requirement: .root, stage: .onReading)
+        case .userGet, .roleGet: AccessRule(requirement: .rootOrOwn, stage: .onReading)
+        case .authStatus, .authenticate: AccessRule(requirement: .nothing, stage: .onArrival)
+        case .healthCheck, .healthWatch, .healthList: AccessRule(requirement: .nothing, stage: .onArrival)
         // They are calls of others, each made with the caller's own credentials and checked as such.
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
-            AccessRule(need: .nothing, place: .onArrival)
+            AccessRule(requirement: .nothing, stage: .onArrival)
         }
     }
 
@@ -79,11 +79,11 @@ extension Method {
     ///
     /// Go's client repeats a call that ends by "context deadline exceeded" while it still has time by its own
     /// clock. So that is said, as by etcd, only of what changes nothing.
-    package var overdueError: EtcdError {
+    package var deadlineError: EtcdError {
         switch self {
         case .unlock, .proclaim, .resign: .timeout
         default:
-            kind == .unary && access.place == .onExecution ? .timeout : .contextDeadlineExceeded
+            kind == .unary && access.stage == .onExecution ? .timeout : .contextDeadlineExceeded
         }
     }
 }

@@ -24,7 +24,7 @@ package enum AuthLimits {
     static let digestBytes = 32
 
     /// Letters of a token's secret: 52^16 are 91 bits (A3).
-    package static let secretLetters = 16
+    package static let secretLength = 16
     /// Bytes of the longest token that is looked at; a JWT signed with RSA of 4096 bits has about 900.
     package static let tokenBytesMax = 8192
     /// Tokens that an event loop remembers; then it begins anew.
@@ -53,13 +53,13 @@ package enum AuthLimits {
     /// What a call takes of them besides name and password.
     package static let waitingLoginCost = 1024
     /// How often an event loop looks whether another one has hashed the same password, in milliseconds.
-    package static let hashLookMilliseconds: UInt64 = 10
+    package static let hashPollMilliseconds: UInt64 = 10
     /// Pieces of work that wait for a thread: hashes, and signatures for logins whose password was right; 1 KiB each.
     package static let computationsWaitingMax = 65_536
     /// Bytes of the longest password: bcrypt looks at no more.
     package static let passwordBytesMax = 72
     /// Passwords found to be right that a member remembers, at about 150 bytes.
-    static let passwordsKnownMax = 10_000
+    static let cachedPasswordsMax = 10_000
     /// How long it does so after their last use, in milliseconds.
-    static let passwordMemoryMilliseconds: UInt64 = 300_000
+    static let passwordCacheMilliseconds: UInt64 = 300_000
 }

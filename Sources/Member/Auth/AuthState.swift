@@ -20,8 +20,8 @@ package final class AuthState {
     /// All roles by name.
     package let roles: [AuthRoleRow]
     // Looked up by name, never iterated.
-    private let userPlaces: [[UInt8]: Int]
-    private let rolePlaces: [[UInt8]: Int]
+    private let userIndexes: [[UInt8]: Int]
+    private let roleIndexes: [[UInt8]: Int]
     // What users may do, once somebody asked; at most one for each user.
     private var grants: [[UInt8]: Grant] = [:]
     private var grantBytes = 0
@@ -66,8 +66,8 @@ package final class AuthState {
             role.permissions.reduce(Self.rowBytes + role.name.count) { $0 + $1.byteCount }
         }
         byteCount = userBytes.reduce(0, +) + roleBytes.reduce(0, +)
-        userPlaces = Dictionary(uniqueKeysWithValues: zip(users.map(\.name), users.indices))
-        rolePlaces = Dictionary(uniqueKeysWithValues: zip(roles.map(\.name), roles.indices))
+        userIndexes = Dictionary(uniqueKeysWithValues: zip(users.map(\.name), users.indices))
+        roleIndexes = Dictionary(uniqueKeysWithValues: zip(roles.map(\.name), roles.indices))
     }
 
     /// Reads the tables.
@@ -86,21 +86,21 @@ package final class AuthState {
     /// Another value than that of any other state before it.
     var mark: AuthMark { AuthMark(revision: revision, isEnabled: isEnabled) }
 
-    package func user(_ name: [UInt8]) -> AuthUserRow? { userPlaces[name].map { users[$0] } }
+    package func user(_ name: [UInt8]) -> AuthUserRow? { userIndexes[name].map { users[$0] } }
 
-    package func role(_ name: [UInt8]) -> AuthRoleRow? { rolePlaces[name].map { roles[$0] } }
+    package func role(_ name: [UInt8]) -> AuthRoleRow? { roleIndexes[name].map { roles[$0] } }
 
     /// What a user may do; nil if there is none of this name.
     func grant(of name: [UInt8]) -> Grant? {
         if let known = grants[name] { return known }
         guard let user = user(name) else { return nil }
         let permissions = user.roles.flatMap { role($0)?.permissions ?? [] }
-        let made = Grant(isRoot: user.roles.contains(Self.root), permissions: permissions)
+        let newGrant = Grant(isRoot: user.roles.contains(Self.root), permissions: permissions)
         // Many users may share one large role, and each grant has a copy of its ranges.
         if grantBytes > max(2 * byteCount, 1 << 20) { (grants, grantBytes) = ([:], 0) }
         grantBytes += permissions.reduce(0) { $0 + $1.byteCount }
-        grants[name] = made
-        return made
+        grants[name] = newGrant
+        return newGrant
     }
 
     // MARK: checks, for when calls are checked
@@ -108,7 +108,7 @@ package final class AuthState {
     /// Refuses whoever is no user now, and whoever was admitted by older users than those of now.
     ///
     /// That is for what reads or changes keys. Clients try it again.
-    package func checkUserOfNow(_ caller: Caller?) throws(EtcdError) -> Grant {
+    package func checkUserAndRevision(_ caller: Caller?) throws(EtcdError) -> Grant {
         guard let caller, !caller.name.isEmpty else { throw .userNameEmpty }
         guard caller.revision >= revision else { throw .authRevisionOld }
         return try checkUser(caller)

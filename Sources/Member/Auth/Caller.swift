@@ -32,9 +32,9 @@ package final class Caller: Sendable {
 }
 
 /// On whose authority a request is carried out.
-package enum Authority: Sendable {
+package enum Principal: Sendable {
     /// Nobody has proven anything: where calls are checked, nothing that needs a user is allowed.
-    case nobody
+    case anonymous
     case user(Caller)
     /// A member does it on its own: nobody asked for it.
     case member

@@ -11,7 +11,7 @@ package struct JWTClaims: Equatable, Sendable {
     /// The auth revision it was issued under.
     package let revision: UInt64
     /// Seconds since 1970 at which it ends; nil: never.
-    package let ends: Int64?
+    package let expiresAt: Int64?
 }
 
 /// What tokens are checked and signed with.
@@ -88,13 +88,13 @@ package final class JWTProvider: Sendable {
             })
         else { return nil }
         // One that is there and is no number makes the token void.
-        let ends = members.numbers["exp"].flatMap { Int64(exactly: $0.rounded(.down)) }
-        guard ends != nil || !members.names.contains("exp") else { return nil }
-        if let ends, now >= ends { return nil }
-        let begins = members.numbers["nbf"]
-        guard begins != nil || !members.names.contains("nbf") else { return nil }
-        if let begins, Double(now) < begins { return nil }
-        return JWTClaims(user: user.utf8Bytes, revision: revision, ends: ends)
+        let expiresAt = members.numbers["exp"].flatMap { Int64(exactly: $0.rounded(.down)) }
+        guard expiresAt != nil || !members.names.contains("exp") else { return nil }
+        if let expiresAt, now >= expiresAt { return nil }
+        let notBefore = members.numbers["nbf"]
+        guard notBefore != nil || !members.names.contains("nbf") else { return nil }
+        if let notBefore, Double(now) < notBefore { return nil }
+        return JWTClaims(user: user.utf8Bytes, revision: revision, expiresAt: expiresAt)
     }
 
     private static func base64(_ bytes: [UInt8]) -> [UInt8] {

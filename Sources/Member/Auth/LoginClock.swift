@@ -12,9 +12,9 @@ struct LoginClock {
 
     /// How long a login lives after its last use, in milliseconds.
     private let lifetimeMilliseconds: UInt64
-    private var logins = UseOrder<Login>()
+    private var logins = LRUList<Login>()
     // Looked up by name, never iterated. Users without a login are not in it.
-    private var loginsByUser: [[UInt8]: UseOrder<Void>] = [:]
+    private var loginsByUser: [[UInt8]: LRUList<Void>] = [:]
 
     init(lifetimeMilliseconds: UInt64) {
         self.lifetimeMilliseconds = lifetimeMilliseconds
@@ -32,7 +32,7 @@ struct LoginClock {
     /// The login that has to end before a user gets another; nil if there is room.
     ///
     /// It is the one that was unused for longest, of the user's if it has as many as it may, else of all.
-    func displaced(
+    func evictionCandidate(
         by user: [UInt8], userMax: Int = AuthLimits.loginsPerUserMax,
         max: Int = AuthLimits.loginsMax
     ) -> [UInt8]? {
@@ -47,7 +47,7 @@ struct LoginClock {
 
     private mutating func set(_ digest: [UInt8], _ login: Login) {
         logins.set(login, for: digest)
-        loginsByUser[login.user, default: UseOrder()].set((), for: digest)
+        loginsByUser[login.user, default: LRUList()].set((), for: digest)
     }
 
     /// Gives a login its full time again; unknown is no error.

@@ -10,14 +10,14 @@ internal import Synchronization
 
 /// Recently verified passwords; shared by all event loops.
 package final class PasswordCache: Sendable {
-    private struct Known {
+    private struct State {
         /// Empty before the first event loop gave one.
         var key: [UInt8] = []
         /// Until when each counts.
-        var ends = UseOrder<Tick>()
+        var expiries = LRUList<Tick>()
     }
 
-    private let known = Mutex(Known())
+    private let state = Mutex(State())
 
     package init() {}
 
@@ -25,8 +25,8 @@ package final class PasswordCache: Sendable {
     ///
     /// - Parameter key: Random bytes that nobody else has.
     package func begin(key: [UInt8]) {
-        known.withLock { known in
-            if known.key.isEmpty { known.key = key }
+        state.withLock { state in
+            if state.key.isEmpty { state.key = key }
         }
     }
 
@@ -34,7 +34,7 @@ package final class PasswordCache: Sendable {
     ///
     /// - Parameter hash: the stored one; empty if there is no such user.
     package func digest(name: [UInt8], hash: [UInt8], password: [UInt8]) -> [UInt8] {
-        let key = known.withLock { $0.key }
+        let key = state.withLock { $0.key }
         precondition(!key.isEmpty, "a password is looked up before there is a key")
         // Lengths keep one pair from reading like another.
         var message: [UInt8] = []
@@ -46,25 +46,25 @@ package final class PasswordCache: Sendable {
     }
 
     /// Whether a password was right, and used, not long ago; if so it counts for as long again.
-    package func holds(_ digest: [UInt8], now: Tick) -> Bool {
-        known.withLock { known in
-            guard let end = known.ends[digest], now < end else { return false }
-            known.ends.set(Self.end(from: now), for: digest)
+    package func containsAndRenews(_ digest: [UInt8], now: Tick) -> Bool {
+        state.withLock { state in
+            guard let end = state.expiries[digest], now < end else { return false }
+            state.expiries.set(Self.expiry(from: now), for: digest)
             return true
         }
     }
 
     /// Notes a password that is right, in the place of the one that was unused for longest if there are too many.
     package func add(_ digest: [UInt8], now: Tick) {
-        known.withLock { known in
-            known.ends.set(Self.end(from: now), for: digest)
-            if known.ends.count > AuthLimits.passwordsKnownMax, let first = known.ends.first {
-                known.ends.remove(first.digest)
+        state.withLock { state in
+            state.expiries.set(Self.expiry(from: now), for: digest)
+            if state.expiries.count > AuthLimits.cachedPasswordsMax, let first = state.expiries.first {
+                state.expiries.remove(first.digest)
             }
         }
     }
 
-    private static func end(from now: Tick) -> Tick {
-        now.advanced(milliseconds: AuthLimits.passwordMemoryMilliseconds)
+    private static func expiry(from now: Tick) -> Tick {
+        now.advanced(milliseconds: AuthLimits.passwordCacheMilliseconds)
     }
 }

@@ -33,7 +33,7 @@ package enum PasswordHash {
     }
 
     /// A hash of no password that anybody knows: comparing with it takes as long as with one that was made.
-    package static func ofNobody(cost: Int) -> [UInt8] {
+    package static func dummy(cost: Int) -> [UInt8] {
         Array("$2a$\(digits(cost))$8KzaNdKIMyOkASCH4QvSKuEMIY7Jc3vcHDuSJvXLii1rvBNgz60a6".utf8)
     }
 
@@ -60,7 +60,7 @@ package enum PasswordHash {
             text[3] == UInt8(ascii: "$"), text[6] == UInt8(ascii: "$"),
             let cost = Int(String(decoding: text[4..<6], as: UTF8.self)), costs.contains(cost)
         else { return false }
-        return text[7...].allSatisfy { letters.contains($0) }
+        return text[7...].allSatisfy { alphabet.contains($0) }
     }
 
     private static func crypt(_ password: [UInt8], setting: [UInt8]) -> [UInt8]? {
@@ -81,22 +81,22 @@ package enum PasswordHash {
         return isHash(hash) ? hash : nil
     }
 
-    private static let letters = Array(
+    private static let alphabet = Array(
         "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
     /// bcrypt's own base 64: 16 bytes are 22 letters.
     private static func encode(_ bytes: [UInt8]) -> [UInt8] {
         var text: [UInt8] = []
-        var place = 0
-        while place < bytes.count {
-            let left = bytes.count - place
-            let first = UInt32(bytes[place]) << 16
-            let second = left > 1 ? UInt32(bytes[place + 1]) << 8 : 0
-            let group = first | second | (left > 2 ? UInt32(bytes[place + 2]) : 0)
+        var offset = 0
+        while offset < bytes.count {
+            let left = bytes.count - offset
+            let first = UInt32(bytes[offset]) << 16
+            let second = left > 1 ? UInt32(bytes[offset + 1]) << 8 : 0
+            let group = first | second | (left > 2 ? UInt32(bytes[offset + 2]) : 0)
             for letter in 0..<min(left + 1, 4) {
-                text.append(letters[Int(group >> UInt32(18 - 6 * letter) & 63)])
+                text.append(alphabet[Int(group >> UInt32(18 - 6 * letter) & 63)])
             }
-            place += 3
+            offset += 3
         }
         return text
     }

@@ -8,7 +8,7 @@
 struct AutoCompactor: Sendable {
     private static let revisionModeInterval: UInt64 = 300_000
     private static let periodicIntervalMax: UInt64 = 3_600_000
-    private static let looksPerInterval: UInt64 = 10
+    private static let samplesPerInterval: UInt64 = 10
 
     private let mode: AutoCompaction
     /// Revisions seen in periodic mode, oldest first, one each tenth of an interval.
@@ -18,7 +18,7 @@ struct AutoCompactor: Sendable {
     /// Nothing is compacted before this.
     private var nextCompaction = Tick(milliseconds: 0)
     /// When to look next; nil where nothing is ever due.
-    private(set) var nextLook: Tick?
+    private(set) var nextSample: Tick?
 
     init(_ mode: AutoCompaction) {
         self.mode = mode
@@ -26,7 +26,7 @@ struct AutoCompactor: Sendable {
 
     /// Begins to count from now: a process that starts has seen no revision yet.
     mutating func start(now: Tick) {
-        nextLook = interval.map { now.advanced(milliseconds: $0) }
+        nextSample = interval.map { now.advanced(milliseconds: $0) }
     }
 
     /// Milliseconds from one look to the next.
@@ -35,7 +35,7 @@ struct AutoCompactor: Sendable {
         case .off: nil
         case .revisions: Self.revisionModeInterval
         case .periodic(let retention):
-            max(1, Self.compactEvery(retention) / Self.looksPerInterval)
+            max(1, Self.compactEvery(retention) / Self.samplesPerInterval)
         }
     }
 
@@ -44,9 +44,9 @@ struct AutoCompactor: Sendable {
     }
 
     /// Notes the published revision, if it is time.
-    mutating func look(now: Tick, revision: Int64) {
-        guard let tick = nextLook, tick <= now, let interval else { return }
-        nextLook = now.advanced(milliseconds: interval)
+    mutating func sample(now: Tick, revision: Int64) {
+        guard let tick = nextSample, tick <= now, let interval else { return }
+        nextSample = now.advanced(milliseconds: interval)
         switch mode {
         case .off: break
         case .revisions(let kept): candidate = revision - kept
@@ -65,7 +65,7 @@ struct AutoCompactor: Sendable {
         if case .periodic = mode {
             // The tenth look from the one that found this: that may have been some milliseconds ago.
             nextCompaction = now.advanced(
-                milliseconds: interval * Self.looksPerInterval - interval / 2)
+                milliseconds: interval * Self.samplesPerInterval - interval / 2)
         }
         return target
     }

@@ -9,17 +9,17 @@ internal import Storage
 struct DueWork {
     var expired: [Int64] = []
     /// Logins that nobody has used for too long, by digest.
-    var endedLogins: [[UInt8]] = []
+    var expiredLogins: [[UInt8]] = []
     /// Leases whose remaining time is to be written down.
     var checkpoints: [Int64] = []
     /// Answers that wait for the checkpoints.
-    var renewed: [ProposedBatch.Answer] = []
+    var renewed: [ProposedBatch.Response] = []
     /// Answers to keep-alives that came too late; each waits until its lease is revoked.
-    var late: [(lease: Int64, answer: ProposedBatch.Answer)] = []
+    var late: [(lease: Int64, response: ProposedBatch.Response)] = []
     var compactTo: Int64?
     var compacts = false
-    var packs = false
-    var givesBack = false
+    var defragments = false
+    var reclaimsSpace = false
     var rewritesValues = false
     /// The format that a new cluster takes.
     var initialFormat: StoreFormat?
@@ -35,8 +35,8 @@ struct DueWork {
     init(takenFrom former: BackgroundWork? = nil) { self.former = former }
 
     var isEmpty: Bool {
-        expired.isEmpty && endedLogins.isEmpty && checkpoints.isEmpty && renewed.isEmpty
-            && late.isEmpty && compactTo == nil && !compacts && !packs && !givesBack
+        expired.isEmpty && expiredLogins.isEmpty && checkpoints.isEmpty && renewed.isEmpty
+            && late.isEmpty && compactTo == nil && !compacts && !defragments && !reclaimsSpace
             && !rewritesValues && initialFormat == nil
             && diskAlarm == nil && !clearsQuotaAlarm && !raisesCorrupt
     }
@@ -49,12 +49,12 @@ struct BackgroundWork {
     private var nextLeaseCheckpoint = Tick(milliseconds: 0)
     private var urgentCheckpoints: [Int64] = []
     /// Answers that leave with the checkpoints above.
-    private var renewalWaiters: [ProposedBatch.Answer] = []
+    private var renewalWaiters: [ProposedBatch.Response] = []
     /// Answers that leave with the revocation of their lease.
-    private var lateWaiters: [(lease: Int64, answer: ProposedBatch.Answer)] = []
+    private var lateWaiters: [(lease: Int64, response: ProposedBatch.Response)] = []
     private var nextCompactionStep: Tick?
     /// Waits for compaction, which makes the holes.
-    private var packing = Defragmentation()
+    private var defragmentation = Defragmentation()
     private var reclamation = SpaceReclamation()
     private var rewriting: ValueRewriting
     /// The beginning of the turn with the last step, until that turn has ended.
@@ -101,14 +101,14 @@ struct BackgroundWork {
     }
 
     /// Looks at what the leader will go by, whoever leads then.
-    mutating func look(now: Tick, revision: Int64) {
-        autoCompactor.look(now: now, revision: revision)
+    mutating func sampleRevision(now: Tick, revision: Int64) {
+        autoCompactor.sample(now: now, revision: revision)
     }
 
     /// This member leads from now on, or goes on with another writer.
-    mutating func leading(isCompacting: Bool, now: Tick) {
+    mutating func beginLeading(isCompacting: Bool, now: Tick) {
         nextCompactionStep = isCompacting ? now : nil
-        packing.nextStep = now
+        defragmentation.nextStep = now
         reclamation.nextStep = now
         guard !isLeading else { return }
         isLeading = true
@@ -117,34 +117,34 @@ struct BackgroundWork {
     }
 
     /// Another member leads from now on, or nobody; returns the answers that will not come.
-    mutating func followed() -> [ProposedBatch.Answer] {
+    mutating func stopLeading() -> [ProposedBatch.Response] {
         defer { (renewalWaiters, lateWaiters) = ([], []) }
         isLeading = false
         urgentCheckpoints = []
         nextCompactionStep = nil
-        packing = Defragmentation()
+        defragmentation = Defragmentation()
         reclamation = SpaceReclamation()
-        return renewalWaiters + lateWaiters.map(\.answer)
+        return renewalWaiters + lateWaiters.map(\.response)
     }
 
     /// An operator wants half-empty pages repacked and stale bases replaced; only a leader does that.
     mutating func defragment(now: Tick) {
         guard isLeading else { return }
-        packing.isWanted = true
+        defragmentation.isRequested = true
         rewriting.requestPass(now: now)
-        lookForRoom(now: now)
+        checkDefragmentation(now: now)
     }
 
     /// Writes a renewed lease down as full again (L11), and then answers.
-    mutating func checkpointSoon(_ id: Int64, answering answer: ProposedBatch.Answer) {
+    mutating func checkpointSoon(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         urgentCheckpoints.append(id)
-        renewalWaiters.append(answer)
+        renewalWaiters.append(response)
     }
 
     /// Revokes what has expired without waiting for the next look at leases; answers once this one is gone (L3).
-    mutating func expireNow(_ id: Int64, answering answer: ProposedBatch.Answer) {
+    mutating func expireNow(_ id: Int64, respondingWith response: ProposedBatch.Response) {
         nextLeaseCheck = pausedUntil
-        lateWaiters.append((id, answer))
+        lateWaiters.append((id, response))
     }
 
     /// The disk is full, or has space again: the alarm follows.
@@ -170,7 +170,7 @@ struct BackgroundWork {
         stepLoadCost.turnEnded(after: length, loads: stepLoads)
         nextCompactionStep = nextCompactionStep?.advanced(milliseconds: length)
         // All of the store is read: clients have half of the time at least.
-        packing.nextStep = packing.nextStep?.advanced(milliseconds: 2 * length)
+        defragmentation.nextStep = defragmentation.nextStep?.advanced(milliseconds: 2 * length)
         reclamation.nextStep = reclamation.nextStep?.advanced(milliseconds: length)
         rewriting.delay(by: 2 * length)
     }
@@ -184,10 +184,10 @@ struct BackgroundWork {
     /// When there will be something to do, leases apart.
     var nextWake: Tick? {
         guard isLeading else { return nil }
-        var wake = Earliest()
-        wake.add(nextCompactionStep ?? packing.nextStep)
+        var wake = EarliestDeadline()
+        wake.add(nextCompactionStep ?? defragmentation.nextStep)
         wake.add(reclamation.nextStep)
-        wake.add(autoCompactor.nextLook)
+        wake.add(autoCompactor.nextSample)
         wake.add(renewalWaiters.isEmpty ? nextLeaseCheckpoint : pausedUntil)
         if !lateWaiters.isEmpty { wake.add(nextLeaseCheck) }
         return wake.tick.map { max($0, pausedUntil) }
@@ -195,9 +195,9 @@ struct BackgroundWork {
 
     /// Takes what is due now.
     ///
-    /// - Parameter isLogScarce: whether deletions need all the room that the log has.
+    /// - Parameter isLogSpaceLow: whether deletions need all the room that the log has.
     mutating func takeDue(
-        now: Tick, executor: Executor, bytesInUse: Int64, isLogScarce: Bool
+        now: Tick, executor: Executor, bytesInUse: Int64, isLogSpaceLow: Bool
     ) -> DueWork {
         var due = DueWork(takenFrom: self)
         guard now >= pausedUntil else { return due }
@@ -205,8 +205,8 @@ struct BackgroundWork {
         let isCorrupt = executor.isCorrupt || corruptAlarm == .due
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         if isCorrupt { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
-        if isCorrupt || isLogScarce {
-            holdPacking(now: now)
+        if isCorrupt || isLogSpaceLow {
+            pauseDefragmentation(now: now)
             reclamation.nextStep = reclamation.nextStep.map { max($0, later) }
         }
         if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
@@ -221,7 +221,7 @@ struct BackgroundWork {
             nextLeaseCheck = now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds)
         }
         if nextLoginCheck <= now, let end = executor.logins.clock.nextDeadline, end <= now {
-            due.endedLogins = executor.logins.clock.expired(
+            due.expiredLogins = executor.logins.clock.expired(
                 now: now, limit: AuthLimits.expiredLoginsPerBatchMax)
             nextLoginCheck = now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds)
         }
@@ -232,12 +232,12 @@ struct BackgroundWork {
         if let step = nextCompactionStep, step <= now {
             due.compacts = true
             nextCompactionStep = nil
-        } else if nextCompactionStep == nil, let step = packing.nextStep, step <= now {
-            due.packs = true
-            packing.nextStep = nil
+        } else if nextCompactionStep == nil, let step = defragmentation.nextStep, step <= now {
+            due.defragments = true
+            defragmentation.nextStep = nil
         }
         if let tick = reclamation.nextStep, tick <= now {
-            due.givesBack = true
+            due.reclaimsSpace = true
             reclamation.nextStep = nil
         }
         if corruptAlarm == .due {
@@ -253,20 +253,20 @@ struct BackgroundWork {
     }
 
     /// Has packing look for a reason: the quota is near, or reached, or an operator wants a pass.
-    mutating func lookForRoom(now: Tick) {
-        if isLeading { packing.nextStep = packing.nextStep ?? now }
+    mutating func checkDefragmentation(now: Tick) {
+        if isLeading { defragmentation.nextStep = defragmentation.nextStep ?? now }
     }
 
     /// Has packing and the rewriting of values wait for a while.
-    mutating func holdPacking(now: Tick) {
+    mutating func pauseDefragmentation(now: Tick) {
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
-        packing.nextStep = packing.nextStep.map { max($0, later) }
+        defragmentation.nextStep = defragmentation.nextStep.map { max($0, later) }
         rewriting.hold(until: later)
     }
 
     /// Defragmentation met a page that can't be read: tried again it would take all other work of its batch with it.
-    mutating func giveUpPacking() {
-        packing.giveUp()
+    mutating func abandonDefragmentation() {
+        defragmentation.abandon()
     }
 
     /// A batch with this work came to nothing: it is due again, but not at once, for it may fail again.
@@ -281,8 +281,8 @@ struct BackgroundWork {
         expiry.failed(due.expired, isTooLarge: isTooLarge, now: now)
         if due.rewritesValues { rewriting.failed(now: now) }
         guard due.compacts else { return }
-        let least = min(stepLimit, ReplicaLimits.revisionsPerReducedStepMin)
-        stepLimit = max(least, stepLimit / 2)
+        let minimum = min(stepLimit, ReplicaLimits.revisionsPerReducedStepMin)
+        stepLimit = max(minimum, stepLimit / 2)
     }
 
     /// Takes back work that was not done, with everything that the batch's requests have added since.
@@ -299,19 +299,19 @@ struct BackgroundWork {
                 ReplicaLimits.leaseCheckpointsPerBatchMax, longerThan: checkpointTTLMin)
         }
         // A renewal from here on comes by the replica, which writes it down.
-        for id in ids { leases.settle(id) }
+        for id in ids { leases.unshare(id) }
         return ids
     }
 
     /// Does what was due, inside the batch's transaction.
     mutating func run(
-        _ due: DueWork, on executor: Executor, answers: inout [ProposedBatch.Answer],
+        _ due: DueWork, on executor: Executor, responses: inout [ProposedBatch.Response],
         output: any ReplicaOutput
     ) throws(RequestFailure) {
         try expire(due.expired, on: executor, output: output)
-        if !due.endedLogins.isEmpty { try executor.endLogins(due.endedLogins) }
-        answers += due.renewed
-        answerLate(due, on: executor, answers: &answers)
+        if !due.expiredLogins.isEmpty { try executor.endLogins(due.expiredLogins) }
+        responses += due.renewed
+        respondToLateKeepAlives(due, on: executor, responses: &responses)
         for id in due.checkpoints { try executor.checkpoint(id) }
         // An operator may have chosen one in the same batch.
         if let format = due.initialFormat, executor.converter.state.isUndecided {
@@ -330,11 +330,11 @@ struct BackgroundWork {
         let loadsBefore = connection.pageLoads
         // Followers read events from the history: what this batch wrote must not go with it.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
-        if due.packs { try pack(on: executor) }
+        if due.defragments { try stepDefragmentation(on: executor) }
         if due.rewritesValues { try rewriteValues(on: executor) }
         // A step that fails does not count: its batch is void, and `putBack` takes back all that was noted.
         stepLoads += connection.pageLoads - loadsBefore
-        if due.givesBack { try reclaimSpace(on: executor) }
+        if due.reclaimsSpace { try reclaimSpace(on: executor) }
         guard executor.takeNewCompaction() else { return }
         nextCompactionStep = executor.now
         output.note(.compacting)
@@ -362,20 +362,20 @@ struct BackgroundWork {
     }
 
     /// Answers late keep-alives whose lease is gone; the others wait for the batch that revokes it, if one may.
-    private mutating func answerLate(
-        _ due: DueWork, on executor: Executor, answers: inout [ProposedBatch.Answer]
+    private mutating func respondToLateKeepAlives(
+        _ due: DueWork, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) {
         for waiter in due.late {
             // One that was granted since under the same id is another lease.
             guard let lease = executor.leases[waiter.lease], lease.deadline <= executor.now else {
-                answers.append(waiter.answer)
+                responses.append(waiter.response)
                 continue
             }
             guard !executor.isCorrupt else {
                 // etcd's leader would not answer before the alarm is over, nor any other message of the stream.
-                answers.append(
-                    ProposedBatch.Answer(
-                        to: waiter.answer.origin, .failure(EtcdError.corrupt.status)))
+                responses.append(
+                    ProposedBatch.Response(
+                        to: waiter.response.origin, .failure(EtcdError.corrupt.status)))
                 continue
             }
             lateWaiters.append(waiter)
@@ -388,14 +388,14 @@ struct BackgroundWork {
         on executor: Executor, output: any ReplicaOutput
     ) throws(RequestFailure) {
         let limit = nextStepLimit(stepLimit, on: executor)
-        let isMore = try storing { () throws(StorageError) in
+        let hasMore = try storing { () throws(StorageError) in
             try executor.compactor.step(limit: limit, pageLoadsMax: pageLoadsPerStepMax)
         }
-        packing.removedCount += executor.compactor.removedCount
-        if isMore {
+        defragmentation.removedCount += executor.compactor.removedCount
+        if hasMore {
             // Else a large store would be compacted more slowly than it grows.
             let pause =
-                executor.compactor.hasReadMuch
+                executor.compactor.wasCutShort
                 ? max(1, sleepMilliseconds / ReplicaLimits.shortStepPauseDivisor)
                 : sleepMilliseconds
             nextCompactionStep = executor.now.advanced(milliseconds: pause)
@@ -403,7 +403,7 @@ struct BackgroundWork {
             return
         }
         stepLimit = stepLimitMax
-        packing.nextStep = executor.now
+        defragmentation.nextStep = executor.now
         reclamation.nextStep = executor.now
         output.report(.compacted(revision: executor.compacted))
     }
@@ -419,17 +419,17 @@ struct BackgroundWork {
         ReplicaLimits.changesPerBatchMax / stepLoadCost.changesPerLoad
     }
 
-    private mutating func pack(on executor: Executor) throws(RequestFailure) {
+    private mutating func stepDefragmentation(on executor: Executor) throws(RequestFailure) {
         let (limit, pageLoadsMax) = (nextStepLimit(stepLimitMax, on: executor), pageLoadsPerStepMax)
         let outcome = try storing { () throws(StorageError) in
-            try packing.step(on: executor, limit: limit, pageLoadsMax: pageLoadsMax)
+            try defragmentation.step(on: executor, limit: limit, pageLoadsMax: pageLoadsMax)
         }
         switch outcome {
         case .idle: return
-        case .underWay:
-            packing.nextStep = executor.now.advanced(milliseconds: sleepMilliseconds)
+        case .inProgress:
+            defragmentation.nextStep = executor.now.advanced(milliseconds: sleepMilliseconds)
         case .finished:
-            packing.nextStep = executor.now
+            defragmentation.nextStep = executor.now
             reclamation.nextStep = executor.now
         }
         stepBegan = executor.now
@@ -447,12 +447,12 @@ struct BackgroundWork {
     }
 
     private mutating func reclaimSpace(on executor: Executor) throws(RequestFailure) {
-        let isMore = try storing { () throws(StorageError) in
+        let hasMore = try storing { () throws(StorageError) in
             try reclamation.step(on: executor, pauseMilliseconds: sleepMilliseconds)
         }
-        if isMore { stepBegan = executor.now }
+        if hasMore { stepBegan = executor.now }
     }
 
     /// Whether the open batch has to order the freelist, once its transaction has ended.
-    mutating func takeFreelistOrder() -> Bool { reclamation.takeOrder() }
+    mutating func takeFreelistOrderingRequest() -> Bool { reclamation.takeOrderingRequest() }
 }

@@ -11,7 +11,7 @@ struct Defragmentation {
     enum Outcome {
         /// There is no reason for a pass.
         case idle
-        case underWay
+        case inProgress
         /// The pass is over. Rows that were removed meanwhile may be a reason for the next.
         case finished
     }
@@ -19,7 +19,7 @@ struct Defragmentation {
     /// When the next step is due, or a look whether there is a reason for one; nil for never.
     var nextStep: Tick?
     /// An operator wants a pass, however much space there is.
-    var isWanted = false
+    var isRequested = false
     /// Rows that compaction has removed since the last pass began.
     var removedCount = 0
     /// Rows that the last pass met; nil until one has ended under this leader.
@@ -29,46 +29,46 @@ struct Defragmentation {
     ///
     /// A tenth of the pages ends it, and few rows may have had them. A single one is no reason all the same: API
     /// servers of Kubernetes have one or two removed every five minutes, under the alarm too.
-    private static let leastLossDivisorUnderAlarm = 100
+    private static let removedRowsDivisorUnderAlarm = 100
 
     /// Runs one step of the current pass, or starts a pass if one is due; the limits are those of `Defragmenter`.
     mutating func step(
         on executor: Executor, limit: Int, pageLoadsMax: Int
     ) throws(StorageError) -> Outcome {
         if pass == nil {
-            defer { isWanted = false }
+            defer { isRequested = false }
             guard try isDue(on: executor) else { return .idle }
             removedCount = 0
         }
         var current = pass ?? Defragmenter.Pass()
-        let isMore = try executor.compactor.packer.step(
+        let hasMore = try executor.compactor.defragmenter.step(
             &current, limit: limit, pageLoadsMax: pageLoadsMax)
-        pass = isMore ? current : nil
-        guard !isMore else { return .underWay }
+        pass = hasMore ? current : nil
+        guard !hasMore else { return .inProgress }
         keptCount = current.rowCount
         return .finished
     }
 
     /// Ends the pass: the next compaction is the next reason for one.
-    mutating func giveUp() {
+    mutating func abandon() {
         pass = nil
-        isWanted = false
+        isRequested = false
         removedCount = 0
         keptCount = keptCount ?? 0
     }
 
     private func isDue(on executor: Executor) throws(StorageError) -> Bool {
         // The leader before may not have got to the end of its pass.
-        if keptCount == nil, isWanted || executor.hasQuotaAlarm { return true }
+        if keptCount == nil, isRequested || executor.hasQuotaAlarm { return true }
         guard removedCount > 0 else { return false }
-        if isWanted { return true }
+        if isRequested { return true }
         // Else a store that is always nearly full would be read after each compaction.
         let divisor =
-            executor.hasQuotaAlarm ? Self.leastLossDivisorUnderAlarm : Defragmenter.leastGainDivisor
+            executor.hasQuotaAlarm ? Self.removedRowsDivisorUnderAlarm : Defragmenter.minGainDivisor
         guard removedCount >= (keptCount ?? 0) / divisor,
             let quota = executor.settings.quotaBytes
         else { return false }
         let pages = try executor.compactor.space.pages() - executor.compactor.space.freePages()
-        return pages * Int64(PageLimits.pageBytes) > QuotaMarks.packing(quota)
+        return pages * Int64(PageLimits.pageBytes) > QuotaThresholds.defragmentation(quota)
     }
 }

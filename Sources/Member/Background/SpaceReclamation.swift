@@ -11,7 +11,7 @@ struct SpaceReclamation {
     /// The freelist is ordered well enough while it has so many pages.
     private var orderedRange: ClosedRange<Int64>?
     /// Whether the open batch has to order the freelist once it is committed.
-    private var needsOrder = false
+    private var needsOrdering = false
 
     /// Pages that one step reclaims, 1 MiB.
     private static let pagesPerStep = 256
@@ -29,7 +29,7 @@ struct SpaceReclamation {
         let space = executor.compactor.space
         let (pages, free) = (try space.pages(), try space.freePages())
         // Alert rules hold the whole file against the quota, whatever of it is free.
-        let bytesMax = executor.settings.quotaBytes.map(QuotaMarks.low) ?? .max
+        let bytesMax = executor.settings.quotaBytes.map(QuotaThresholds.low) ?? .max
         let isTooLarge = executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax
         let spare = isTooLarge ? 0 : pages / ReplicaLimits.freePagesKeptDivisor
         guard free > max(ReplicaLimits.freePagesKept, spare) else {
@@ -39,7 +39,7 @@ struct SpaceReclamation {
         if free > Self.unorderedPagesMax, orderedRange?.contains(free) != true {
             // Writes take pages from the head and add others there, so the order does not last to its end.
             orderedRange = free - Int64(Self.orderedPages) * 3 / 4...free + Self.unorderedPagesMax
-            needsOrder = true
+            needsOrdering = true
         } else {
             try space.reclaim(
                 pages: min(Self.pagesPerStep, executor.batch.budget.reclamationStepMax))
@@ -51,8 +51,8 @@ struct SpaceReclamation {
     }
 
     /// Whether the freelist is to be ordered now.
-    mutating func takeOrder() -> Bool {
-        defer { needsOrder = false }
-        return needsOrder
+    mutating func takeOrderingRequest() -> Bool {
+        defer { needsOrdering = false }
+        return needsOrdering
     }
 }

@@ -13,25 +13,25 @@ package struct BootstrapParticipant: Sendable {
     package let name: String
     package let peerURLs: [String]
     /// Drawn by the process.
-    package let number: UInt64
+    package let processNonce: UInt64
     /// Whether others have said that this member's data is gone.
-    package let isLost: Bool
+    package let hasLostData: Bool
     /// What it founds.
-    package private(set) var order: BootstrapProposal?
+    package private(set) var proposal: BootstrapProposal?
     /// What the others said that it asked last; nil before that.
-    package var others: [ParticipantResponse]?
+    package var peerResponses: [ParticipantResponse]?
 
-    package init(name: String, peerURLs: [String], number: UInt64, isLost: Bool) {
-        (self.name, self.peerURLs, self.number, self.isLost) = (name, peerURLs, number, isLost)
+    package init(name: String, peerURLs: [String], processNonce: UInt64, hasLostData: Bool) {
+        (self.name, self.peerURLs, self.processNonce, self.hasLostData) = (name, peerURLs, processNonce, hasLostData)
     }
 
     /// What it tells whoever asks.
-    package func answer(challenge: Bytes) -> ParticipantResponse {
+    package func response(challenge: Bytes) -> ParticipantResponse {
         .with {
-            $0.state = order != nil ? .founding : isLost ? .lost : .waiting
-            ($0.name, $0.peerURLs, $0.seat) = (name, peerURLs, number)
+            $0.state = proposal != nil ? .bootstrapping : hasLostData ? .lost : .waiting
+            ($0.name, $0.peerURLs, $0.sessionID) = (name, peerURLs, processNonce)
             $0.clusterID =
-                order.map { ClusterIdentity.clusterID(memberIDs: $0.members.map(\.id)) } ?? 0
+                proposal.map { ClusterIdentity.clusterID(memberIDs: $0.members.map(\.id)) } ?? 0
             $0.challenge = challenge
         }
     }
@@ -39,35 +39,35 @@ package struct BootstrapParticipant: Sendable {
     /// Takes an order; returns why not, or nil.
     ///
     /// It must be on the disk before anybody hears that it was taken.
-    package mutating func take(_ order: BootstrapProposal) -> String? {
-        guard self.order == nil || self.order == order else {
+    package mutating func accept(_ proposal: BootstrapProposal) -> String? {
+        guard self.proposal == nil || self.proposal == proposal else {
             return "\(name) is already bootstrapping another cluster"
         }
-        guard !isLost else { return "\(name) has lost its data: it can only join" }
-        guard order.seat == number else {
+        guard !hasLostData else { return "\(name) has lost its data: it can only join" }
+        guard proposal.sessionID == processNonce else {
             return "\(name) has restarted in the meantime: try again"
         }
         guard
-            order.members.contains(where: { $0.name == name && Set($0.peerURLs) == Set(peerURLs) })
+            proposal.members.contains(where: { $0.name == name && Set($0.peerURLs) == Set(peerURLs) })
         else { return "\(name) at \(peerURLs.joined(separator: ",")) is not an initial member" }
-        if let refusal = refusalBySight(of: order) { return refusal }
-        self.order = order
+        if let refusal = refusalFromPeerResponses(of: proposal) { return refusal }
+        self.proposal = proposal
         return nil
     }
 
     /// Refuses to found where others have a cluster: this member may have been one of theirs, and can't know it.
-    private func refusalBySight(of order: BootstrapProposal) -> String? {
-        guard let others else {
+    private func refusalFromPeerResponses(of proposal: BootstrapProposal) -> String? {
+        guard let peerResponses else {
             return "\(name) has just started and is still looking for the other members"
         }
-        if let other = others.first(where: { $0.state == .running }) {
+        if let other = peerResponses.first(where: { $0.state == .running }) {
             return
                 "\(other.name) has the data of a cluster, which \(name) should join: start its other members. Only "
                 + "if you want to discard that data and bootstrap a new, empty cluster, "
                 + "empty the data directory of \(other.name)"
         }
-        let cluster = ClusterIdentity.clusterID(memberIDs: order.members.map(\.id))
-        let other = others.first { $0.state == .founding && $0.clusterID != cluster }
+        let cluster = ClusterIdentity.clusterID(memberIDs: proposal.members.map(\.id))
+        let other = peerResponses.first { $0.state == .bootstrapping && $0.clusterID != cluster }
         return other.map {
             "\($0.name) is bootstrapping a cluster with others: empty its data directory to cancel that"
         }
@@ -77,14 +77,14 @@ package struct BootstrapParticipant: Sendable {
 /// The next step of `martlet bootstrap`, given the members' responses.
 package enum BootstrapStep: Equatable, Sendable {
     /// What is to be given to the member at one of the places.
-    package struct Letter: Equatable, Sendable {
-        package let place: Int
-        package let order: BootstrapProposal
+    package struct Assignment: Equatable, Sendable {
+        package let index: Int
+        package let proposal: BootstrapProposal
     }
 
     /// Some can't be asked yet.
     case wait(String)
-    case order([Letter])
+    case propose([Assignment])
     /// There is a cluster, and it has a leader.
     case done
     /// There is a cluster's data, but no member that has it knows a leader.
@@ -94,14 +94,14 @@ package enum BootstrapStep: Equatable, Sendable {
     /// Decides.
     ///
     /// - Parameters:
-    ///   - answers: one of each place; nil if there was none.
+    ///   - responses: one of each place; nil if there was none.
     ///   - token: `--initial-cluster-token`.
-    ///   - faults: why there was no answer, by place.
+    ///   - errors: why there was no answer, by place.
     package init(
-        _ answers: [(place: String, answer: ParticipantResponse?)], token: String,
-        faults: [String: String] = [:]
+        _ responses: [(address: String, response: ParticipantResponse?)], token: String,
+        errors: [String: String] = [:]
     ) {
-        let known = answers.compactMap(\.answer)
+        let known = responses.compactMap(\.response)
         if let running = known.first(where: { $0.state == .running }) {
             // Those that wait will join it by themselves.
             let other = known.first { $0.clusterID != 0 && $0.clusterID != running.clusterID }
@@ -124,29 +124,29 @@ package enum BootstrapStep: Equatable, Sendable {
                     + "To bootstrap a new, empty cluster instead, empty its data directory")
             return
         }
-        let silent = answers.filter { $0.answer == nil }.map(\.place)
-        guard silent.isEmpty else {
+        let unresponsive = responses.filter { $0.response == nil }.map(\.address)
+        guard unresponsive.isEmpty else {
             self = .wait(
-                silent.map { faults[$0] ?? "no response from \($0)" }.joined(separator: "; "))
+                unresponsive.map { errors[$0] ?? "no response from \($0)" }.joined(separator: "; "))
             return
         }
-        for (place, answer) in known.enumerated() {
-            let others = known[..<place]
-            let twin = others.first {
-                $0.name == answer.name || !Set($0.peerURLs).isDisjoint(with: answer.peerURLs)
+        for (index, response) in known.enumerated() {
+            let others = known[..<index]
+            let duplicate = others.first {
+                $0.name == response.name || !Set($0.peerURLs).isDisjoint(with: response.peerURLs)
             }
-            if let twin {
+            if let duplicate {
                 self = .refuse(
-                    "\(answers[place].place) and another address both reach \(answer.name), or \(twin.name) has "
+                    "\(responses[index].address) and another address both reach \(response.name), or \(duplicate.name) has "
                         + "the same --name or --initial-advertise-peer-urls")
                 return
             }
         }
-        let initialMembers = known.map { seat in
+        let initialMembers = known.map { participant in
             WireMember.with {
                 $0.id = ClusterIdentity.memberID(
-                    peerURLs: seat.peerURLs.compactMap { EndpointURL(valid: $0) }, token: token)
-                ($0.name, $0.peerURLs) = (seat.name, seat.peerURLs)
+                    peerURLs: participant.peerURLs.compactMap { EndpointURL(valid: $0) }, token: token)
+                ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs)
             }
         }
         let id = ClusterIdentity.clusterID(memberIDs: initialMembers.map(\.id))
@@ -159,11 +159,11 @@ package enum BootstrapStep: Equatable, Sendable {
             self = .wait("the initial members are starting")
             return
         }
-        self = .order(
-            waiting.map { place in
-                Letter(
-                    place: place,
-                    order: .with { ($0.seat, $0.members) = (known[place].seat, initialMembers) })
+        self = .propose(
+            waiting.map { index in
+                Assignment(
+                    index: index,
+                    proposal: .with { ($0.sessionID, $0.members) = (known[index].sessionID, initialMembers) })
             })
     }
 }

@@ -13,29 +13,29 @@ package enum BootstrapVerdict: Equatable {
     /// It was restarted while the cluster was founded, and can't tell whether that came to an end.
     case undecided
     /// It runs the cluster, but its tables may be older than this member's first vote.
-    case runs
+    case running
     /// It leads the cluster, and has never seen this member.
     case admits
     /// It refuses this member, whose id was removed.
-    case knowsRemoval
+    case removed
     /// It refuses this member, which has taken part and so has lost its data.
-    case knowsPast
+    case alreadyParticipated
 
     package init(_ response: BootstrapResponse, to own: Identity) {
         let hasPublished = response.members.contains {
             $0.id == own.memberID && !$0.clientURLs.isEmpty
         }
         if response.isRemoved {
-            self = .knowsRemoval
-        } else if hasPublished || response.hasTakenPart {
+            self = .removed
+        } else if hasPublished || response.hasParticipated {
             // Also of a cluster that was restored: its id is another one.
-            self = .knowsPast
+            self = .alreadyParticipated
         } else if response.clusterID != own.clusterID {
             self = .none
-        } else if response.isFounding {
+        } else if response.isBootstrapping {
             self = response.isUndecided ? .undecided : .agrees
         } else {
-            self = response.mayBeOld ? .runs : .admits
+            self = response.mayBeStale ? .running : .admits
         }
     }
 
@@ -51,13 +51,13 @@ package enum BootstrapVerdict: Equatable {
     /// quorum that did without this member, and that has all that was ever committed.
     ///
     /// - Parameters:
-    ///   - answers: one of each other founder; none refuses.
+    ///   - verdicts: one of each other founder; none refuses.
     ///   - needsAll: whether no founder may be missing until there is a cluster.
-    package static func isEnough(_ answers: [BootstrapVerdict], needsAll: Bool = false) -> Bool {
-        if answers.contains(.admits) { return true }
-        if answers.contains(.runs) { return false }
-        guard !needsAll else { return !answers.contains(.none) }
-        let agreeing = answers.count { $0 == .agrees }
-        return agreeing >= (answers.count + 1) / 2 || !answers.contains(.none)
+    package static func allowsVoting(_ verdicts: [BootstrapVerdict], needsAll: Bool = false) -> Bool {
+        if verdicts.contains(.admits) { return true }
+        if verdicts.contains(.running) { return false }
+        guard !needsAll else { return !verdicts.contains(.none) }
+        let agreeing = verdicts.count { $0 == .agrees }
+        return agreeing >= (verdicts.count + 1) / 2 || !verdicts.contains(.none)
     }
 }

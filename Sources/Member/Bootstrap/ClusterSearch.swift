@@ -10,7 +10,7 @@ package import Storage
 
 /// A member that looks for its cluster.
 package struct ClusterSearch: Sendable {
-    private var seat: BootstrapParticipant
+    private var participant: BootstrapParticipant
     private let directory: DataDirectory
     /// The directory is that of a member of a cluster that runs.
     private var hasJoined = false
@@ -19,45 +19,45 @@ package struct ClusterSearch: Sendable {
 
     /// Nil for a member that has its cluster, and for data without an owner, which the next step refuses.
     ///
-    /// - Parameter number: drawn by the process.
+    /// - Parameter processNonce: drawn by the process.
     package init?(
-        name: String, peerURLs: [String], number: UInt64, in directory: DataDirectory
+        name: String, peerURLs: [String], processNonce: UInt64, in directory: DataDirectory
     ) throws(StorageError) {
         let wasRemoved = try directory.wasRemoved()
         let isOwned = try directory.identity() != nil
         let hasData = try isOwned ? true : directory.hasData()
         guard wasRemoved || !hasData else { return nil }
-        let isLost = try wasRemoved ? true : directory.wasRefused()
-        seat = BootstrapParticipant(name: name, peerURLs: peerURLs, number: number, isLost: isLost)
+        let hasLostData = try wasRemoved ? true : directory.wasRefused()
+        participant = BootstrapParticipant(name: name, peerURLs: peerURLs, processNonce: processNonce, hasLostData: hasLostData)
         self.directory = directory
     }
 
     // MARK: being asked
 
     /// What it tells whoever asks who is there; nil for what only a member of a cluster can answer.
-    package func answer(challenge: Bytes) -> ParticipantResponse? {
-        hasJoined ? nil : seat.answer(challenge: challenge)
+    package func response(challenge: Bytes) -> ParticipantResponse? {
+        hasJoined ? nil : participant.response(challenge: challenge)
     }
 
     /// Takes an order to found and writes it down, before anybody can hear of it; returns why not, or nil.
-    package mutating func take(_ order: BootstrapProposal) -> String? {
-        guard !hasJoined else { return "\(seat.name) belongs to a cluster" }
-        guard failure == nil else { return "the disk of \(seat.name) has failed" }
-        let isRepeated = seat.order == order
-        if let refusal = seat.take(order) { return refusal }
-        guard !isRepeated, let own = order.members.first(where: { $0.name == seat.name }) else {
+    package mutating func accept(_ proposal: BootstrapProposal) -> String? {
+        guard !hasJoined else { return "\(participant.name) belongs to a cluster" }
+        guard failure == nil else { return "the disk of \(participant.name) has failed" }
+        let isRepeated = participant.proposal == proposal
+        if let refusal = participant.accept(proposal) { return refusal }
+        guard !isRepeated, let own = proposal.members.first(where: { $0.name == participant.name }) else {
             return nil
         }
-        return found(with: order.members, as: own.id)
+        return bootstrap(with: proposal.members, as: own.id)
     }
 
-    private mutating func found(with members: [WireMember], as own: UInt64) -> String? {
+    private mutating func bootstrap(with members: [WireMember], as own: UInt64) -> String? {
         let initialMembers = members.map(MemberRow.init).sorted { $0.id < $1.id }
         let identity = Identity(
             clusterID: ClusterIdentity.clusterID(memberIDs: initialMembers.map(\.id)), memberID: own
         )
         do throws(StorageError) {
-            try directory.found(StoredIdentity(identity, initialMembers: initialMembers))
+            try directory.setIdentity(StoredIdentity(identity, initialMembers: initialMembers))
             return nil
         } catch {
             failure = error
@@ -68,10 +68,10 @@ package struct ClusterSearch: Sendable {
     // MARK: asking
 
     /// Whether it founds a cluster: then it looks no further.
-    package var isFounder: Bool { seat.order != nil }
+    package var isInitialMember: Bool { participant.proposal != nil }
 
     /// What a look at all places has shown.
-    package struct Sight {
+    package struct ProbeResult {
         /// Which of the places have a member of a cluster: these can be asked for a place in it, one after the other.
         package var running: [Int] = []
         /// Why none of the others helps.
@@ -80,51 +80,51 @@ package struct ClusterSearch: Sendable {
 
     /// Takes what was found at the places that the settings lead to; nil where nobody answers.
     ///
-    /// - Parameter faults: why there was no response, by place.
-    package mutating func look(
-        at found: [(place: String, seat: ParticipantResponse?)], faults: [String: String] = [:]
-    ) -> Sight {
-        var sight = Sight()
+    /// - Parameter errors: why there was no response, by place.
+    package mutating func evaluate(
+        at probes: [(address: String, response: ParticipantResponse?)], errors: [String: String] = [:]
+    ) -> ProbeResult {
+        var result = ProbeResult()
         var others: [ParticipantResponse] = []
-        for (index, (place, answer)) in found.enumerated() {
-            guard let answer else {
-                sight.reasons.append(faults[place] ?? "\(place) does not respond")
+        for (index, (address, response)) in probes.enumerated() {
+            guard let response else {
+                result.reasons.append(errors[address] ?? "\(address) does not respond")
                 continue
             }
-            let isOther = answer.seat != seat.number || answer.state == .running
-            if isOther { others.append(answer) }
-            switch answer.state {
-            case .running: sight.running.append(index)
-            case .founding:
-                sight.reasons.append("\(answer.name) is waiting for the other initial members")
+            let isOther = response.sessionID != participant.processNonce || response.state == .running
+            if isOther { others.append(response) }
+            switch response.state {
+            case .running: result.running.append(index)
+            case .bootstrapping:
+                result.reasons.append("\(response.name) is waiting for the other initial members")
             case .waiting, .lost:
-                if isOther { sight.reasons.append("\(answer.name) is also waiting") }
-            default: sight.reasons.append("\(place) runs a newer release")
+                if isOther { result.reasons.append("\(response.name) is also waiting") }
+            default: result.reasons.append("\(address) runs a newer release")
             }
         }
-        seat.others = others
-        if Set(sight.running.compactMap { found[$0].seat?.clusterID }).count > 1 {
-            sight.running = []
-            sight.reasons.append("--martlet-members leads to members of different clusters")
+        participant.peerResponses = others
+        if Set(result.running.compactMap { probes[$0].response?.clusterID }).count > 1 {
+            result.running = []
+            result.reasons.append("--martlet-members leads to members of different clusters")
         }
         #if SIMULATION
             if ServerBug.foundsAlone.isPlanted, others.isEmpty {
                 let own = WireMember.with {
-                    ($0.id, $0.name, $0.peerURLs) = (seat.number, seat.name, seat.peerURLs)
+                    ($0.id, $0.name, $0.peerURLs) = (participant.processNonce, participant.name, participant.peerURLs)
                 }
-                _ = take(.with { ($0.seat, $0.members) = (seat.number, [own]) })
+                _ = accept(.with { ($0.sessionID, $0.members) = (participant.processNonce, [own]) })
             }
         #endif
-        return sight
+        return result
     }
 
     /// What it asks a member of a cluster for.
     package var request: MemberReplaceRequest {
-        .with { ($0.name, $0.peerURLs) = (seat.name, seat.peerURLs) }
+        .with { ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs) }
     }
 
     /// What a member's answer to that means.
-    package enum Reply: Equatable, Sendable {
+    package enum JoinOutcome: Equatable, Sendable {
         case joined(StoredIdentity)
         /// There are as many members as were declared: that is the word of the whole cluster.
         case full

@@ -20,13 +20,13 @@ package struct JoinGate: Sendable {
 
     private let key: Key
     /// Drawn by the process; signs its challenges.
-    private let seal: [UInt8]
+    private let challengeKey: [UInt8]
 
     /// How long a challenge holds, in milliseconds.
-    private static let patience: UInt64 = 30_000
+    private static let challengeLifetimeMilliseconds: UInt64 = 30_000
 
-    package init(_ key: Key, seal: [UInt8]) {
-        (self.key, self.seal) = (key, seal)
+    package init(_ key: Key, challengeKey: [UInt8]) {
+        (self.key, self.challengeKey) = (key, challengeKey)
     }
 
     /// Whether nobody is let in without a proof of the secret.
@@ -36,12 +36,12 @@ package struct JoinGate: Sendable {
 
     /// What somebody has to prove himself with.
     package func challenge(now: Tick) -> Bytes {
-        let end = Self.bytes(of: now.milliseconds + Self.patience)
-        return Bytes(end + SecretDigest.of(end, key: seal))
+        let end = Self.bytes(of: now.milliseconds + Self.challengeLifetimeMilliseconds)
+        return Bytes(end + SecretDigest.of(end, key: challengeKey))
     }
 
     /// Why a question is not answered; nil if it is.
-    package func refusal(_ question: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String?
+    package func refusal(_ request: AuthenticatedRequest, _ kind: PeerFrame, now: Tick) -> String?
     {
         switch key {
         case .closed:
@@ -49,36 +49,36 @@ package struct JoinGate: Sendable {
                 "this cluster does not use automatic membership: start its members with --martlet-members"
         case .certificate: return nil
         case .secret(let secret):
-            let challenge = question.challenge.array
+            let challenge = request.challenge.array
             guard challenge.count == 8 + SecretDigest.byteCount,
-                Self.isSame(
-                    SecretDigest.of(Array(challenge.prefix(8)), key: seal), challenge.dropFirst(8)),
+                Self.constantTimeEquals(
+                    SecretDigest.of(Array(challenge.prefix(8)), key: challengeKey), challenge.dropFirst(8)),
                 challenge.prefix(8).reduce(0, { $0 << 8 | UInt64($1) }) >= now.milliseconds,
-                Self.isSame(
-                    Self.proof(of: question, kind, secret), question.proof.array[...])
+                Self.constantTimeEquals(
+                    Self.proof(of: request, kind, secret), request.proof.array[...])
             else { return "the secret in --martlet-join-token-file does not match this member's" }
             return nil
         }
     }
 
     /// A question as another member takes it, which gave this challenge.
-    package func question(
+    package func request(
         _ content: [UInt8], _ kind: PeerFrame, to challenge: Bytes
     ) -> AuthenticatedRequest {
-        var question = AuthenticatedRequest.with {
+        var request = AuthenticatedRequest.with {
             ($0.content, $0.challenge) = (Bytes(content), challenge)
         }
         if case .secret(let secret) = key {
-            question.proof = Bytes(Self.proof(of: question, kind, secret))
+            request.proof = Bytes(Self.proof(of: request, kind, secret))
         }
-        return question
+        return request
     }
 
     private static func proof(
-        of question: AuthenticatedRequest, _ kind: PeerFrame, _ secret: [UInt8]
+        of request: AuthenticatedRequest, _ kind: PeerFrame, _ secret: [UInt8]
     ) -> [UInt8] {
         SecretDigest.of(
-            [kind.rawValue] + question.challenge.array + question.content.array, key: secret)
+            [kind.rawValue] + request.challenge.array + request.content.array, key: secret)
     }
 
     private static func bytes(of number: UInt64) -> [UInt8] {
@@ -86,7 +86,7 @@ package struct JoinGate: Sendable {
     }
 
     /// Compares without telling by its time where the first difference is.
-    private static func isSame(_ left: [UInt8], _ right: ArraySlice<UInt8>) -> Bool {
+    private static func constantTimeEquals(_ left: [UInt8], _ right: ArraySlice<UInt8>) -> Bool {
         left.count == right.count && zip(left, right).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 }

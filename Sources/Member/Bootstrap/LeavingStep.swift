@@ -17,23 +17,23 @@ package enum LeavingStep: Equatable, Sendable {
 
     /// - Parameter request: what the cluster was told last.
     package init(
-        _ answer: DeclareMembersAnswer, to request: DeclareMembersRequest, of name: String
+        _ response: DeclareMembersResponse, to request: DeclareMembersRequest, of name: String
     ) {
-        guard !answer.beyond.contains(name) else {
+        guard !response.surplus.contains(name) else {
             self = .leaving
             return
         }
-        guard !request.statefulSet.isEmpty, answer.members.contains(where: { $0.name == name }),
-            answer.count != request.count
+        guard !request.statefulSet.isEmpty, response.members.contains(where: { $0.name == name }),
+            response.count != request.count
         else {
             self = .done
             return
         }
-        let shape = DesiredMembership(
-            members: answer.members.map(MemberRow.init), declared: .anyNumber)
+        let membership = DesiredMembership(
+            members: response.members.map(MemberRow.init), declared: .anyNumber)
         // The cluster has heard a later version: of a Kubernetes that was restored since.
         self =
-            shape.isOf(statefulSet: request.statefulSet)
+            membership.matches(statefulSet: request.statefulSet)
             ? .wait("the leader has not read the replica count yet")
             : .stays("not all members are named as pods of \(request.statefulSet)")
     }

@@ -12,13 +12,13 @@ struct ClusterView: Equatable, Sendable {
         case none
         /// Connected, but its last answer was an election timeout ago: a host that vanished keeps its connections for
         /// some seconds.
-        case silent
+        case unresponsive
         /// Connected for less than `steadyMilliseconds`.
         case recent
         /// Connected for at least that long, without a break.
         case steady
 
-        var isHeard: Bool { rawValue >= Contact.recent.rawValue }
+        var isResponsive: Bool { rawValue >= Contact.recent.rawValue }
     }
 
     /// What is known of one other member.

@@ -20,7 +20,7 @@ extension DataDirectory {
     }
 
     /// Records the evidence; durable when it returns.
-    package func note(_ supersession: Supersession) throws(StorageError) {
+    package func record(_ supersession: Supersession) throws(StorageError) {
         try onDisk { () throws(DiskError) in
             try disk.replace(supersededPath, with: "\(supersession)\n")
         }
@@ -33,7 +33,7 @@ extension DataDirectory {
     ///
     /// - Returns: the new path of the database; nil if it was empty.
     package func setSupersededStoreAside() throws(StorageError) -> String? {
-        try disown(because: try supersession() ?? "")
+        try removeIdentity(because: try supersession() ?? "")
         let kept = try onDisk { () throws(DiskError) -> String? in
             let database = "\(path)/db"
             guard try disk.exists(database), try disk.open(database, create: false).size() > 0

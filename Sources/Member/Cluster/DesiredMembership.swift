@@ -28,9 +28,9 @@ package struct DeclaredMembers: Equatable, Sendable {
         let count = max(0, try meta.value(.declaredMembers) ?? 0)
         let start = try meta.value(.declaredPodsStart) ?? 0
         let isByStatefulSet = try meta.value(.declaredVersion) ?? 0 > 0
-        let (end, isTooMuch) = start.addingReportingOverflow(count)
+        let (end, overflows) = start.addingReportingOverflow(count)
         self.count = Int(clamping: count)
-        pods = isByStatefulSet && start > 0 && !isTooMuch ? start - 1..<end - 1 : nil
+        pods = isByStatefulSet && start > 0 && !overflows ? start - 1..<end - 1 : nil
     }
 }
 
@@ -50,13 +50,13 @@ package struct DesiredMembership: Sendable {
     ///
     /// A pod that Kubernetes stops is beyond it even if there are not that many members yet: it would be missed as a
     /// voter, and those that are to run may be about to join.
-    package var beyond: [MemberRow] {
+    package var surplus: [MemberRow] {
         guard declared.count > 0 else { return [] }
         let ordered = members.sorted { Self.isBefore($0, $1) }
-        var places = declared.count
+        var freeSlots = declared.count
         return ordered.filter { member in
-            guard !isStopped(member), places > 0 else { return true }
-            places -= 1
+            guard !isStopped(member), freeSlots > 0 else { return true }
+            freeSlots -= 1
             return false
         }.reversed()
     }
@@ -65,22 +65,22 @@ package struct DesiredMembership: Sendable {
     ///
     /// - Parameters:
     ///   - down: those that have no connection with the leader.
-    ///   - heard: those that answer it.
-    package func leaving(down: [UInt64], heard: [UInt64]) -> MemberRow? {
-        let beyond = beyond
+    ///   - responsive: those that answer it.
+    package func nextToRemove(down: [UInt64], responsive: [UInt64]) -> MemberRow? {
+        let surplus = surplus
         // Without those that are down fewer have to agree to the next removal.
-        if let member = beyond.first(where: { down.contains($0.id) }) { return member }
-        guard let next = beyond.first, next.role == .voter else { return beyond.first }
+        if let member = surplus.first(where: { down.contains($0.id) }) { return member }
+        guard let next = surplus.first, next.role == .voter else { return surplus.first }
         // Whoever is about to vote does so first: else one voter fewer could be lost meanwhile. But those that go end
         // some time, ready or not, and must not take a quorum along.
-        let leaving = beyond.map(\.id)
-        let staying = members.filter { !leaving.contains($0.id) }
-        let isMost = staying.count { $0.role == .voter } > beyond.count { $0.role == .voter }
-        guard isMost else { return next }
-        let coming = staying.filter { heard.contains($0.id) }
+        let nextToRemove = surplus.map(\.id)
+        let staying = members.filter { !nextToRemove.contains($0.id) }
+        let isMajorityStaying = staying.count { $0.role == .voter } > surplus.count { $0.role == .voter }
+        guard isMajorityStaying else { return next }
+        let responsiveStaying = staying.filter { responsive.contains($0.id) }
         let isGrowing =
-            coming.contains { $0.role == .joining }
-            || promotion(among: coming.filter { $0.role == .learner }.map(\.id)) != nil
+            responsiveStaying.contains { $0.role == .joining }
+            || nextToPromote(among: responsiveStaying.filter { $0.role == .learner }.map(\.id)) != nil
         return isGrowing ? nil : next
     }
 
@@ -95,7 +95,7 @@ package struct DesiredMembership: Sendable {
     /// Whether all members that have started are named as the pods of one StatefulSet.
     ///
     /// Else its number of pods is not that of the members: some may belong to another one.
-    package func isOf(statefulSet name: String) -> Bool {
+    package func matches(statefulSet name: String) -> Bool {
         members.allSatisfy { member in
             let ordinal = member.name.dropFirst(name.count + 1)
             return member.name.isEmpty
@@ -104,10 +104,10 @@ package struct DesiredMembership: Sendable {
     }
 
     /// Whether a member of this name would be beyond the declared number as soon as it joined.
-    package func isBeyond(newcomer name: String) -> Bool {
+    package func isSurplus(joining name: String) -> Bool {
         // Behind a member of the same name: else it would come, go, and come again.
         let row = MemberRow(id: .max, name: name, peerURLs: [], clientURLs: [], role: .learner)
-        return DesiredMembership(members: members + [row], declared: declared).beyond.contains {
+        return DesiredMembership(members: members + [row], declared: declared).surplus.contains {
             $0.id == .max
         }
     }
@@ -116,8 +116,8 @@ package struct DesiredMembership: Sendable {
     ///
     /// A fourth voter would only be one more that has to agree: it waits as a learner until there is a fifth, or until
     /// a voter goes.
-    package func promotion(among ready: [UInt64]) -> UInt64? {
-        let leaving = beyond.map(\.id)
+    package func nextToPromote(among ready: [UInt64]) -> UInt64? {
+        let leaving = surplus.map(\.id)
         let ready = ready.filter { !leaving.contains($0) }
         let voters = members.count { $0.role != .learner && !leaving.contains($0.id) }
         guard voters.isMultiple(of: 2) || ready.count > 1 else { return nil }

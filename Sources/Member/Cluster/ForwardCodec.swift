@@ -84,7 +84,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var authRevision: UInt64 = 0
     var term: UInt64 = 0
     var round: UInt64 = 0
-    var isModest = false
+    var isLightlyLoaded = false
     /// Whether the message is a command of API v2.
     ///
     /// Older releases take it for the end of lease 0, which there never is: they refuse that, and go on.
@@ -110,7 +110,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 6: authRevision = try reader.uint64(field)
             case 7: term = try reader.uint64(field)
             case 8: round = try reader.uint64(field)
-            case 9: isModest = try reader.bool(field)
+            case 9: isLightlyLoaded = try reader.bool(field)
             case 10: isV2 = try reader.bool(field)
             case 11: isFormat = try reader.bool(field)
             case 12: isFence = try reader.bool(field)
@@ -131,7 +131,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.uint64(6, authRevision)
         writer.uint64(7, term)
         writer.uint64(8, round)
-        writer.bool(9, isModest)
+        writer.bool(9, isLightlyLoaded)
         writer.bool(10, isV2)
         writer.bool(11, isFormat)
         writer.bool(12, isFence)
@@ -147,12 +147,12 @@ extension ForwardedRequestFields {
         sequence = request.sequence
         term = request.sent.term
         round = request.sent.round
-        isModest = request.isModest
+        isLightlyLoaded = request.isLightlyLoaded
         isFence = request.isFence
         isRetry = request.isRetry
         isBurst = request.isBurst
         message = Bytes(request.encoded)
-        if let caller = request.authority.caller {
+        if let caller = request.principal.caller {
             user = Bytes(caller.name)
             authRevision = caller.revision
         }
@@ -222,9 +222,9 @@ extension ForwardedRequestFields {
     func request(from member: UInt64) throws(WireError) -> ReplicaRequest {
         var request = ReplicaRequest(
             origin: .member(member, sequence: sequence), body: try body(), byteCount: message.count,
-            authority: authority)
+            principal: principal)
         request.sent = SenderState(term: term, round: round)
-        request.isModest = isModest
+        request.isLightlyLoaded = isLightlyLoaded
         request.isFence = isFence
         request.isRetry = isRetry
         request.isBurst = isBurst
@@ -290,14 +290,14 @@ extension ForwardedRequestFields {
     }
 
     /// On whose authority the request is carried out: what the asking member says, for members trust each other.
-    var authority: Authority {
-        guard !user.isEmpty else { return .nobody }
+    var principal: Principal {
+        guard !user.isEmpty else { return .anonymous }
         return .user(Caller(name: user.array, revision: authRevision))
     }
 }
 
 /// The answer to a forwarded request.
-package struct ForwardedAnswerFields: WireMessage, Hashable {
+package struct ForwardedResponseFields: WireMessage, Hashable {
     var sequence: UInt64 = 0
     var index: UInt64 = 0
     /// 0 a message, 1 not taken, otherwise 1 and the gRPC code of a failure.
@@ -335,14 +335,14 @@ package struct ForwardedAnswerFields: WireMessage, Hashable {
     }
 }
 
-extension ForwardedAnswerFields {
+extension ForwardedResponseFields {
     /// The fields of an answer.
-    package init(_ answer: ForwardedAnswer) {
-        sequence = answer.sequence
-        index = answer.index
-        term = answer.sent.term
-        round = answer.sent.round
-        switch answer.content {
+    package init(_ response: ForwardedResponse) {
+        sequence = response.sequence
+        index = response.index
+        term = response.sent.term
+        round = response.sent.round
+        switch response.content {
         case .message(let bytes): message = Bytes(bytes)
         case .notTaken: outcome = 1
         case .failure(let status):
@@ -352,7 +352,7 @@ extension ForwardedAnswerFields {
     }
 
     /// The answer; nil if it names a gRPC code that there is not, or a round that can't be.
-    package var answer: ForwardedAnswer? {
+    package var response: ForwardedResponse? {
         guard round <= MessageFields.countMax else { return nil }
         let content: RequestOutcome
         switch outcome {
@@ -363,7 +363,7 @@ extension ForwardedAnswerFields {
             else { return nil }
             content = .failure(RPCStatus(code, text))
         }
-        return ForwardedAnswer(
+        return ForwardedResponse(
             sequence: sequence, index: index, content: content,
             sent: SenderState(term: term, round: round))
     }
@@ -375,7 +375,7 @@ extension ReplicaRequest {
     /// - Parameter add: leaves those in the list.
     package static func take(
         forwarded bytes: [UInt8], from member: UInt64, _ add: (inout [ReplicaRequest]) -> Void
-    ) throws(WireError) -> [ForwardedAnswer] {
+    ) throws(WireError) -> [ForwardedResponse] {
         let list = try WireList<ForwardedRequestFields>(decoding: bytes)
         var requests: [ReplicaRequest] = []
         requests.reserveCapacity(list.elements.count)
@@ -383,7 +383,7 @@ extension ReplicaRequest {
         add(&requests)
         return requests.compactMap { request in
             guard case .member(_, let sequence) = request.origin else { return nil }
-            return ForwardedAnswer(
+            return ForwardedResponse(
                 sequence: sequence, index: 0, content: .failure(EtcdError.tooManyRequests.status))
         }
     }

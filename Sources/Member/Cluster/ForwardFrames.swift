@@ -2,7 +2,7 @@
 // Belongs here: cutting, and joining again. Never here: the fields (ForwardCodec.swift), sending (PeerNetwork).
 // Source: Rules.md G12: answers are not limited, so one may be larger than any frame.
 //
-//   answers:  answersPart* answers     the parts and the last frame's bytes together are one list
+//   answers:  responsesPart* answers     the parts and the last frame's bytes together are one list
 
 internal import Calls
 package import Etcd
@@ -17,7 +17,7 @@ package enum ForwardFrames {
     /// Bytes of the largest answer that is passed on: what the asking member holds until all of it came.
     ///
     /// As much may wait for a connection beyond its usual bound, so that one of them holds up no other.
-    package static let answerBytesMax = 256 << 20
+    package static let responseBytesMax = 256 << 20
 
     /// The frames for requests, each with the sequences that it carries.
     ///
@@ -35,14 +35,14 @@ package enum ForwardFrames {
 
     /// The list of requests in a frame of the kind `compressedRequests`.
     package static func expand(_ payload: [UInt8]) throws(WireError) -> [UInt8] {
-        guard let list = CompressedBlock.expand(payload, bytesMax: requestBytesMax + frameBytesMax)
+        guard let list = CompressedBlock.decompress(payload, bytesMax: requestBytesMax + frameBytesMax)
         else { throw .unknownKind(UInt64(PeerFrame.compressedRequests.rawValue)) }
         return list
     }
 
     /// The frames for answers; they belong together.
-    package static func frames(of answers: [ForwardedAnswer]) -> [PeerFrame.Content] {
-        let fields = answers.map { ForwardedAnswerFields(fitting($0)) }
+    package static func frames(of responses: [ForwardedResponse]) -> [PeerFrame.Content] {
+        let fields = responses.map { ForwardedResponseFields(limitingSize($0)) }
         return split(fields) { $0.message.count + $0.text.utf8.count }.flatMap { group in
             cut(WireList(elements: Array(group)).encoded())
         }
@@ -53,33 +53,33 @@ package enum ForwardFrames {
         var start = 0
         while bytes.count - start > 2 * frameBytesMax {
             let end = start + frameBytesMax
-            frames.append((PeerFrame.answersPart.rawValue, Array(bytes[start..<end])))
+            frames.append((PeerFrame.responsesPart.rawValue, Array(bytes[start..<end])))
             start = end
         }
-        frames.append((PeerFrame.answers.rawValue, start == 0 ? bytes : Array(bytes[start...])))
+        frames.append((PeerFrame.responses.rawValue, start == 0 ? bytes : Array(bytes[start...])))
         return frames
     }
 
     /// What is sent in place of a large response for which there is no memory; a small one stays as it is.
-    package static func shortened(_ answer: ForwardedAnswer) -> ForwardedAnswer {
-        guard answer.byteCount > ClientMemory.smallBytesMax else { return answer }
-        return replacing(answer, by: EtcdError.responseDropped.status)
+    package static func droppingIfLarge(_ response: ForwardedResponse) -> ForwardedResponse {
+        guard response.byteCount > ClientMemory.smallBytesMax else { return response }
+        return replacing(response, by: EtcdError.responseDropped.status)
     }
 
-    private static func fitting(_ answer: ForwardedAnswer) -> ForwardedAnswer {
-        guard answer.byteCount > answerBytesMax else { return answer }
+    private static func limitingSize(_ response: ForwardedResponse) -> ForwardedResponse {
+        guard response.byteCount > responseBytesMax else { return response }
         let text =
-            "etcdserver: the request was applied, but its response is larger than \(answerBytesMax) bytes: "
+            "etcdserver: the request was applied, but its response is larger than \(responseBytesMax) bytes: "
             + "request less data"
-        return replacing(answer, by: RPCStatus(.resourceExhausted, text))
+        return replacing(response, by: RPCStatus(.resourceExhausted, text))
     }
 
-    private static func replacing(_ answer: ForwardedAnswer, by status: RPCStatus)
-        -> ForwardedAnswer
+    private static func replacing(_ response: ForwardedResponse, by status: RPCStatus)
+        -> ForwardedResponse
     {
-        ForwardedAnswer(
-            sequence: answer.sequence, index: answer.index, content: .failure(status),
-            sent: answer.sent)
+        ForwardedResponse(
+            sequence: response.sequence, index: response.index, content: .failure(status),
+            sent: response.sent)
     }
 
     /// Groups of neighbours, each with one element at least and about `frameBytesMax` bytes at most.
@@ -89,11 +89,11 @@ package enum ForwardFrames {
         var groups: [ArraySlice<Element>] = []
         var start = 0
         var bytes = 0
-        for (place, element) in elements.enumerated() {
+        for (index, element) in elements.enumerated() {
             let more = size(element) + elementBytes
-            if place > start, bytes + more > frameBytesMax {
-                groups.append(elements[start..<place])
-                (start, bytes) = (place, 0)
+            if index > start, bytes + more > frameBytesMax {
+                groups.append(elements[start..<index])
+                (start, bytes) = (index, 0)
             }
             bytes += more
         }
@@ -106,7 +106,7 @@ package enum ForwardFrames {
 }
 
 /// The parts of a list of answers that came so far; confined to its connection's event loop.
-package final class AnswerParts {
+package final class ResponseAssembler {
     private var bytes: [UInt8] = []
 
     package init() {}
@@ -115,7 +115,7 @@ package final class AnswerParts {
     ///
     /// - Throws: if no honest member sends so much.
     package func add(_ part: [UInt8]) throws(WireError) {
-        guard bytes.count + part.count <= ForwardFrames.answerBytesMax else { throw .tooManyItems }
+        guard bytes.count + part.count <= ForwardFrames.responseBytesMax else { throw .tooManyItems }
         bytes += part
     }
 

@@ -12,7 +12,7 @@ package enum PeerFrame: UInt8 {
     /// The version of the protocol from which channel forward takes `raft` as well.
     package static let forwardTakesHeartbeats: UInt16 = 2
 
-    /// The version of the protocol from which channel snapshot takes `pagesWanted`.
+    /// The version of the protocol from which channel snapshot takes `pagesRequest`.
     package static let snapshotTakesPages: UInt16 = 3
 
     /// The version of the protocol from which members know API v2.
@@ -40,40 +40,40 @@ package enum PeerFrame: UInt8 {
     /// Channel forward: requests for the leader to carry out.
     case requests = 2
     /// Channel forward: what became of them.
-    case answers = 3
+    case responses = 3
     /// Channel snapshot, to the source: what the asking member has.
-    case snapshotHave = 4
+    case snapshotBaseline = 4
     /// Channel snapshot, from the source: the state that follows, then its pages, then the end.
     case snapshotState = 5
     case snapshotPages = 6
     case snapshotEnd = 7
     /// Channel bootstrap: a member that is about to join asks, and is answered.
-    case bootstrapQuestion = 8
-    case bootstrapAnswer = 9
+    case bootstrapRequest = 8
+    case bootstrapResponse = 9
     /// Channel bootstrap: a member that lost its data asks for a fresh identity.
-    case replaceQuestion = 10
-    /// Channel forward: the beginning of an `answers` frame that is too large for one.
-    case answersPart = 11
-    /// Channel log: what comes back as `echoAnswer`, which measures the way and compares clocks (PeerProbe.swift).
+    case replaceRequest = 10
+    /// Channel forward: the beginning of an `responses` frame that is too large for one.
+    case responsesPart = 11
+    /// Channel log: what comes back as `echoResponse`, which measures the way and compares clocks (PeerProbe.swift).
     case echo = 12
-    case echoAnswer = 13
+    case echoResponse = 13
     /// Channel snapshot, to the source: single pages that the asking member has lost.
-    case pagesWanted = 14
+    case pagesRequest = 14
     /// Channel snapshot, from the source: what it has of them, then the end; another question may follow.
     case pageCopies = 15
     case pageCopiesEnd = 16
     /// Channel bootstrap: members that come from etcd agree on whose data they go on with, and fetch it in parts; each
-    /// is answered by a `bootstrapAnswer`.
-    case takeoverQuestion = 17
-    case takeoverPiece = 18
-    /// Channel bootstrap: who is there; answered, as the next three are, by a `bootstrapAnswer` (ParticipantResponse).
-    case seatQuestion = 19
+    /// is answered by a `bootstrapResponse`.
+    case migrationRequest = 17
+    case migrationChunk = 18
+    /// Channel bootstrap: who is there; answered, as the next three are, by a `bootstrapResponse` (ParticipantResponse).
+    case participantRequest = 19
     /// Channel bootstrap: asks a waiting member to bootstrap a cluster (`AuthenticatedRequest` of `BootstrapProposal`).
-    case foundOrder = 20
+    case bootstrapProposal = 20
     /// Channel bootstrap: a member without data wants to join (`AuthenticatedRequest` of `MemberReplaceRequest`).
-    case joinQuestion = 21
+    case joinRequest = 21
     /// Channel bootstrap: how many members there are to be (`AuthenticatedRequest` of `DeclareMembersRequest`).
-    case declareQuestion = 22
+    case declareRequest = 22
     /// Channel forward: the payload of `requests` as a `CompressedBlock`.
     case compressedRequests = 23
     /// Channel log: asks for a `MemberReport`, which comes back as `report`.

@@ -130,10 +130,10 @@ extension RaftMessageFields {
 
     /// The message; nil if it is of a kind this version does not know, or can't be an honest member's.
     package var message: Message? {
-        plain.message(entryCount: entries.count) { place in
-            let entry = entries[place]
+        plain.message(entryCount: entries.count) { index in
+            let entry = entries[index]
             return plain.entry(
-                at: place, term: entry.term, kind: entry.kind, payload: entry.payload.array)
+                at: index, term: entry.term, kind: entry.kind, payload: entry.payload.array)
         }
     }
 }

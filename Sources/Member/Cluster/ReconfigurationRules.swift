@@ -29,8 +29,8 @@ struct ReconfigurationRules {
     }
 
     /// Voters that answer at all, this member among them.
-    private func present(_ voters: [MemberRow]) -> Int {
-        voters.count { $0.id == ownID || view.contact(with: $0.id).isHeard }
+    private func responsive(_ voters: [MemberRow]) -> Int {
+        voters.count { $0.id == ownID || view.contact(with: $0.id).isResponsive }
     }
 
     /// Refuses a new member that the present ones could not outvote.
@@ -56,7 +56,7 @@ struct ReconfigurationRules {
     /// etcd wants one voter more than that (`checkAdding`). Then a voter that is down would keep others from coming,
     /// though they could take its place.
     func checkJoining() throws(EtcdError) {
-        guard present(voters) >= Self.quorum(of: voters.count) else { throw .unhealthy }
+        guard responsive(voters) >= Self.quorum(of: voters.count) else { throw .unhealthy }
     }
 
     /// Refuses to remove a voter whom the others need; a learner is needed by nobody.
@@ -70,7 +70,7 @@ struct ReconfigurationRules {
         // One that can't be heard is no part of the quorum that works now; but its connection may have broken only
         // now, and the others may be none without it.
         let isLost = id != ownID && view.contact(with: id) == .none
-        let count = isLost ? present(rest) : connected(voters) - 1
+        let count = isLost ? responsive(rest) : connected(voters) - 1
         guard count >= Self.quorum(of: rest.count) else { throw .unhealthy }
     }
 

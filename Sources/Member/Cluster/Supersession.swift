@@ -22,7 +22,7 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
     }
 
     /// What this member knows of itself.
-    struct Own {
+    struct LocalState {
         var identity: Identity
         var members: [MemberRow]
         var removed: [UInt64] = []
@@ -32,12 +32,12 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         var beganEmpty = false
         var incarnation: UInt64 = 0
         /// Whether it is the only voter and leads, so that its table has every member that was ever added.
-        var leadsAlone = false
+        var leadsAsSoleVoter = false
 
         /// Whether no other member has ever joined the cluster that it bootstrapped.
         ///
         /// Once one has, the cluster stands on more than one command line, and a stale process must not stop it.
-        var hasAlwaysBeenAlone: Bool {
+        var hasAlwaysBeenSingleNode: Bool {
             #if SIMULATION
                 if PeerBug.strayStopsCluster.isPlanted { return isSoleInitialMember }
             #endif
@@ -56,43 +56,43 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
     let url: String
 
     /// Judges the hello of a member that connects; nil if it is no evidence.
-    init?(_ hello: PeerHello, to own: Own) {
+    init?(_ hello: PeerHello, to local: LocalState) {
         #if SIMULATION
             if PeerBug.supersessionIgnored.isPlanted { return nil }
         #endif
         let theirs = hello.history.incarnation
         guard hello.channel != .bootstrap, theirs != 0 || hello.history.lastIndex > 0,
-            !own.knows(hello.from)
+            !local.knows(hello.from)
         else { return nil }
-        if hello.clusterID != own.identity.clusterID {
+        if hello.clusterID != local.identity.clusterID {
             // With data from an earlier process, this store may be the real one, and the other cluster the mistake.
-            guard own.hasAlwaysBeenAlone, own.beganEmpty, hello.to == own.identity.memberID else {
+            guard local.hasAlwaysBeenSingleNode, local.beganEmpty, hello.to == local.identity.memberID else {
                 return nil
             }
             evidence = .otherCluster(hello.clusterID)
-        } else if theirs != 0, theirs == own.incarnation {
-            guard own.leadsAlone else { return nil }
+        } else if theirs != 0, theirs == local.incarnation {
+            guard local.leadsAsSoleVoter else { return nil }
             evidence = .forgottenMember
         } else {
-            let areBothKnown = theirs != 0 && own.incarnation != 0
-            guard own.hasAlwaysBeenAlone, areBothKnown || own.beganEmpty else { return nil }
+            let areBothKnown = theirs != 0 && local.incarnation != 0
+            guard local.hasAlwaysBeenSingleNode, areBothKnown || local.beganEmpty else { return nil }
             evidence = .otherIncarnation
         }
         (member, url) = (hello.from, hello.url)
     }
 
     /// Judges the request of a member that waits to migrate etcd's data; nil if it is no evidence.
-    init?(_ question: MigrationRequest, to own: Own) {
-        guard question.clusterID == own.identity.clusterID, own.hasAlwaysBeenAlone,
-            !own.knows(question.from)
+    init?(_ request: MigrationRequest, to local: LocalState) {
+        guard request.clusterID == local.identity.clusterID, local.hasAlwaysBeenSingleNode,
+            !local.knows(request.from)
         else { return nil }
-        (evidence, member, url) = (.etcdData, question.from, question.peerURLs.first ?? "")
+        (evidence, member, url) = (.etcdData, request.from, request.peerURLs.first ?? "")
     }
 
     /// The evidence in one sentence, without a remedy.
     package var description: String {
         // The URL is the peer's own word, and goes into a file that people read.
-        let place = EndpointURL(valid: url).map { " at \($0)" } ?? ""
+        let location = EndpointURL(valid: url).map { " at \($0)" } ?? ""
         let finding =
             switch evidence {
             case .otherIncarnation: "has data of another incarnation of this cluster"
@@ -100,6 +100,6 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             case .forgottenMember: "joined this cluster later than this member's data was written"
             case .etcdData: "has etcd's data of this cluster, and waits to migrate it"
             }
-        return "member \(member.idText)\(place) \(finding)"
+        return "member \(member.idText)\(location) \(finding)"
     }
 }

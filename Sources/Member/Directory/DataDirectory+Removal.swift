@@ -36,9 +36,9 @@ extension DataDirectory {
     /// Makes the directory that of a member that has nothing yet; what a removed one had goes.
     ///
     /// The mark of the removal goes last: whatever a crash leaves is of a removed member, and is removed again.
-    package func begin(anew identity: StoredIdentity) throws(StorageError) {
+    package func initialize(as identity: StoredIdentity) throws(StorageError) {
         if try wasRemoved() { try removeStore() }
-        try found(identity)
+        try setIdentity(identity)
         do throws(DiskError) {
             try disk.remove(removalMark)
             try disk.syncDirectory(path)

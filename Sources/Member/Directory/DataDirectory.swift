@@ -48,7 +48,7 @@ package struct DataDirectory {
         guard isOwned || !isMarked else { throw .unfinished(directory: path) }
         log = try LogDirectory(of: path, in: logFolder, hasBegun: hasBegun, disk: disk)
         try onDisk { () throws(DiskError) in try disk.syncDirectory(path) }
-        if isMarked { try finished() }
+        if isMarked { try markFinished() }
     }
 
     /// Takes a directory for a store that is about to be made: one that is not there, empty, or what an
@@ -127,7 +127,7 @@ package struct DataDirectory {
         } catch {
             switch error {
             case .denied, .readOnly: break
-            default: guard error.isOfFileSystem else { throw error }
+            default: guard error.isUnsupported else { throw error }
             }
             // The parent is closed to us, or its file system knows no such sync, as that of a container's image. A
             // directory that was there is none the worse. A new one is synced itself before anything relies on it,
@@ -142,7 +142,7 @@ package struct DataDirectory {
     }
 
     /// The store in it is whole: from now on the directory is its member's.
-    package func finished() throws(StorageError) {
+    package func markFinished() throws(StorageError) {
         do throws(DiskError) {
             try disk.remove(Self.marker(path))
             try disk.syncDirectory(path)
@@ -198,7 +198,7 @@ package struct DataDirectory {
     }
 
     /// Makes the directory nobody's again: its member has not begun anything.
-    package func disown() throws(StorageError) {
+    package func removeIdentity() throws(StorageError) {
         do throws(DiskError) {
             try disk.remove(identityPath)
             try disk.syncDirectory(path)
@@ -225,7 +225,7 @@ package struct DataDirectory {
     /// Writes a refusal down, and makes the directory nobody's again; both are durable when it returns.
     ///
     /// - Parameter reason: for people who find the file; that it is there is all that counts.
-    package func disown(because reason: String) throws(StorageError) {
+    package func removeIdentity(because reason: String) throws(StorageError) {
         let text = """
             \(reason).
 
@@ -243,11 +243,11 @@ package struct DataDirectory {
         } catch {
             throw .disk(error)
         }
-        try disown()
+        try removeIdentity()
     }
 
     /// Makes the directory this member's; durable when it returns.
-    package func found(_ identity: StoredIdentity) throws(StorageError) {
+    package func setIdentity(_ identity: StoredIdentity) throws(StorageError) {
         do throws(DiskError) {
             try disk.replace(identityPath, with: identity.text)
             // A crash may bring it back; beside the identity of one that joined it means nothing.

@@ -25,9 +25,9 @@ package struct LogDirectory {
 
     private enum Finding {
         /// The log is in the data directory.
-        case within
+        case inDataDirectory
         /// The log is where this says.
-        case apart(LogMark)
+        case separate(LogMark)
         /// A log is to begin here, or was moved here out of the data directory.
         case unmarked(String)
     }
@@ -45,46 +45,46 @@ package struct LogDirectory {
         self.directory = directory
         self.disk = disk
         switch try Self.find(directory, wanted, hasBegun, disk) {
-        case .within:
-            let home = Self.home(directory)
-            try onDisk { () throws(DiskError) in try disk.createDirectory(home) }
-            (path, lock) = (home, nil)
-        case .apart(let mark):
-            path = mark.place
-            lock = try Self.take(mark, directory, disk)
-        case .unmarked(let place):
-            path = place
-            lock = try Self.begin(place, directory, disk)
+        case .inDataDirectory:
+            let defaultPath = Self.defaultPath(directory)
+            try onDisk { () throws(DiskError) in try disk.createDirectory(defaultPath) }
+            (path, lock) = (defaultPath, nil)
+        case .separate(let mark):
+            path = mark.location
+            lock = try Self.lockAndVerify(mark, directory, disk)
+        case .unmarked(let location):
+            path = location
+            lock = try Self.begin(location, directory, disk)
         }
         advice = wanted == nil || wanted == path ? nil : Self.advice(path, wanted: wanted ?? "")
     }
 
-    private static func home(_ directory: String) -> String { "\(directory)/log" }
+    private static func defaultPath(_ directory: String) -> String { "\(directory)/log" }
 
     private static func find(
         _ directory: String, _ wanted: String?, _ hasData: Bool, _ disk: any Disk
     ) throws(StorageError) -> Finding {
-        let home = home(directory)
-        let known = try LogMark.read(home, disk)
-        let old = known?.place ?? home
-        guard let target = wanted ?? known?.place else { return .within }
+        let defaultPath = defaultPath(directory)
+        let known = try LogMark.read(defaultPath, disk)
+        let old = known?.location ?? defaultPath
+        guard let target = wanted ?? known?.location else { return .inDataDirectory }
         let hasBegun = try hasData ? true : holdsLog(old, disk)
-        if hasBegun, let known, known.place == target { return .apart(known) }
-        let isHome = try onDisk { () throws(DiskError) in try disk.exists(home) }
+        if hasBegun, let known, known.location == target { return .separate(known) }
+        let hasDefaultPath = try onDisk { () throws(DiskError) in try disk.exists(defaultPath) }
         guard try holdsLog(target, disk) else {
             guard hasBegun else { return .unmarked(target) }
-            guard isHome else { throw LogMismatch.noLog(target, directory).error }
-            return known.map { .apart($0) } ?? .within
+            guard hasDefaultPath else { throw LogMismatch.noLog(target, directory).error }
+            return known.map { .separate($0) } ?? .inDataDirectory
         }
         let owner = try LogMark.read("\(target)/\(ownerName)", disk)
         // People move logs: with their mark, or out of the data directory, where they have none.
-        if let known, let owner, owner.isShared(with: known) {
-            return .apart(LogMark(marks: known.marks, place: target))
+        if let known, let owner, owner.matches(with: known) {
+            return .separate(LogMark(marks: known.marks, location: target))
         }
         guard hasBegun else { throw LogMismatch.noData(target, directory).error }
-        guard !isHome else { throw LogMismatch.twoLogs(old, target, directory).error }
+        guard !hasDefaultPath else { throw LogMismatch.twoLogs(old, target, directory).error }
         guard owner == nil else {
-            throw LogMismatch.strangers(target, directory, used: owner?.place ?? "").error
+            throw LogMismatch.wrongPair(target, directory, used: owner?.location ?? "").error
         }
         return .unmarked(target)
     }
@@ -98,19 +98,19 @@ package struct LogDirectory {
     }
 
     /// Locks a log that has its mark, and compares that.
-    private static func take(
+    private static func lockAndVerify(
         _ mark: LogMark, _ directory: String, _ disk: any Disk
     ) throws(StorageError) -> any DiskLock {
-        let ownerPath = "\(mark.place)/\(ownerName)"
+        let ownerPath = "\(mark.location)/\(ownerName)"
         // Looked for first: nothing is made where the disk is not mounted.
         guard try LogMark.read(ownerPath, disk) != nil else {
-            throw LogMismatch.noLog(mark.place, directory).error
+            throw LogMismatch.noLog(mark.location, directory).error
         }
-        let lock = try lock(mark.place, disk)
+        let lock = try lock(mark.location, disk)
         // Whoever had the lock until now may have renewed it.
-        guard let owner = try LogMark.read(ownerPath, disk), owner.isShared(with: mark) else {
-            let used = try LogMark.read(ownerPath, disk)?.place ?? ""
-            throw LogMismatch.strangers(mark.place, directory, used: used).error
+        guard let owner = try LogMark.read(ownerPath, disk), owner.matches(with: mark) else {
+            let used = try LogMark.read(ownerPath, disk)?.location ?? ""
+            throw LogMismatch.wrongPair(mark.location, directory, used: used).error
         }
         return lock
     }
@@ -127,14 +127,14 @@ package struct LogDirectory {
         try onDisk { () throws(DiskError) in try DataDirectory.make(path, disk) }
         let lock = try lock(path, disk)
         let marks = [newMark()]
-        let home = home(directory)
-        let isMarked = try LogMark.read(home, disk) != nil
+        let defaultPath = defaultPath(directory)
+        let isMarked = try LogMark.read(defaultPath, disk) != nil
         try onDisk { () throws(DiskError) in
-            let owner = LogMark(marks: marks, place: directory)
+            let owner = LogMark(marks: marks, location: directory)
             try disk.replace("\(path)/\(ownerName)", with: owner.text)
             // An empty directory; no file can take its place.
-            if !isMarked { try disk.remove(home) }
-            try disk.replace(home, with: LogMark(marks: marks, place: path).text)
+            if !isMarked { try disk.remove(defaultPath) }
+            try disk.replace(defaultPath, with: LogMark(marks: marks, location: path).text)
         }
         return lock
     }
@@ -151,12 +151,12 @@ package struct LogDirectory {
         guard lock != nil else { return }
         let ownerPath = "\(path)/\(Self.ownerName)"
         guard let old = try LogMark.read(ownerPath, disk) else { return }
-        let home = Self.home(directory)
+        let defaultPath = Self.defaultPath(directory)
         let new = Self.newMark()
         do throws(DiskError) {
-            try disk.replace(home, with: LogMark(marks: old.marks + [new], place: path).text)
-            try disk.replace(ownerPath, with: LogMark(marks: [new], place: directory).text)
-            try disk.replace(home, with: LogMark(marks: [new], place: path).text)
+            try disk.replace(defaultPath, with: LogMark(marks: old.marks + [new], location: path).text)
+            try disk.replace(ownerPath, with: LogMark(marks: [new], location: directory).text)
+            try disk.replace(defaultPath, with: LogMark(marks: [new], location: path).text)
         } catch .full {
             // A member on a full disk has to start, to give space back; the marks fit as they are.
         } catch {
@@ -167,9 +167,9 @@ package struct LogDirectory {
     /// The other store folder that last used this log and still names it; nil if there is none.
     package func otherUser() throws(StorageError) -> String? {
         guard lock != nil, let owner = try LogMark.read("\(path)/\(Self.ownerName)", disk),
-            try LogMark.read(Self.home(owner.place), disk)?.place == path
+            try LogMark.read(Self.defaultPath(owner.location), disk)?.location == path
         else { return nil }
-        return owner.place == directory ? nil : owner.place
+        return owner.location == directory ? nil : owner.location
     }
 
     /// Removes the files that the log created, and no others.
@@ -182,12 +182,12 @@ package struct LogDirectory {
 
     /// Whether a data directory has no log, here or elsewhere.
     static func isEmpty(of directory: String, _ disk: any Disk) throws(StorageError) -> Bool {
-        let home = home(directory)
-        if let mark = try LogMark.read(home, disk) { return try !holdsLog(mark.place, disk) }
+        let defaultPath = defaultPath(directory)
+        if let mark = try LogMark.read(defaultPath, disk) { return try !holdsLog(mark.location, disk) }
         return try onDisk { () throws(DiskError) in
-            guard try disk.exists(home) else { return true }
+            guard try disk.exists(defaultPath) else { return true }
             // It may have a disk of its own.
-            return try disk.list(home).allSatisfy { $0 == DataDirectory.lostAndFound }
+            return try disk.list(defaultPath).allSatisfy { $0 == DataDirectory.lostAndFound }
         }
     }
 
@@ -207,9 +207,9 @@ private enum LogMismatch {
     /// Two logs, and the directory has the first.
     case twoLogs(String, String, String)
     /// The log was used with another directory since, or with another state of this one.
-    case strangers(String, String, used: String)
+    case wrongPair(String, String, used: String)
 
-    var error: StorageError { .apart(reason: text) }
+    var error: StorageError { .logDirectoryMismatch(reason: text) }
 
     private static let rejoin =
         "in a multi-member cluster, empty both and start with --initial-cluster-state=existing: the member "
@@ -227,7 +227,7 @@ private enum LogMismatch {
         case .twoLogs(let own, let other, let directory):
             "\(directory) has its log in \(own), but there is one in \(other) too: nothing was changed. Set another "
                 + "--wal-dir, or move away the log that is not this member's"
-        case .strangers(let log, let directory, let used):
+        case .wrongPair(let log, let directory, let used):
             "the log in \(log) does not belong to \(directory) in its current state: it was last used with "
                 + (used == directory ? "a newer state of it" : used)
                 + ". One of them is another member's, or an older copy, and continuing would lose acknowledged "

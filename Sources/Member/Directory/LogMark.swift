@@ -12,14 +12,14 @@ internal import Storage
 struct LogMark: Equatable {
     let marks: [UInt64]
     /// The log's directory, or the data directory that the log was last used with.
-    let place: String
+    let location: String
 
     /// The longest path of a system, and what is before it.
     private static let bytesMax: UInt64 = 8192
 
-    init(marks: [UInt64], place: String) {
+    init(marks: [UInt64], location: String) {
         self.marks = marks
-        self.place = place
+        self.location = location
     }
 
     /// Reads the file's text; nil if it is not of this form.
@@ -31,8 +31,8 @@ struct LogMark: Equatable {
         else { return nil }
         let numbers = lines[1].split(separator: " ").dropFirst()
         marks = numbers.compactMap { UInt64($0, radix: 16) }
-        place = String(lines[2].dropFirst("with ".count).dropLast())
-        guard marks.count == numbers.count, !marks.isEmpty, !place.isEmpty else { return nil }
+        location = String(lines[2].dropFirst("with ".count).dropLast())
+        guard marks.count == numbers.count, !marks.isEmpty, !location.isEmpty else { return nil }
     }
 
     /// Reads a file; nil if there is none, or a directory in its place.
@@ -42,7 +42,7 @@ struct LogMark: Equatable {
             guard try disk.exists(path) else { return nil }
             text = try disk.text(of: path, bytesMax: bytesMax)
         } catch {
-            guard error.isForDirectory else { throw .disk(error) }
+            guard error.isDirectoryError else { throw .disk(error) }
             return nil
         }
         guard let mark = LogMark(text: text) else {
@@ -56,13 +56,13 @@ struct LogMark: Equatable {
         """
         martlet log 1
         mark \(marks.map(\.idText).joined(separator: " "))
-        with \(place)
+        with \(location)
 
         """
     }
 
     /// Whether the other side may be the one that is meant here.
-    func isShared(with other: LogMark) -> Bool {
+    func matches(with other: LogMark) -> Bool {
         marks.contains { other.marks.contains($0) }
     }
 }

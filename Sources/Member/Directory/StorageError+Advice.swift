@@ -10,11 +10,11 @@ extension StorageError {
         case .disk(.locked(let path)):
             "another process uses this data directory (\(path) is locked): stop it, or give this "
                 + "one a --data-dir of its own"
-        case .disk(let error) where error.isOfMedium:
+        case .disk(let error) where error.isMediaError:
             "\(error). Check the disk with dmesg and smartctl; if it has recovered, restart. Otherwise, in a "
                 + "multi-member cluster, create an empty \(directory) on another disk and start with "
                 + "--initial-cluster-state=existing: the member rejoins. In a single-node cluster, restore a backup"
-        case .disk(let error) where error.isOfFileSystem:
+        case .disk(let error) where error.isUnsupported:
             "\(error): this file system lacks what a data directory needs: use a local disk"
         case .disk(.denied):
             "\(self): make the data directory writable for this user, or readable if it is only exported"

@@ -69,12 +69,12 @@ struct EntryReceipts: WireMessage, Hashable {
 
 extension EntryReceipts {
     /// The receipts for the responses of a batch.
-    init(of entry: EntryID, answers: [ProposedBatch.Answer]) {
+    init(of entry: EntryID, responses: [ProposedBatch.Response]) {
         var writer = ProtoWriter()
         var bytesLeft = ReplicaLimits.receiptBytesPerEntryMax
-        for answer in answers where answer.mayHaveChangedState {
-            guard case .member(let member, let sequence) = answer.origin,
-                case .outcome(.message(let response)) = answer.content
+        for pending in responses where pending.mayHaveChangedState {
+            guard case .member(let member, let sequence) = pending.origin,
+                case .outcome(.message(let response)) = pending.content
             else { continue }
             let fits = response.count <= bytesLeft
             if fits { bytesLeft -= response.count }

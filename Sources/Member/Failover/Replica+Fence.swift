@@ -26,15 +26,15 @@ extension Replica {
     func resendFenced() {
         // A stalled member may have published entries without reading their receipts.
         guard !repair.isStalled else { return }
-        forwards.takeFenced(applied: status.applied).forEach(again)
+        forwards.takeFenced(applied: status.applied).forEach(requeue)
     }
 
     /// Executes a fence as the leader; its response leaves when all entries so far are committed.
-    func run(fence: ReplicaRequest) -> ProposedBatch.Answer {
+    func run(fence: ReplicaRequest) -> ProposedBatch.Response {
         if case .member(let member, let sequence) = fence.origin {
-            part.leadership?.fences.add(sequence, of: member)
+            role.leadership?.fences.add(sequence, of: member)
         }
-        return ProposedBatch.Answer(to: fence.origin, .message([]))
+        return ProposedBatch.Response(to: fence.origin, .message([]))
     }
 }
 
@@ -43,7 +43,7 @@ struct Fences {
     private var newest: [(member: UInt64, sequence: UInt64)] = []
 
     mutating func add(_ sequence: UInt64, of member: UInt64) {
-        guard !refuse(sequence, of: member) else { return }
+        guard !isFenced(sequence, of: member) else { return }
         newest.removeAll {
             $0.member == member && StartNumber.isEarlier($0.sequence, than: sequence)
         }
@@ -51,7 +51,7 @@ struct Fences {
     }
 
     /// Whether a request was sent before a fence.
-    func refuse(_ sequence: UInt64, of member: UInt64) -> Bool {
+    func isFenced(_ sequence: UInt64, of member: UInt64) -> Bool {
         newest.contains {
             $0.member == member && StartNumber.isEarlier(sequence, than: $0.sequence)
         }

@@ -33,7 +33,7 @@ extension Replica {
             if isCommitted {
                 conclude(batch)
             } else {
-                for answer in batch.answers { retry(answer.origin) }
+                for response in batch.responses { retry(response.origin) }
             }
         }
     }
@@ -41,7 +41,7 @@ extension Replica {
     /// Hands a request that had no effect to whoever leads now.
     func retry(_ origin: RequestOrigin) {
         guard case .call(let ticket) = origin, let request = begunCalls.removeValue(forKey: ticket)
-        else { return turnAway(origin, .leaderChanged) }
-        again(request)
+        else { return reject(origin, .leaderChanged) }
+        requeue(request)
     }
 }

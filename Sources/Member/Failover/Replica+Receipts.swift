@@ -22,12 +22,12 @@ extension Replica {
             return true
         }
         return request.sent.term == node.term.rawValue
-            && part.leadership?.fences.refuse(sequence, of: member) == false
+            && role.leadership?.fences.isFenced(sequence, of: member) == false
     }
 
     /// Makes the receipts that are replicated with an entry of this leader.
-    func issueReceipts(of entry: EntryID, answers: [ProposedBatch.Answer]) {
-        if !isAlone { keep([EntryReceipts(of: entry, answers: answers)]) }
+    func issueReceipts(of entry: EntryID, responses: [ProposedBatch.Response]) {
+        if !isSingleNode { keep([EntryReceipts(of: entry, responses: responses)]) }
     }
 
     /// Keeps receipts for as long as a client may wait for them: this member may be the next leader.
@@ -55,7 +55,7 @@ extension Replica {
         }
         #if SIMULATION
             if ServerBug.forwardedNeverResent.isPlanted {
-                return forwards.loseTrace { $0.sent.term < node.term.rawValue }
+                return forwards.markUntraceable { $0.sent.term < node.term.rawValue }
             }
         #endif
         guard let last = entries.last else { return }
@@ -68,7 +68,7 @@ extension Replica {
             #if SIMULATION
                 if ServerBug.missingReceiptsIgnored.isPlanted { return }
             #endif
-            return forwards.loseTrace { $0.sent.term == entry.term.rawValue }
+            return forwards.markUntraceable { $0.sent.term == entry.term.rawValue }
         }
         #if SIMULATION
             if ServerBug.receiptsIgnored.isPlanted { return }
@@ -80,13 +80,13 @@ extension Replica {
         #endif
         for receipt in receipts {
             guard !receipt.omitsResponse else {
-                forwards.loseTrace(of: receipt.sequence)
+                forwards.markUntraceable(of: receipt.sequence)
                 continue
             }
             guard let request = forwards.take(receipt.sequence) else { continue }
             deliver(
                 .message(receipt.response.array), to: request.origin,
-                restingOn: entry.index.rawValue)
+                dependingOn: entry.index.rawValue)
         }
     }
 }

@@ -8,13 +8,13 @@ internal import Storage
 extension Executor {
     /// Changes the format if that is allowed, and reports it either way.
     func format(_ request: FormatRequest) throws(RequestFailure) -> [UInt8] {
-        let wanted =
+        let requested =
             request.version == 0 ? .newest : StoreFormat(version: UInt8(clamping: request.version))
-        let support = support(for: wanted)
+        let support = support(for: requested)
         // Every member can read the present format already, also while it is being lowered.
-        if request.version > 0, wanted <= converter.state.current || support.isUnanimous {
+        if request.version > 0, requested <= converter.state.current || support.isUnanimous {
             try refuseIfCorrupt()
-            try storing { () throws(StorageError) in try converter.change(to: wanted) }
+            try storing { () throws(StorageError) in try converter.change(to: requested) }
         }
         let state = converter.state
         func name(_ member: MemberRow) -> String {
@@ -44,7 +44,7 @@ extension Executor {
     func isTooFullToConvert(bytesInUse: Int64) -> Bool {
         guard converter.state.target == .plain else { return false }
         return isAnyDiskNearlyFull(members)
-            || settings.quotaBytes.map { bytesInUse > QuotaMarks.low($0) } ?? false
+            || settings.quotaBytes.map { bytesInUse > QuotaThresholds.low($0) } ?? false
     }
 
     private func support(for format: StoreFormat) -> FormatSupport {

@@ -45,7 +45,7 @@ package struct ClientGate {
     }
 
     /// Looks whether clients may come; the wait begins with the first look.
-    package mutating func look(now: Tick) -> Step {
+    package mutating func check(now: Tick) -> Step {
         if [.known, .readable, .published].allSatisfy(reasons.contains) { return .open }
         let end = waitEnd ?? now.advanced(milliseconds: Self.waitMilliseconds)
         waitEnd = end

@@ -18,7 +18,7 @@ package final class HostedMember: @unchecked Sendable {
     private let inbox: ReplicaInbox
     /// What a turn took; two buffers take turns with the inbox'.
     private var requests: [ReplicaRequest] = []
-    private var news: [ReplicaNotification] = []
+    private var notifications: [ReplicaNotification] = []
     private var isStopped = false
 
     /// Puts a member together on a store that was opened; nothing runs yet.
@@ -33,9 +33,9 @@ package final class HostedMember: @unchecked Sendable {
         output: any ReplicaOutput
     ) throws(StorageError) {
         var settings = settings
-        settings.isUnconfirmedFounder = settings.initialMembers.count > 1 && store.isBlank
+        settings.isUnconfirmedInitialMember = settings.initialMembers.count > 1 && store.isBlank
         #if SIMULATION
-            if ServerBug.foundsUnasked.isPlanted { settings.isUnconfirmedFounder = false }
+            if ServerBug.foundsUnasked.isPlanted { settings.isUnconfirmedInitialMember = false }
         #endif
         self.settings = settings
         self.inbox = inbox
@@ -45,7 +45,7 @@ package final class HostedMember: @unchecked Sendable {
         replica = Replica(
             settings: settings, node: try store.restore(settings, preVote: preVote),
             log: store.log, pages: store.pages,
-            space: SpaceGuard(disk: directory.disk, directory: directory.path),
+            space: DiskSpaceMonitor(disk: directory.disk, directory: directory.path),
             status: inbox.status, output: output)
     }
 
@@ -59,30 +59,30 @@ package final class HostedMember: @unchecked Sendable {
     /// Takes what came, has the replica decide on it, and sends what it says.
     package func turn(on host: some MemberHost) {
         guard !isStopped else { return }
-        inbox.take(&requests, &news)
+        inbox.take(&requests, &notifications)
         let now = host.now
-        replica.begin(now: now)
-        for item in news { replica.take(item, now: now) }
+        replica.beginTurn(now: now)
+        for item in notifications { replica.take(item, now: now) }
         replica.enqueue(requests, now: now)
         replica.turn(now: now)
         host.send(after: requests)
-        if replica.takeCheckpointWish(), checkpoints.isAwaited { host.resumeCheckpoints() }
+        if replica.takeCheckpointRequest(), checkpoints.isAwaited { host.resumeCheckpoints() }
         requests.removeAll(keepingCapacity: true)
-        news.removeAll(keepingCapacity: true)
-        if replica.end(now: host.now) { return host.wake(.afterReading) }
+        notifications.removeAll(keepingCapacity: true)
+        if replica.endTurn(now: host.now) { return host.wake(.afterReading) }
         // The connections have their turn once the window of what is under way is full: then requests gather.
-        let isCalled = inbox.endTurn(
-            gathering: replica.gathering, awaitsSaves: replica.awaitsSaves)
-        host.wake(isCalled ? .soon : .at(replica.nextWake))
+        let needsAnotherTurn = inbox.endTurn(
+            coalescing: replica.coalescing, awaitsSaves: replica.awaitsSaves)
+        host.wake(needsAnotherTurn ? .soon : .at(replica.nextWake))
     }
 
     /// Takes no more turns.
     package func stop() { isStopped = true }
 
     /// Takes news of the log, on its writer's thread.
-    package func take(_ news: ReplicaNotification, on host: some MemberHost) {
-        inbox.add(news)
-        if case .logFailed = news { checkpoints.logFailed() }
+    package func take(_ notifications: ReplicaNotification, on host: some MemberHost) {
+        inbox.add(notifications)
+        if case .logFailed = notifications { checkpoints.logFailed() }
         if checkpoints.isAwaited { host.resumeCheckpoints() }
     }
 }

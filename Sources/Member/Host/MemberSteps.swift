@@ -25,7 +25,7 @@ package enum StartStep: CaseIterable {
 /// A step of a stop; each begins when the one before is over.
 package enum StopStep {
     /// Leadership goes to another member, so that clients who are sent away find a leader.
-    case handOver
+    case transferLeadership
     /// Calls end, and no new ones come.
     case endCalls
     /// The replica takes no more turns.
@@ -41,9 +41,9 @@ package enum StopStep {
     package static var order: [StopStep] {
         #if SIMULATION
             if ServerBug.logSealedFirst.isPlanted {
-                return [.handOver, .endCalls, .endTurns, .disconnect, .sealLog, .checkpoint]
+                return [.transferLeadership, .endCalls, .endTurns, .disconnect, .sealLog, .checkpoint]
             }
         #endif
-        return [.handOver, .endCalls, .endTurns, .disconnect, .checkpoint, .sealLog]
+        return [.transferLeadership, .endCalls, .endTurns, .disconnect, .checkpoint, .sealLog]
     }
 }

@@ -8,9 +8,9 @@ package struct PeerTraffic {
     package let member: UInt64
     package var messages: [Message] = []
     package var requests: [ForwardedRequest] = []
-    package var answers: [ForwardedAnswer] = []
+    package var responses: [ForwardedResponse] = []
     /// Behind all that, the connections with the member are broken.
-    package var isLast = false
+    package var disconnectsAfterward = false
 
     package init(member: UInt64) { self.member = member }
 
@@ -20,12 +20,12 @@ package struct PeerTraffic {
         messages.append(message)
     }
 
-    package var isEmpty: Bool { messages.isEmpty && requests.isEmpty && answers.isEmpty && !isLast }
+    package var isEmpty: Bool { messages.isEmpty && requests.isEmpty && responses.isEmpty && !disconnectsAfterward }
 
     package mutating func removeAll() {
         messages.removeAll(keepingCapacity: true)
         requests.removeAll(keepingCapacity: true)
-        answers.removeAll(keepingCapacity: true)
-        isLast = false
+        responses.removeAll(keepingCapacity: true)
+        disconnectsAfterward = false
     }
 }

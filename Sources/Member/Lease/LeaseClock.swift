@@ -60,11 +60,11 @@ struct LeaseClock: Sendable {
     // A binary heap, soonest first; ties by id, so that expiry is the same on every run.
     private var heap: [(deadline: Tick, id: Int64)] = []
     // Where loops renew leases; copies of this share it.
-    private var board = SharedLeases()
+    private var shared = SharedLeases()
     // When the last long turn began, and until when leases are judged as of then.
     private var stall = (began: Tick(milliseconds: 0), until: Tick(milliseconds: 0))
     /// The last log entry that is committed: no lease ends before the entry that wrote it down is.
-    var agreed: UInt64 = 0
+    var committedIndex: UInt64 = 0
 
     /// Entries of the heap beyond two for each lease before it is made anew.
     private static let heapSpare = 64
@@ -79,20 +79,20 @@ struct LeaseClock: Sendable {
 
     private func withRenewal(_ lease: Lease) -> Lease {
         var lease = lease
-        if let deadline = board.deadline(of: lease.id) { lease.extend(to: deadline) }
+        if let deadline = shared.deadline(of: lease.id) { lease.extend(to: deadline) }
         return lease
     }
 
     /// Adds a lease or replaces one of the same id.
     mutating func insert(_ lease: Lease) {
-        _ = board.takeOff(lease.id)
+        _ = shared.remove(lease.id)
         leases[lease.id] = lease
         push((lease.deadline, lease.id))
     }
 
     /// Forgets a lease.
     mutating func remove(_ id: Int64) {
-        _ = board.takeOff(id)
+        _ = shared.remove(id)
         // Its heap entry goes when it comes up.
         leases[id] = nil
     }
@@ -102,38 +102,38 @@ struct LeaseClock: Sendable {
         #if SIMULATION
             if ServerBug.leaseRenewalIgnored.isPlanted { return leases[id] }
         #endif
-        settle(id)
-        guard var lease = leases[id], !isOver(lease, now: now) else { return nil }
+        unshare(id)
+        guard var lease = leases[id], !isExpired(lease, now: now) else { return nil }
         lease.renew(now: now)
         leases[id] = lease
         return lease
     }
 
     /// Notes a long turn: what came since it began to keep leases alive may not have been heard yet.
-    mutating func excuse(from began: Tick, to end: Tick) {
+    mutating func compensateForStall(from began: Tick, to end: Tick) {
         stall = (began, end.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds))
     }
 
     /// Whether a lease's time is over, and no keep-alive that came in time can still be unheard.
-    private func isOver(_ lease: Lease, now: Tick) -> Bool {
+    private func isExpired(_ lease: Lease, now: Tick) -> Bool {
         lease.deadline <= (now < stall.until ? stall.began : now)
     }
 
     /// Begins the time of a lease whose grant is committed: whoever asked for it hears of it now.
     mutating func begin(_ id: Int64, now: Tick) {
-        settle(id)
+        unshare(id)
         leases[id]?.renew(now: now)
     }
 
     /// Takes a lease off the board, with what loops did to it.
-    mutating func settle(_ id: Int64) {
-        if let deadline = board.takeOff(id) { leases[id]?.extend(to: deadline) }
+    mutating func unshare(_ id: Int64) {
+        if let deadline = shared.remove(id) { leases[id]?.extend(to: deadline) }
     }
 
     /// Takes all leases off the board: from now on only the replica renews them, and what is said of them
     /// misses no renewal.
-    mutating func settleAll() {
-        for id in leases.keys { settle(id) }
+    mutating func unshareAll() {
+        for id in leases.keys { unshare(id) }
     }
 
     /// Takes over the deadlines of leases that both know, with what excuses them, and nothing else: what
@@ -150,21 +150,21 @@ struct LeaseClock: Sendable {
     /// Notes what was written down.
     mutating func checkpoint(_ id: Int64, remaining: Int64, entry: UInt64) {
         // The next renewal has to come by the replica again, which writes down that it was one.
-        settle(id)
+        unshare(id)
         leases[id]?.checkpointed = remaining
         leases[id]?.entry = entry
     }
 
     /// Begins to share leases by an empty board.
-    mutating func use(_ board: SharedLeases) {
-        board.clear()
-        self.board = board
+    mutating func use(_ shared: SharedLeases) {
+        shared.clear()
+        self.shared = shared
     }
 
     /// Lets event loops renew a lease, unless a renewal has to be written down.
     func share(_ lease: Lease) {
         guard lease.checkpointed >= lease.timeToLive else { return }
-        board.put(lease.id, timeToLive: lease.timeToLive, deadline: lease.deadline)
+        shared.put(lease.id, timeToLive: lease.timeToLive, deadline: lease.deadline)
     }
 
     /// When to look again; nil without leases.
@@ -177,7 +177,7 @@ struct LeaseClock: Sendable {
         var ids: [Int64] = []
         while ids.count < limit, let first = heap.first, first.deadline <= now {
             pop()
-            settle(first.id)
+            unshare(first.id)
             guard let lease = leases[first.id] else { continue }
             #if SIMULATION
                 if ServerBug.leaseOverstays.isPlanted, now.since(lease.deadline) < 60_000 {
@@ -187,7 +187,7 @@ struct LeaseClock: Sendable {
             #endif
             if lease.deadline > now {
                 push((lease.deadline, lease.id))
-            } else if lease.entry > agreed || !isOver(lease, now: now) {
+            } else if lease.entry > committedIndex || !isExpired(lease, now: now) {
                 push((now.advanced(milliseconds: ReplicaLimits.leaseCheckMilliseconds), lease.id))
             } else if ids.last != first.id {
                 ids.append(first.id)
@@ -244,14 +244,14 @@ struct LeaseClock: Sendable {
         heap.removeLast()
         var parent = 0
         while true {
-            var least = parent
+            var smallest = parent
             for child in [2 * parent + 1, 2 * parent + 2]
-            where child < heap.count && heap[child] < heap[least] {
-                least = child
+            where child < heap.count && heap[child] < heap[smallest] {
+                smallest = child
             }
-            guard least != parent else { return }
-            heap.swapAt(parent, least)
-            parent = least
+            guard smallest != parent else { return }
+            heap.swapAt(parent, smallest)
+            parent = smallest
         }
     }
 }

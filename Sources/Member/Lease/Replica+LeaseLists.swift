@@ -23,7 +23,7 @@ extension Replica {
                 drop(request)
                 continue
             }
-            heldBytes += answerLeaseQuestion(request, on: tip.executor)
+            heldBytes += respondToLeaseQuery(request, on: tip.executor)
             if output.turnMilliseconds.total >= deadline { break }
         }
     }

@@ -26,12 +26,12 @@ package final class SharedLeases: @unchecked Sendable {
     package func renew(_ id: Int64, now: Tick) -> Int64? {
         monitor.lock()
         defer { monitor.unlock() }
-        guard let place = entries.index(forKey: id), entries.values[place].deadline > now else {
+        guard let index = entries.index(forKey: id), entries.values[index].deadline > now else {
             return nil
         }
-        let timeToLive = entries.values[place].timeToLive
+        let timeToLive = entries.values[index].timeToLive
         let deadline = now.advanced(milliseconds: UInt64(timeToLive) * 1000)
-        entries.values[place].deadline = max(entries.values[place].deadline, deadline)
+        entries.values[index].deadline = max(entries.values[index].deadline, deadline)
         return timeToLive
     }
 
@@ -50,7 +50,7 @@ package final class SharedLeases: @unchecked Sendable {
     }
 
     /// Ends that for one lease, and says when it ends by what loops did.
-    func takeOff(_ id: Int64) -> Tick? {
+    func remove(_ id: Int64) -> Tick? {
         monitor.lock()
         defer { monitor.unlock() }
         return entries.removeValue(forKey: id)?.deadline

@@ -82,7 +82,7 @@ package struct MemoryBudget: Equatable, Sendable {
     // MARK: writes
 
     /// The largest request, and the largest response that cannot be sent in parts.
-    package var messageBytes: Int { share(32, atMost: RangeLimits.wholeAnswerBytesMax) }
+    package var messageBytes: Int { share(32, atMost: RangeLimits.unsplitResponseBytesMax) }
 
     /// Bytes of requests, or of responses, after which a batch takes no further request.
     var batchBytes: Int { share(64, atMost: ReplicaLimits.bytesPerBatchMax) }
@@ -100,10 +100,10 @@ package struct MemoryBudget: Equatable, Sendable {
     var replicationWindowBytes: Int { share(64, atMost: 16 << 20) }
 
     /// Requests that a follower has forwarded and that have no response yet.
-    var forwardWindowBytes: Int { share(128, atMost: ReplicaLimits.forwardedUnansweredBytesMax) }
+    var forwardWindowBytes: Int { share(128, atMost: ReplicaLimits.forwardedUnacknowledgedBytesMax) }
 
     /// Responses that wait for one event loop or one follower, above which large ones are dropped.
-    package var queuedResponseBytes: Int { share(16, atMost: ForwardFrames.answerBytesMax) }
+    package var queuedResponseBytes: Int { share(16, atMost: ForwardFrames.responseBytesMax) }
 
     /// Responses that wait for a quorum, above which the leader begins no batch and lists no leases.
     var heldResponseBytes: Int { messageBytes }

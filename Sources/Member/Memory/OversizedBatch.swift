@@ -32,12 +32,12 @@ struct OversizedBatch {
     /// The leader's snapshot did not have the batch.
     mutating func noteUselessSnapshot() { uselessSnapshots += 1 }
 
-    /// - Parameter patience: the election timeout, in milliseconds.
-    mutating func decide(now: Tick, patience: UInt64) -> Decision {
+    /// - Parameter electionTimeout: the election timeout, in milliseconds.
+    mutating func decide(now: Tick, electionTimeout: UInt64) -> Decision {
         // The first snapshot may have been taken before the commit index reached its value.
         let needsThisMember = commit < entry.index || uselessSnapshots >= 2
-        if needsThisMember, now.since(since) >= 3 * patience { isAccepted = true }
+        if needsThisMember, now.since(since) >= 3 * electionTimeout { isAccepted = true }
         if isAccepted { return .accept }
-        return needsThisMember || now.since(since) < patience ? .wait : .fetchSnapshot
+        return needsThisMember || now.since(since) < electionTimeout ? .wait : .fetchSnapshot
     }
 }

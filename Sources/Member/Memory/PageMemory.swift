@@ -42,9 +42,9 @@ struct PageMemory {
 
     /// Whether a reader that does not get on keeps so much from being used again that no batch may be begun.
     ///
-    /// The last defence: long reads let go of it with each step (`LoopReader.readRested`), and few steps take seconds:
+    /// The last defence: long reads let go of it with each step (`LoopReader.readResumable`), and few steps take seconds:
     /// where a disk hangs, or millions of keys are sorted. If it lasts another member has to lead.
-    var isHeldUp: Bool {
+    var isBlockedByReader: Bool {
         if usage.overlayBytes >= bytesMax, usage.servesOldReader, isFull { return true }
         guard usage.retiredBytes >= bytesMax / 2 else { return false }
         // The reader may be gone, and nothing is published that would bring it to light.

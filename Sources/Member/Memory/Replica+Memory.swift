@@ -20,7 +20,7 @@ extension Replica {
     }
 
     /// Whether writes have waited for a checkpoint since the last call.
-    func takeCheckpointWish() -> Bool {
+    func takeCheckpointRequest() -> Bool {
         defer { wantsCheckpoint = false }
         return wantsCheckpoint
     }
@@ -42,7 +42,7 @@ extension Replica {
             let part = slice.count == entries.count ? entries : Array(slice)
             let body = Message.Body.append(previous: previous, entries: part, commit: commit)
             guard !defersOversized(part, after: previous, commit: commit, in: message),
-                hasRoom(for: body)
+                hasCapacity(for: body)
             else { return }
             guarded { () throws(StorageError) in
                 try perform(
@@ -64,11 +64,11 @@ extension Replica {
         guard message.term == node.term, previous.index <= node.last.index,
             let entry = firstOversized(of: entries, after: previous), entry.index > node.applied,
             entry.index > node.last.index || node.entry(at: entry.index).id != entry,
-            let isNew = part.following?.noteOversized(entry, commit: commit, now: now)
+            let isNew = role.followerState?.noteOversized(entry, commit: commit, now: now)
         else { return false }
         if isNew { output.report(.batchExceedsBudget(index: entry.index.rawValue)) }
-        let patience = settings.electionTimeoutMilliseconds
-        let decision = part.following?.oversized?.decide(now: now, patience: patience)
+        let electionTimeout = settings.electionTimeoutMilliseconds
+        let decision = role.followerState?.oversized?.decide(now: now, electionTimeout: electionTimeout)
         if decision == .fetchSnapshot {
             output.fetchSnapshot(from: message.from.rawValue, reaching: entry.index.rawValue)
         }
@@ -100,7 +100,7 @@ extension Replica {
     }
 
     /// An outcome for an event loop, without its response if that is large and the loop has too many waiting.
-    func fitting(_ outcome: RequestOutcome, on loop: Int) -> RequestOutcome {
+    func droppingIfOverBudget(_ outcome: RequestOutcome, on loop: Int) -> RequestOutcome {
         guard case .message(let bytes) = outcome, bytes.count > ClientMemory.smallBytesMax,
             output.responseBytesWaiting(on: loop) > settings.memory.queuedResponseBytes
         else { return outcome }

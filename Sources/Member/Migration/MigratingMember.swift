@@ -18,14 +18,14 @@ package struct MigratingMember {
     /// For a member that starts with --initial-cluster.
     package var response: BootstrapResponse {
         var response = BootstrapResponse.empty
-        (response.clusterID, response.answererID) = (identity.clusterID, identity.memberID)
+        (response.clusterID, response.responderID) = (identity.clusterID, identity.memberID)
         response.members = members.map(WireMember.init)
-        (response.mayBeOld, response.isMigrating) = (true, true)
+        (response.mayBeStale, response.isMigrating) = (true, true)
         return response
     }
 
     /// For a member that starts with --martlet-members, and for `martlet found`.
-    package var seat: ParticipantResponse {
+    package var participantResponse: ParticipantResponse {
         let own = members.first { $0.id == identity.memberID }
         return .with {
             ($0.state, $0.hasNoLeader, $0.clusterID) = (.running, true, identity.clusterID)

@@ -8,7 +8,7 @@ package struct MigrationRequest: FieldMessage, Hashable {
     /// The kinds of questions.
     package enum Kind: Int32 {
         /// Would you vote for me? Nothing is promised by the answer.
-        case canvass = 0
+        case preVote = 0
         /// Vote for me.
         case vote = 1
         /// I was elected: hold the pages that I name; none while they are being made.
@@ -17,7 +17,7 @@ package struct MigrationRequest: FieldMessage, Hashable {
         /// start their log at index 1, while the other members continue etcd's log (`LogStart`).
         case hold = 4
         /// The cluster runs on the pages that I name.
-        case founded = 3
+        case complete = 3
     }
 
     package var clusterID: UInt64 = 0
@@ -62,14 +62,14 @@ package struct MigrationRequest: FieldMessage, Hashable {
 /// The response to a `MigrationRequest`.
 package struct MigrationResponse: FieldMessage, Hashable {
     /// Why a member does not do what it was asked.
-    package enum Objection: Int32 {
+    package enum Rejection: Int32 {
         case none = 0
         /// It is of another cluster.
         case otherCluster = 1
         /// It knows another entry to be committed than the asker does.
         case diverged = 2
         /// No entry is in both logs.
-        case apart = 3
+        case disjoint = 3
         /// It has more than the asker.
         case ahead = 4
         /// It has promised something else, or waits for somebody else.
@@ -77,7 +77,7 @@ package struct MigrationResponse: FieldMessage, Hashable {
         /// It runs on pages that lack entries which the asker knows to be committed.
         case ownPagesOutdated = 6
         /// It knows entries to be committed that the asker's pages lack.
-        case askersPagesOutdated = 7
+        case senderPagesOutdated = 7
     }
 
     package var clusterID: UInt64 = 0
@@ -85,27 +85,27 @@ package struct MigrationResponse: FieldMessage, Hashable {
     package var from: UInt64 = 0
     var ballot: UInt64 = 0
     /// It would vote, or has voted, or holds the pages in that ballot.
-    var isYes = false
-    var objectionNumber: Int32 = 0
+    var isGranted = false
+    var rejectionNumber: Int32 = 0
     /// With a log that has diverged, the entry.
     package var index: UInt64 = 0
     /// The pages that the cluster runs on, if it does.
-    var founded = ""
+    var finalDigest = ""
     /// What they were made of; nil from earlier releases.
     var source: MigrationSource?
 
     static var empty: Self { Self() }
 
-    package var objection: Objection { Objection(rawValue: objectionNumber) ?? .promised }
+    package var rejection: Rejection { Rejection(rawValue: rejectionNumber) ?? .promised }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, &clusterID)
         try fields.field(2, &from)
         try fields.field(3, &ballot)
-        try fields.field(4, &isYes)
-        try fields.field(5, &objectionNumber)
+        try fields.field(4, &isGranted)
+        try fields.field(5, &rejectionNumber)
         try fields.field(6, &index)
-        try fields.field(7, &founded)
+        try fields.field(7, &finalDigest)
         try fields.field(8, &source)
     }
 }
@@ -120,7 +120,7 @@ package struct MigrationChunkRequest: FieldMessage, Hashable {
     package static var empty: Self { Self() }
 
     /// The bytes of an answer, but for the last one: half of what a frame takes.
-    package static let pieceBytes = 512 << 10
+    package static let chunkBytes = 512 << 10
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, &from)

@@ -92,7 +92,7 @@ package struct MigrationState: Equatable, Sendable {
     /// Who votes as the log has it that they were made of; empty if this member's names the same.
     var imageVoters: [UInt64] = []
     /// The pages that the cluster runs on; empty until that is known.
-    package var founded = ""
+    package var finalDigest = ""
     /// What those pages were made of, or else the pages that it holds; nil if an earlier release has not recorded it.
     var source: MigrationSource?
 
@@ -100,12 +100,12 @@ package struct MigrationState: Equatable, Sendable {
     var knownSource: MigrationSource { source ?? MigrationSource(outline) }
 
     /// Identifies the migration among several of the same etcd cluster; 0 until it is complete.
-    var migration: UInt64 { UInt64(founded.suffix(16), radix: 16) ?? 0 }
+    var migration: UInt64 { UInt64(finalDigest.suffix(16), radix: 16) ?? 0 }
 
     /// Whether the asker has entries that etcd committed, or a restored database, that the pages lack.
-    package func lacksEntries(of question: MigrationRequest) -> Bool {
-        let restored = question.outline.restoredRevision
-        return knownSource.lacksEntries(of: question.outline)
+    package func lacksEntries(of request: MigrationRequest) -> Bool {
+        let restored = request.outline.restoredRevision
+        return knownSource.lacksEntries(of: request.outline)
             || (restored != 0 && restored != outline.restoredRevision)
     }
 
@@ -149,7 +149,7 @@ package struct MigrationState: Equatable, Sendable {
         case ("voters", 1...):
             imageVoters = values.compactMap { UInt64($0, radix: 16) }
             return imageVoters.count == values.count
-        case ("founded", 1) where MigrationImage.isDigest(values[0]): founded = values[0]
+        case ("founded", 1) where MigrationImage.isDigest(values[0]): finalDigest = values[0]
         default: return false
         }
         return true
@@ -165,8 +165,8 @@ package struct MigrationState: Equatable, Sendable {
             "ballot \(ballot) \(vote.idText)",
         ]
         if let image { lines.append("pages \(imageBallot) \(image.byteCount) \(image.digest)") }
-        if !founded.isEmpty {
-            lines.append("founded \(founded)")
+        if !finalDigest.isEmpty {
+            lines.append("founded \(finalDigest)")
         } else if !imageVoters.isEmpty {
             lines.append("voters \(imageVoters.map(\.idText).joined(separator: " "))")
         }

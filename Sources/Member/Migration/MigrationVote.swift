@@ -29,24 +29,24 @@ internal import Raft
 /// One member's state in the election that migrates an etcd cluster.
 package struct MigrationVote: Sendable {
     /// What the caller has to do, and to report.
-    package enum Duty: Equatable, Sendable {
-        /// Make the pages of a new store out of this member's data; `made` follows.
-        case make
-        /// Fetch pages from a member; `fetched` follows.
+    package enum Action: Equatable, Sendable {
+        /// Make the pages of a new store out of this member's data; `didBuild` follows.
+        case build
+        /// Fetch pages from a member; `didFetch` follows.
         case fetch(MigrationImage, from: UInt64)
     }
 
     private enum Phase: Equatable, Sendable {
-        case canvassing
-        case standing(until: Tick)
+        case preCandidate
+        case candidate(until: Tick)
         case elected
         case following(UInt64, until: Tick)
     }
 
     /// How long an election may take, and the silence of the elected one, at least.
-    static let patienceMilliseconds: UInt64 = 1000
+    static let electionTimeoutMilliseconds: UInt64 = 1000
     /// How long a member insists that one with the same log and a greater id should stand.
-    private static let modestyMilliseconds: UInt64 = 2000
+    private static let tieBreakMilliseconds: UInt64 = 2000
 
     package let identity: Identity
     /// Who votes, as this member's log has it.
@@ -54,15 +54,15 @@ package struct MigrationVote: Sendable {
     private let began: Tick
     private var generator: SeededGenerator
     package private(set) var state: MigrationState
-    private var phase = Phase.canvassing
+    private var phase = Phase.preCandidate
     /// Who said yes to what this phase asks for, itself included.
-    private var supporters: Set<UInt64> = []
+    private var votes: Set<UInt64> = []
     /// The newest ballot that anybody named.
     private var ballotSeen: UInt64 = 0
-    private var wanted:
+    private var pendingFetch:
         (image: MigrationImage, from: UInt64, voters: [UInt64], source: MigrationSource?)?
     /// The last thing that each other member had against this one.
-    package private(set) var objections: [UInt64: MigrationResponse] = [:]
+    package private(set) var rejections: [UInt64: MigrationResponse] = [:]
 
     /// - Parameters:
     ///   - voters: those of the cluster, as this member's log has it.
@@ -77,7 +77,7 @@ package struct MigrationVote: Sendable {
         generator = SeededGenerator(seed: seed)
         began = now
         ballotSeen = state.ballot
-        if state.founded.isEmpty { canvass(at: now) }
+        if state.finalDigest.isEmpty { becomePreCandidate(at: now) }
     }
 
     private var voters: [UInt64] { state.imageVoters.isEmpty ? ownVoters : state.imageVoters }
@@ -86,15 +86,15 @@ package struct MigrationVote: Sendable {
     package var majority: Int { voters.count / 2 + 1 }
 
     /// Members that agree with this one in what it does now, itself included.
-    package var supporterCount: Int { supporters.count }
+    package var voteCount: Int { votes.count }
 
     /// Whether the cluster is founded.
-    package var isOver: Bool { !state.founded.isEmpty }
+    package var isComplete: Bool { !state.finalDigest.isEmpty }
 
     /// What is to be done; it stays until it is reported, or something else takes its place.
-    package var duty: Duty? {
-        if phase == .elected, !holdsPages { return .make }
-        return wanted.map { .fetch($0.image, from: $0.from) }
+    package var pendingAction: Action? {
+        if phase == .elected, !holdsPages { return .build }
+        return pendingFetch.map { .fetch($0.image, from: $0.from) }
     }
 
     private var holdsPages: Bool { state.image != nil && state.imageBallot == state.ballot }
@@ -102,76 +102,76 @@ package struct MigrationVote: Sendable {
     // MARK: asking
 
     /// What to ask another member now; nil for nothing.
-    package mutating func question(at now: Tick) -> MigrationRequest? {
-        turn(at: now)
-        var question = MigrationRequest()
-        question.clusterID = identity.clusterID
-        question.from = identity.memberID
-        question.ballot = state.ballot
-        question.imageBallot = state.image == nil ? 0 : state.imageBallot
-        question.outline = state.outline
-        question.source = state.source
+    package mutating func nextRequest(at now: Tick) -> MigrationRequest? {
+        checkTimeout(at: now)
+        var nextRequest = MigrationRequest()
+        nextRequest.clusterID = identity.clusterID
+        nextRequest.from = identity.memberID
+        nextRequest.ballot = state.ballot
+        nextRequest.imageBallot = state.image == nil ? 0 : state.imageBallot
+        nextRequest.outline = state.outline
+        nextRequest.source = state.source
         switch phase {
-        case _ where isOver:
-            question.kindNumber = MigrationRequest.Kind.founded.rawValue
-            question.image = MigrationImage(digest: state.founded)
-        case .canvassing:
-            question.kindNumber = MigrationRequest.Kind.canvass.rawValue
-            question.ballot = ballotSeen + 1
-        case .standing: question.kindNumber = MigrationRequest.Kind.vote.rawValue
+        case _ where isComplete:
+            nextRequest.kindNumber = MigrationRequest.Kind.complete.rawValue
+            nextRequest.image = MigrationImage(digest: state.finalDigest)
+        case .preCandidate:
+            nextRequest.kindNumber = MigrationRequest.Kind.preVote.rawValue
+            nextRequest.ballot = ballotSeen + 1
+        case .candidate: nextRequest.kindNumber = MigrationRequest.Kind.vote.rawValue
         case .elected:
-            question.kindNumber = MigrationRequest.Kind.hold.rawValue
-            question.image = holdsPages ? state.image : nil
-            question.voters = voters.map(\.idText)
+            nextRequest.kindNumber = MigrationRequest.Kind.hold.rawValue
+            nextRequest.image = holdsPages ? state.image : nil
+            nextRequest.voters = voters.map(\.idText)
         case .following: return nil
         }
-        return question
+        return nextRequest
     }
 
     /// Takes an answer to a question of this member.
-    package mutating func take(
-        _ answer: MigrationResponse, to question: MigrationRequest, at now: Tick
+    package mutating func receive(
+        _ response: MigrationResponse, to request: MigrationRequest, at now: Tick
     ) {
-        objections[answer.from] = answer.isYes ? nil : answer
-        guard !isOver, answer.clusterID == identity.clusterID else { return }
-        ballotSeen = max(ballotSeen, answer.ballot)
-        guard answer.founded.isEmpty else {
+        rejections[response.from] = response.isGranted ? nil : response
+        guard !isComplete, response.clusterID == identity.clusterID else { return }
+        ballotSeen = max(ballotSeen, response.ballot)
+        guard response.finalDigest.isEmpty else {
             // A member that does not know the source of its pages may doubt the very log that they were made of.
             let isHeld =
-                answer.objection == .ownPagesOutdated && answer.founded == state.image?.digest
-            if answer.objection == .none || isHeld { found(answer.founded, answer.source) }
+                response.rejection == .ownPagesOutdated && response.finalDigest == state.image?.digest
+            if response.rejection == .none || isHeld { complete(response.finalDigest, response.source) }
             return
         }
-        guard answer.isYes else {
-            if answer.ballot > state.ballot, phase != .canvassing { canvass(at: now) }
+        guard response.isGranted else {
+            if response.ballot > state.ballot, phase != .preCandidate { becomePreCandidate(at: now) }
             return
         }
-        guard isCounted(answer.from) else { return }
-        switch (phase, question.kind) {
-        case (.canvassing, .canvass): break
-        case (.standing, .vote) where question.ballot == state.ballot: break
-        case (.elected, .hold) where question.ballot == state.ballot && question.image != nil: break
+        guard isCounted(response.from) else { return }
+        switch (phase, request.kind) {
+        case (.preCandidate, .preVote): break
+        case (.candidate, .vote) where request.ballot == state.ballot: break
+        case (.elected, .hold) where request.ballot == state.ballot && request.image != nil: break
         default: return
         }
-        supporters.insert(answer.from)
+        votes.insert(response.from)
         advance(at: now)
     }
 
-    /// The pages that `duty` asked for are made, and durable.
-    package mutating func made(_ image: MigrationImage, at now: Tick) {
+    /// The pages that `pendingAction` asked for are made, and durable.
+    package mutating func didBuild(_ image: MigrationImage, at now: Tick) {
         guard phase == .elected, !holdsPages else { return }
         if state.image != image { state.source = MigrationSource(state.outline) }
         hold(image, voters)
-        supporters = [identity.memberID]
+        votes = [identity.memberID]
         advance(at: now)
     }
 
-    /// The pages that `duty` asked for are here, and durable.
-    package mutating func fetched(_ image: MigrationImage) {
-        guard let wanted, wanted.image == image else { return }
-        hold(image, wanted.voters)
-        state.source = wanted.source
-        self.wanted = nil
+    /// The pages that `pendingAction` asked for are here, and durable.
+    package mutating func didFetch(_ image: MigrationImage) {
+        guard let pendingFetch, pendingFetch.image == image else { return }
+        hold(image, pendingFetch.voters)
+        state.source = pendingFetch.source
+        self.pendingFetch = nil
     }
 
     private mutating func hold(_ image: MigrationImage, _ voters: [UInt64]) {
@@ -195,161 +195,161 @@ package struct MigrationVote: Sendable {
     /// That is safe. Nobody is elected by it who would lose something: the asker needs a majority of those that its own
     /// log names, and if it lacks a change of the members, one of that majority has the change, and refuses. And nobody
     /// gets in from outside: the asker has to have what is committed here, which is the data of this cluster.
-    package func isContinued(by question: MigrationRequest) -> Bool {
-        question.clusterID == identity.clusterID && question.from != identity.memberID
-            && state.outline.isContinued(by: question.outline)
+    package func isContinued(by request: MigrationRequest) -> Bool {
+        request.clusterID == identity.clusterID && request.from != identity.memberID
+            && state.outline.isContinued(by: request.outline)
     }
 
     /// What to say to another member; `state` has to be durable before it leaves.
-    package mutating func answer(to question: MigrationRequest, at now: Tick) -> MigrationResponse {
-        var answer = MigrationResponse()
-        answer.clusterID = identity.clusterID
-        answer.from = identity.memberID
-        if let (objection, index) = foreignness(of: question) {
-            answer.objectionNumber = objection.rawValue
-            answer.index = index
-        } else if isOver {
-            if state.lacksEntries(of: question) {
-                answer.objectionNumber = MigrationResponse.Objection.ownPagesOutdated.rawValue
+    package mutating func respond(to request: MigrationRequest, at now: Tick) -> MigrationResponse {
+        var respond = MigrationResponse()
+        respond.clusterID = identity.clusterID
+        respond.from = identity.memberID
+        if let (rejection, index) = historyMismatch(of: request) {
+            respond.rejectionNumber = rejection.rawValue
+            respond.index = index
+        } else if isComplete {
+            if state.lacksEntries(of: request) {
+                respond.rejectionNumber = MigrationResponse.Rejection.ownPagesOutdated.rawValue
             }
-        } else if hasOutdatedPages(question) {
-            answer.objectionNumber = MigrationResponse.Objection.askersPagesOutdated.rawValue
+        } else if hasOutdatedPages(request) {
+            respond.rejectionNumber = MigrationResponse.Rejection.senderPagesOutdated.rawValue
         } else {
-            let objection = consider(question, at: now)
-            answer.objectionNumber = (objection ?? .none).rawValue
-            answer.isYes = objection == nil
+            let rejection = handle(request, at: now)
+            respond.rejectionNumber = (rejection ?? .none).rawValue
+            respond.isGranted = rejection == nil
         }
-        answer.ballot = state.ballot
-        answer.founded = isOver ? state.founded : ""
-        answer.source = isOver ? state.source : nil
-        return answer
+        respond.ballot = state.ballot
+        respond.finalDigest = isComplete ? state.finalDigest : ""
+        respond.source = isComplete ? state.source : nil
+        return respond
     }
 
     /// Whether the asker would go on with pages that lack what this member knows to be committed.
-    private func hasOutdatedPages(_ question: MigrationRequest) -> Bool {
-        guard question.imageBallot > 0 || question.kind == .founded else { return false }
-        if let image = state.image, question.image?.digest == image.digest { return false }
-        return (question.source ?? MigrationSource(question.outline)).lacksEntries(
+    private func hasOutdatedPages(_ request: MigrationRequest) -> Bool {
+        guard request.imageBallot > 0 || request.kind == .complete else { return false }
+        if let image = state.image, request.image?.digest == image.digest { return false }
+        return (request.source ?? MigrationSource(request.outline)).lacksEntries(
             of: state.outline)
     }
 
     /// Why the asker's data is not of this member's past.
-    private func foreignness(
-        of question: MigrationRequest
-    ) -> (MigrationResponse.Objection, index: UInt64)? {
+    private func historyMismatch(
+        of request: MigrationRequest
+    ) -> (MigrationResponse.Rejection, index: UInt64)? {
         #if SIMULATION
             if ServerBug.takeoverIgnoresPast.isPlanted { return nil }
         #endif
-        guard question.clusterID == identity.clusterID else { return (.otherCluster, 0) }
-        switch state.outline.relation(to: question.outline) {
+        guard request.clusterID == identity.clusterID else { return (.otherCluster, 0) }
+        switch state.outline.relation(to: request.outline) {
         case .common: return nil
-        case .apart: return (.apart, 0)
+        case .disjoint: return (.disjoint, 0)
         case .diverged(let index): return (.diverged, index)
         }
     }
 
     /// Does what is asked; says why if it does not.
-    private mutating func consider(
-        _ question: MigrationRequest, at now: Tick
-    ) -> MigrationResponse.Objection? {
-        turn(at: now)
-        switch question.kind {
-        case .canvass: return canvassed(by: question, at: now)
-        case .vote: return vote(for: question, at: now)
-        case .hold: return follow(question, at: now)
-        case .founded:
-            guard let image = question.image, MigrationImage.isDigest(image.digest) else {
+    private mutating func handle(
+        _ request: MigrationRequest, at now: Tick
+    ) -> MigrationResponse.Rejection? {
+        checkTimeout(at: now)
+        switch request.kind {
+        case .preVote: return handlePreVote(by: request, at: now)
+        case .vote: return vote(for: request, at: now)
+        case .hold: return follow(request, at: now)
+        case .complete:
+            guard let image = request.image, MigrationImage.isDigest(image.digest) else {
                 return .promised
             }
-            found(image.digest, question.source)
+            complete(image.digest, request.source)
             return nil
         case nil: return .promised
         }
     }
 
-    private func canvassed(
-        by question: MigrationRequest, at now: Tick
-    ) -> MigrationResponse.Objection? {
-        guard phase == .canvassing else { return .promised }
-        let (own, its) = (Self.rank(state), Self.rank(question))
-        guard isAsFar(question) else { return .ahead }
-        let isModest =
-            own < its || identity.memberID < question.from || !voters.contains(identity.memberID)
-            || now.since(began) > Self.modestyMilliseconds
-        return isModest ? nil : .promised
+    private func handlePreVote(
+        by request: MigrationRequest, at now: Tick
+    ) -> MigrationResponse.Rejection? {
+        guard phase == .preCandidate else { return .promised }
+        let (own, theirs) = (Self.rank(state), Self.rank(request))
+        guard isUpToDate(request) else { return .ahead }
+        let defersToSender =
+            own < theirs || identity.memberID < request.from || !voters.contains(identity.memberID)
+            || now.since(began) > Self.tieBreakMilliseconds
+        return defersToSender ? nil : .promised
     }
 
     private mutating func vote(
-        for question: MigrationRequest, at now: Tick
-    ) -> MigrationResponse.Objection? {
-        let isFree = question.ballot == state.ballot && [0, question.from].contains(state.vote)
-        guard question.ballot > state.ballot || isFree else { return .promised }
-        guard isAsFar(question) else { return .ahead }
-        follow(question.from, ballot: question.ballot, at: now)
+        for request: MigrationRequest, at now: Tick
+    ) -> MigrationResponse.Rejection? {
+        let isFree = request.ballot == state.ballot && [0, request.from].contains(state.vote)
+        guard request.ballot > state.ballot || isFree else { return .promised }
+        guard isUpToDate(request) else { return .ahead }
+        follow(request.from, ballot: request.ballot, at: now)
         return nil
     }
 
     /// Whether the pages are held; if not, they are wanted from now on.
     private mutating func follow(
-        _ question: MigrationRequest, at now: Tick
-    ) -> MigrationResponse.Objection? {
-        guard question.ballot >= state.ballot else { return .promised }
-        follow(question.from, ballot: question.ballot, at: now)
-        guard let image = question.image, MigrationImage.isDigest(image.digest) else {
+        _ request: MigrationRequest, at now: Tick
+    ) -> MigrationResponse.Rejection? {
+        guard request.ballot >= state.ballot else { return .promised }
+        follow(request.from, ballot: request.ballot, at: now)
+        guard let image = request.image, MigrationImage.isDigest(image.digest) else {
             return .promised
         }
         guard state.image != image else {
             state.imageBallot = state.ballot
             return nil
         }
-        let voters = question.voters.compactMap { UInt64($0, radix: 16) }
-        wanted = (image, question.from, voters, question.source)
+        let voters = request.voters.compactMap { UInt64($0, radix: 16) }
+        pendingFetch = (image, request.from, voters, request.source)
         return .promised
     }
 
     private mutating func follow(_ member: UInt64, ballot: UInt64, at now: Tick) {
-        if ballot > state.ballot { wanted = nil }
+        if ballot > state.ballot { pendingFetch = nil }
         (state.ballot, state.vote) = (ballot, member)
         ballotSeen = max(ballotSeen, ballot)
-        supporters = []
-        phase = .following(member, until: now.advanced(milliseconds: patience()))
+        votes = []
+        phase = .following(member, until: now.advanced(milliseconds: randomizedTimeout()))
     }
 
     // MARK: turns
 
     /// Gives up what took too long.
-    private mutating func turn(at now: Tick) {
+    private mutating func checkTimeout(at now: Tick) {
         switch phase {
-        case .standing(let end) where end < now, .following(_, until: let end) where end < now:
-            canvass(at: now)
+        case .candidate(let end) where end < now, .following(_, until: let end) where end < now:
+            becomePreCandidate(at: now)
         default: return
         }
     }
 
-    private mutating func canvass(at now: Tick) {
-        phase = .canvassing
-        wanted = nil
-        supporters = voters.contains(identity.memberID) ? [identity.memberID] : []
+    private mutating func becomePreCandidate(at now: Tick) {
+        phase = .preCandidate
+        pendingFetch = nil
+        votes = voters.contains(identity.memberID) ? [identity.memberID] : []
         advance(at: now)
     }
 
     /// Goes on where a majority agrees.
     private mutating func advance(at now: Tick) {
-        guard !isOver, voters.contains(identity.memberID), supporters.count >= majority else {
+        guard !isComplete, voters.contains(identity.memberID), votes.count >= majority else {
             return
         }
         switch phase {
-        case .canvassing:
+        case .preCandidate:
             ballotSeen += 1
             (state.ballot, state.vote) = (ballotSeen, identity.memberID)
-            supporters = [identity.memberID]
-            phase = .standing(until: now.advanced(milliseconds: patience()))
+            votes = [identity.memberID]
+            phase = .candidate(until: now.advanced(milliseconds: randomizedTimeout()))
             advance(at: now)
-        case .standing:
+        case .candidate:
             phase = .elected
             // Perhaps a majority has held them before: there must be no others.
-            if let image = pagesToKeep { made(image, at: now) } else { supporters = [] }
-        case .elected: if let image = state.image, holdsPages { found(image.digest, nil) }
+            if let image = pagesToKeep { didBuild(image, at: now) } else { votes = [] }
+        case .elected: if let image = state.image, holdsPages { complete(image.digest, nil) }
         case .following: return
         }
     }
@@ -361,14 +361,14 @@ package struct MigrationVote: Sendable {
         return state.image
     }
 
-    private mutating func found(_ digest: String, _ source: MigrationSource?) {
+    private mutating func complete(_ digest: String, _ source: MigrationSource?) {
         if digest != state.image?.digest { state.source = source }
-        state.founded = digest
-        wanted = nil
+        state.finalDigest = digest
+        pendingFetch = nil
     }
 
-    private mutating func patience() -> UInt64 {
-        Self.patienceMilliseconds + generator.next() % Self.patienceMilliseconds
+    private mutating func randomizedTimeout() -> UInt64 {
+        Self.electionTimeoutMilliseconds + generator.next() % Self.electionTimeoutMilliseconds
     }
 
     // MARK: who has more
@@ -385,11 +385,11 @@ package struct MigrationVote: Sendable {
     }
 
     /// Whether a candidate has what this member has.
-    private func isAsFar(_ question: MigrationRequest) -> Bool {
+    private func isUpToDate(_ request: MigrationRequest) -> Bool {
         #if SIMULATION
             if ServerBug.takeoverIgnoresLog.isPlanted { return true }
         #endif
-        return Self.rank(state) <= Self.rank(question)
+        return Self.rank(state) <= Self.rank(request)
     }
 
     private static func rank(_ state: MigrationState) -> Rank {
@@ -398,20 +398,20 @@ package struct MigrationVote: Sendable {
             index: state.outline.last)
     }
 
-    private static func rank(_ question: MigrationRequest) -> Rank {
+    private static func rank(_ request: MigrationRequest) -> Rank {
         Rank(
-            ballot: question.imageBallot, term: question.outline.lastTerm,
-            index: question.outline.last)
+            ballot: request.imageBallot, term: request.outline.lastTerm,
+            index: request.outline.last)
     }
 }
 
 extension MigrationState {
     /// What a member that runs tells one that comes from etcd after it; nil if its cluster did not come from there.
-    package func answer(to bytes: [UInt8], by identity: Identity) throws(WireError) -> [UInt8]? {
-        let question = try MigrationRequest(decoding: bytes)
-        guard !founded.isEmpty else { return nil }
+    package func respond(to bytes: [UInt8], by identity: Identity) throws(WireError) -> [UInt8]? {
+        let request = try MigrationRequest(decoding: bytes)
+        guard !finalDigest.isEmpty else { return nil }
         let now = Tick(milliseconds: 0)
         var vote = MigrationVote(identity: identity, voters: [], state: self, seed: 0, now: now)
-        return vote.answer(to: question, at: now).encoded()
+        return vote.respond(to: request, at: now).encoded()
     }
 }

@@ -57,10 +57,10 @@ package struct CountCache {
         if case .before(let end) = bounds.end, !(bounds.start < end) { return nil }
         var nearest: RangeContinuation?
         for entry in entries where entry.revision == revision && entry.end == bounds.end {
-            let place = entry.continuation
-            guard Bytes(place.lastKey) < bounds.start else { continue }
-            if let nearest, !(Bytes(nearest.lastKey) < Bytes(place.lastKey)) { continue }
-            nearest = place
+            let continuation = entry.continuation
+            guard Bytes(continuation.lastKey) < bounds.start else { continue }
+            if let nearest, !(Bytes(nearest.lastKey) < Bytes(continuation.lastKey)) { continue }
+            nearest = continuation
         }
         guard let nearest else { return nil }
         let nextKey = Bytes(nearest.nextKey)

@@ -22,24 +22,24 @@ final class EncodedParts {
     private static let bytesMax = 16 << 20
 
     /// Nil where the rest of each answer is read twice.
-    private let room: PartsBudget?
+    private let budget: PartsBudget?
     private var parts = Deque<[UInt8]>()
     private(set) var heldBytes = 0
     /// The bytes of all parts that ever were here.
     private(set) var byteCount = 0
 
-    init(in room: PartsBudget?) {
-        self.room = room
+    init(in budget: PartsBudget?) {
+        self.budget = budget
     }
 
     deinit {
-        room?.bytes -= heldBytes
+        budget?.bytes -= heldBytes
     }
 
     var isEmpty: Bool { parts.isEmpty }
 
     /// Whether what follows has to be measured.
-    var isFull: Bool { room?.isFull != false || byteCount >= Self.bytesMax }
+    var isFull: Bool { budget?.isFull != false || byteCount >= Self.bytesMax }
 
     func append(_ part: [UInt8]) {
         parts.append(part)
@@ -56,6 +56,6 @@ final class EncodedParts {
 
     private func hold(_ bytes: Int) {
         heldBytes += bytes
-        room?.bytes += bytes
+        budget?.bytes += bytes
     }
 }

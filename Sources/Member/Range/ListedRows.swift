@@ -8,7 +8,7 @@ internal import Storage
 /// Collects rows in key order, and then hands out their places in the order that the request asks for.
 struct ListedRows {
     private struct Item {
-        let place: PackedRevision
+        let revision: PackedRevision
         let sortKey: Int64
         let size: Int32
         /// Its position in key order, and in `values`.
@@ -19,32 +19,32 @@ struct ListedRows {
     /// The most rows of the response.
     var rowsMax: Int
     /// The most places that are kept of a list in key order.
-    private let placesMax: Int
+    private let revisionsMax: Int
     private var items: [Item] = []
     private var values: [[UInt8]] = []
     private(set) var valueBytes = 0
     /// The size at which the rows beyond the limit of a sorted list are dropped.
     private var pruneBytes = 256 << 10
 
-    private var places: [PackedRevision] = []
+    private var revisions: [PackedRevision] = []
     private var position = 0
-    /// The rows that follow `places`: their first key, and their number.
+    /// The rows that follow `revisions`: their first key, and their number.
     ///
     /// They are listed again when their turn comes.
     private var unlisted: (key: Bytes, count: Int)?
     /// The encoded size of all rows.
     private(set) var byteCount = 0
     /// Whether the limit has cut rows off.
-    private(set) var isCut = false
+    private(set) var isTruncated = false
 
-    init(_ request: RangeRequest, placesMax: Int) {
-        (self.request, self.placesMax) = (request, placesMax)
+    init(_ request: RangeRequest, revisionsMax: Int) {
+        (self.request, self.revisionsMax) = (request, revisionsMax)
         rowsMax = request.limit > 0 ? Int(request.limit) : .max
     }
 
     /// What it takes in memory.
     var heldBytes: Int {
-        (items.capacity * MemoryLayout<Item>.stride) + places.capacity
+        (items.capacity * MemoryLayout<Item>.stride) + revisions.capacity
             * MemoryLayout<PackedRevision>.stride
             + valueBytes + values.count * 64
     }
@@ -63,7 +63,7 @@ struct ListedRows {
         }
         items.append(
             Item(
-                place: record.revision, sortKey: request.sortKey(of: record), size: Int32(size),
+                revision: record.revision, sortKey: request.sortKey(of: record), size: Int32(size),
                 ordinal: Int32(items.count)))
         if items.count > rowsMax, sortedBytes > pruneBytes { prune() }
     }
@@ -71,12 +71,12 @@ struct ListedRows {
     private var sortedBytes: Int { items.count * MemoryLayout<Item>.stride + valueBytes }
 
     private mutating func addInOrder(_ cursor: RangeCursor, size: Int) {
-        guard places.count + (unlisted?.count ?? 0) < rowsMax else {
-            isCut = true
+        guard revisions.count + (unlisted?.count ?? 0) < rowsMax else {
+            isTruncated = true
             return
         }
         byteCount += size
-        if places.count < placesMax { return places.append(cursor.record.revision) }
+        if revisions.count < revisionsMax { return revisions.append(cursor.record.revision) }
         if unlisted == nil { unlisted = (Bytes(Array(cursor.key)), 0) }
         unlisted?.count += 1
     }
@@ -110,7 +110,7 @@ struct ListedRows {
         }
         guard items.count > rowsMax else { return }
         items.removeSubrange(rowsMax...)
-        isCut = true
+        isTruncated = true
     }
 
     /// All rows are added.
@@ -118,21 +118,21 @@ struct ListedRows {
         guard !request.isInKeyOrder else { return }
         sortAndCut()
         byteCount = items.reduce(0) { $0 + Int($1.size) }
-        places = items.map(\.place)
+        revisions = items.map(\.revision)
         (items, values, valueBytes) = ([], [], 0)
     }
 
     /// Whether rows are left to hand out.
-    var hasMore: Bool { position < places.count || unlisted != nil }
+    var hasMore: Bool { position < revisions.count || unlisted != nil }
 
     /// The place of the next row; nil if the revision is compacted and its keys cannot be listed again.
     mutating func next(
         on reader: KeyReader, at revision: Int64
     ) throws(StorageError) -> PackedRevision? {
-        if position == places.count { try listMore(on: reader, at: revision) }
-        guard position < places.count else { return nil }
+        if position == revisions.count { try listMore(on: reader, at: revision) }
+        guard position < revisions.count else { return nil }
         position += 1
-        return places[position - 1]
+        return revisions[position - 1]
     }
 
     private mutating func listMore(on reader: KeyReader, at revision: Int64) throws(StorageError) {
@@ -143,15 +143,15 @@ struct ListedRows {
             reader: reader, bounds: KeyBounds(start: key, end: request.bounds.end), at: revision,
             values: .none)
         defer { cursor.close() }
-        (places, position, unlisted) = ([], 0, nil)
-        while places.count < count, try cursor.next() {
+        (revisions, position, unlisted) = ([], 0, nil)
+        while revisions.count < count, try cursor.next() {
             guard request.keeps(cursor.record) else { continue }
-            guard places.count < min(placesMax, RangeLimits.rowsPerStep / 5) else {
-                unlisted = (Bytes(Array(cursor.key)), count - places.count)
+            guard revisions.count < min(revisionsMax, RangeLimits.rowsPerStep / 5) else {
+                unlisted = (Bytes(Array(cursor.key)), count - revisions.count)
                 return
             }
-            places.append(cursor.record.revision)
+            revisions.append(cursor.record.revision)
         }
-        guard places.count == count else { throw RangeOperation.vanished }
+        guard revisions.count == count else { throw RangeOperation.missingChangeError }
     }
 }

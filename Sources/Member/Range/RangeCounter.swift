@@ -19,8 +19,8 @@ extension RangeCursor {
 
 extension KeyReader {
     /// Where a step of a long read pauses that begins now.
-    package var stepBound: ReadingBound {
-        ReadingBound(
+    package var stepBound: ReadBudget {
+        ReadBudget(
             of: self, work: RangeLimits.workPerStep, pageLoads: RangeLimits.pageLoadsPerStep)
     }
 }
@@ -52,8 +52,8 @@ final class RangeCounter {
     }
 
     /// Ends the statement between two steps, of which the next has to follow in the same transaction.
-    func rest() {
-        cursor?.rest()
+    func suspend() {
+        cursor?.suspend()
     }
 
     /// Frees the statement of a count that is given up.

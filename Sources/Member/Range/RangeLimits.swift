@@ -23,7 +23,7 @@ package enum RangeLimits {
     /// An answer that can't be sent in parts, with all operations of its transaction; beyond, it is refused.
     ///
     /// It is built in one go while all else waits, on a leader its heartbeats too: for a third of a second.
-    package static let wholeAnswerBytesMax = 64 << 20
+    package static let unsplitResponseBytesMax = 64 << 20
     /// What a transaction may have read, in steps of `KeyReader.work`, and still read another range, or go on with
     /// one at an old revision, or with one that it sorts, filters or only compares.
     ///

@@ -35,12 +35,12 @@ package final class RangeOperation {
     private enum Phase {
         case direct(RangeCursor)
         case counting(TotalCounter)
-        case gathering(RangeCursor)
+        case collecting(RangeCursor)
         /// Counts what follows the rows that were gathered.
         case countingRest(TotalCounter)
         /// Reads the rows that were gathered into the message.
         case writing
-        case gathered
+        case finished
     }
 
     package let request: RangeRequest
@@ -51,7 +51,7 @@ package final class RangeOperation {
     private let revision: Int64?
     private let splits: Bool
     private let streams: Bool
-    private let wholeBytesMax: Int
+    private let unsplitBytesMax: Int
     private var phase: Phase
     private var writer: ProtoWriter
     private var emitted: Int64 = 0
@@ -79,15 +79,15 @@ package final class RangeOperation {
     ///   - revision: The main revision to read at, checked by the caller; nil for the newest.
     ///   - splits: Whether a large answer may be sent in parts.
     ///   - streams: Whether the answer is a stream of messages, which `nextChunk` gives.
-    ///   - wholeBytesMax: The greatest answer, if it can't be sent in parts.
+    ///   - unsplitBytesMax: The greatest answer, if it can't be sent in parts.
     ///   - heldBytesMax: What may be held to order the rows.
-    ///   - room: For what is held of an answer in parts until it is sent; the rest is read twice.
+    ///   - partsBudget: For what is held of an answer in parts until it is sent; the rest is read twice.
     ///   - knownCount: What the caller knows of the number of keys in the range.
     package init(
         request: RangeRequest, reader: KeyReader, revision: Int64?, header: ResponseHeader,
         splits: Bool, streams: Bool = false,
-        wholeBytesMax: Int = RangeLimits.wholeAnswerBytesMax, heldBytesMax: Int = .max,
-        room: PartsBudget? = nil,
+        unsplitBytesMax: Int = RangeLimits.unsplitResponseBytesMax, heldBytesMax: Int = .max,
+        partsBudget: PartsBudget? = nil,
         knownCount: KnownCount?,
         writer: ProtoWriter = ProtoWriter()
     ) throws(StorageError) {
@@ -97,14 +97,14 @@ package final class RangeOperation {
         self.header = header
         self.splits = splits
         self.streams = streams
-        self.wholeBytesMax = wholeBytesMax
-        encoded = EncodedParts(in: room)
+        self.unsplitBytesMax = unsplitBytesMax
+        encoded = EncodedParts(in: partsBudget)
         self.heldBytesMax = heldBytesMax
         // An array grows by doubling, and several lists share the memory.
-        rows = ListedRows(request, placesMax: splits ? max(1, heldBytesMax / 64) : .max)
+        rows = ListedRows(request, revisionsMax: splits ? max(1, heldBytesMax / 64) : .max)
         self.knownCount = knownCount
         self.writer = writer
-        phase = .gathered
+        phase = .finished
         if request.countOnly {
             phase = .counting(try startCounter(from: request.key, seen: 0))
         } else if request.isPlain, !streams {
@@ -112,17 +112,17 @@ package final class RangeOperation {
             self.writer.beginRangeResponse(header)
             phase = .direct(try startCursor(request.bounds, values))
         } else {
-            phase = .gathering(try startCursor(request.bounds, gatheredValues))
+            phase = .collecting(try startCursor(request.bounds, collectedValues))
         }
     }
 
     // Values are needed whole only to sort by them; else their length, to measure the answer.
-    private var gatheredValues: ValueNeed {
+    private var collectedValues: ValueNeed {
         if request.sortTarget == .value { return .full }
         return request.keysOnly ? .none : .length
     }
 
-    private var gathering: KeyReader {
+    private var openReader: KeyReader {
         guard let reader else { preconditionFailure("a list that is gathered reads no more rows") }
         return reader
     }
@@ -130,15 +130,15 @@ package final class RangeOperation {
     private func startCursor(
         _ bounds: KeyBounds, _ values: ValueNeed
     ) throws(StorageError) -> RangeCursor {
-        try RangeCursor.make(reader: gathering, bounds: bounds, at: revision, values: values)
+        try RangeCursor.make(reader: openReader, bounds: bounds, at: revision, values: values)
     }
 
     private func startCounter(
         from start: Bytes, seen: Int64
     ) throws(StorageError) -> TotalCounter {
         try TotalCounter(
-            reader: gathering, revision: revision, seen: seen,
-            behind: KeyBounds(start: start, end: request.bounds.end), known: knownCount)
+            reader: openReader, revision: revision, seen: seen,
+            remainder: KeyBounds(start: start, end: request.bounds.end), known: knownCount)
     }
 
     /// The number of keys in the range, where it is known without counting.
@@ -157,31 +157,31 @@ package final class RangeOperation {
             }
             guard let total = try counter.step() else { return .more }
             return finishDirect(more: !request.countOnly, count: total)
-        case .gathering(let cursor): return try stepGathering(cursor)
+        case .collecting(let cursor): return try stepCollecting(cursor)
         case .countingRest(let counter):
             guard let total = try counter.step() else { return .more }
             count = total
-            return try finishGathering()
+            return try finishCollecting()
         case .writing: return try stepWriting()
-        case .gathered: preconditionFailure("a finished range was stepped")
+        case .finished: preconditionFailure("a finished range was stepped")
         }
     }
 
     /// Ends the statement between two steps, of which the next has to follow in the same transaction.
-    package func rest() {
+    package func suspend() {
         switch phase {
-        case .direct(let cursor), .gathering(let cursor): cursor.rest()
-        case .counting(let counter), .countingRest(let counter): counter.rest()
-        case .writing, .gathered: break
+        case .direct(let cursor), .collecting(let cursor): cursor.suspend()
+        case .counting(let counter), .countingRest(let counter): counter.suspend()
+        case .writing, .finished: break
         }
     }
 
     /// Frees the statement of an operation that is given up.
     package func close() {
         switch phase {
-        case .direct(let cursor), .gathering(let cursor): cursor.close()
+        case .direct(let cursor), .collecting(let cursor): cursor.close()
         case .counting(let counter), .countingRest(let counter): counter.close()
-        case .writing, .gathered: break
+        case .writing, .finished: break
         }
     }
 
@@ -195,25 +195,25 @@ package final class RangeOperation {
             switch try storing({ () throws(StorageError) in try step() }) {
             case .more:
                 try view?.allowance.admitScan()
-                if revision == nil, !isGathering {
-                    view?.showLife()
+                if revision == nil, !isCollecting {
+                    view?.sendHeartbeats()
                 } else {
                     try view?.admitRange()
                 }
             case .message(let bytes): return bytes
-            case .tooLarge: throw .refused(.answerTooLarge)
+            case .tooLarge: throw .refused(.responseTooLarge)
             case .parts: preconditionFailure("a range in one go came in parts")
             }
         }
     }
 
-    private var isGathering: Bool {
-        if case .gathering = phase { true } else { false }
+    private var isCollecting: Bool {
+        if case .collecting = phase { true } else { false }
     }
 
-    private func giveUp() -> Progress {
+    private func failAsTooLarge() -> Progress {
         close()
-        phase = .gathered
+        phase = .finished
         return .tooLarge
     }
 
@@ -224,7 +224,7 @@ package final class RangeOperation {
                 lastKey: lastKey, nextKey: nextKey, count: count - emitted)
         }
         writer.endRangeResponse(more: more, count: count)
-        phase = .gathered
+        phase = .finished
         guard !encoded.isEmpty else { return .message(writer.take()) }
         encoded.append(writer.take())
         return parts(totalBytes: encoded.byteCount)
@@ -237,7 +237,7 @@ package final class RangeOperation {
     }
 
     private func stepDirect(_ cursor: RangeCursor) throws(StorageError) -> Progress {
-        let bound = gathering.stepBound
+        let bound = openReader.stepBound
         while true {
             switch try cursor.move(until: bound) {
             case .key: break
@@ -252,7 +252,7 @@ package final class RangeOperation {
                 writer.appendRangeKV(KeyValueView(cursor.key, cursor.record, value))
             }
             emitted += 1
-            guard splits || writer.count <= wholeBytesMax else { return giveUp() }
+            guard splits || writer.count <= unsplitBytesMax else { return failAsTooLarge() }
             if emitted == request.limit { lastKey = Array(cursor.key) }
             if splits, writer.count > partBytesMax {
                 encoded.append(writer.take())
@@ -282,7 +282,7 @@ package final class RangeOperation {
         rows.rowsMax -= Int(emitted)
         let rest = KeyBounds(start: Bytes(Array(cursor.key)), end: request.bounds.end)
         cursor.close()
-        phase = .gathering(try startCursor(rest, gatheredValues))
+        phase = .collecting(try startCursor(rest, collectedValues))
         return .more
     }
 
@@ -294,16 +294,16 @@ package final class RangeOperation {
         return try step()
     }
 
-    private func stepGathering(_ cursor: RangeCursor) throws(StorageError) -> Progress {
+    private func stepCollecting(_ cursor: RangeCursor) throws(StorageError) -> Progress {
         let fetchMax = request.fetchLimit
-        let bound = gathering.stepBound
+        let bound = openReader.stepBound
         for _ in 0..<RangeLimits.rowsPerStep {
             switch try cursor.move(until: bound) {
             case .key: break
             case .paused: return .more
             case .end:
                 count = seen
-                return try finishGathering()
+                return try finishCollecting()
             }
             if let fetchMax, seen == fetchMax {
                 let start = Array(cursor.key)
@@ -311,7 +311,7 @@ package final class RangeOperation {
                 cursor.close()
                 if let exactCount {
                     count = exactCount
-                    return try finishGathering()
+                    return try finishCollecting()
                 }
                 phase = .countingRest(try startCounter(from: Bytes(start), seen: seen))
                 return .more
@@ -321,34 +321,34 @@ package final class RangeOperation {
             if seen == request.limit &+ 1 { nextKey = Array(cursor.key) }
             if request.keeps(cursor.record) { try rows.add(cursor) }
             guard rows.valueBytes <= RangeLimits.heldBytesMax, rows.heldBytes <= heldBytesMax else {
-                return giveUp()
+                return failAsTooLarge()
             }
         }
         return .more
     }
 
-    private func finishGathering() throws(StorageError) -> Progress {
+    private func finishCollecting() throws(StorageError) -> Progress {
         rows.finish()
-        if rows.isCut, request.isPlain {
+        if rows.isTruncated, request.isPlain {
             continuation = RangeContinuation(
                 lastKey: lastKey, nextKey: nextKey, count: count - request.limit)
         }
         var size = encoded.isEmpty ? RangeResponseSize(header) : RangeResponseSize()
-        size.end(more: rows.isCut, count: count)
+        size.end(more: rows.isTruncated, count: count)
         let total = size.bytes + encoded.byteCount + rows.byteCount
-        phase = .gathered
+        phase = .finished
         let isWhole = hasMemory && encoded.isEmpty && total <= singleMessageBytesMax
         if streams || splits && !isWhole { return parts(totalBytes: total) }
-        guard total <= wholeBytesMax else { return .tooLarge }
+        guard total <= unsplitBytesMax else { return .tooLarge }
         writer = ProtoWriter(capacity: total)
         phase = .writing
         return try stepWriting()
     }
 
     private func stepWriting() throws(StorageError) -> Progress {
-        guard try appendItems(bytesMax: Int.max) else { throw RangeOperation.vanished }
+        guard try appendItems(bytesMax: Int.max) else { throw RangeOperation.missingChangeError }
         guard !hasParts else { return .more }
-        phase = .gathered
+        phase = .finished
         return .message(writer.take())
     }
 
@@ -384,7 +384,7 @@ package final class RangeOperation {
         if !rows.hasMore {
             partsHeaderSent = true
             chunk.insert(at: start) { $0.header(header) }
-            chunk.endRangeResponse(more: rows.isCut, count: count)
+            chunk.endRangeResponse(more: rows.isTruncated, count: count)
         }
         chunk.close(open)
         return chunk.take()
@@ -394,17 +394,17 @@ package final class RangeOperation {
     private func appendNext(from source: KeyReader, to writer: inout ProtoWriter)
         throws(StorageError) -> Bool
     {
-        guard let place = try rows.next(on: source, at: revision ?? header.revision) else {
+        guard let rowRevision = try rows.next(on: source, at: revision ?? header.revision) else {
             return false
         }
         let found: Void?
         if request.keysOnly {
-            found = try source.withRecord(at: place) { key, record, _ in
+            found = try source.withRecord(at: rowRevision) { key, record, _ in
                 let value = UnsafeRawBufferPointer(start: nil, count: 0)
                 writer.appendRangeKV(KeyValueView(key, record, value))
             }
         } else {
-            found = try source.withChange(at: place) { key, record, value in
+            found = try source.withChange(at: rowRevision) { key, record, value in
                 writer.appendRangeKV(KeyValueView(key, record, value))
             }
         }
@@ -425,7 +425,7 @@ package final class RangeOperation {
     /// Whether the next part is in memory already.
     package var hasEncodedPart: Bool { !encoded.isEmpty }
 
-    static let vanished = StorageError.corrupt(
+    static let missingChangeError = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row of the key index has no change")
 
     private func appendItems(
@@ -435,7 +435,7 @@ package final class RangeOperation {
             partsHeaderSent = true
             writer.beginRangeResponse(header)
         }
-        let source = other ?? gathering
+        let source = other ?? openReader
         let bound = source.stepBound
         while rows.hasMore, writer.count < bytesMax, !source.isPast(bound) {
             guard try appendNext(from: source, to: &writer) else { return false }
@@ -445,7 +445,7 @@ package final class RangeOperation {
                 _ = try rows.next(on: source, at: revision ?? header.revision)
             }
         #endif
-        if !rows.hasMore { writer.endRangeResponse(more: rows.isCut, count: count) }
+        if !rows.hasMore { writer.endRangeResponse(more: rows.isTruncated, count: count) }
         return true
     }
 }

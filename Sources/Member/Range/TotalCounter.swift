@@ -18,34 +18,34 @@ final class TotalCounter {
         /// Counts the keys between an earlier page and the range; with them it holds `known`.
         case gap(RangeCounter, known: Int64)
         /// Counts what follows the page.
-        case behind(RangeCounter)
+        case remainder(RangeCounter)
     }
 
     private let reader: KeyReader
     private let revision: Int64?
     private let seen: Int64
-    private let behind: KeyBounds
+    private let remainder: KeyBounds
     private var phase: Phase
 
     /// Begins to count.
     ///
     /// - Parameters:
     ///   - seen: The number of keys in the page.
-    ///   - behind: The rest of the range.
+    ///   - remainder: The rest of the range.
     ///   - known: What an earlier page tells.
     init(
-        reader: KeyReader, revision: Int64?, seen: Int64, behind: KeyBounds, known: KnownCount?
+        reader: KeyReader, revision: Int64?, seen: Int64, remainder: KeyBounds, known: KnownCount?
     ) throws(StorageError) {
         self.reader = reader
         self.revision = revision
         self.seen = seen
-        self.behind = behind
+        self.remainder = remainder
         if let known, let gap = known.gap {
             let counter = try RangeCounter(reader: reader, bounds: gap, revision: revision)
             phase = .gap(counter, known: known.count)
         } else {
-            phase = .behind(
-                try RangeCounter(reader: reader, bounds: behind, revision: revision))
+            phase = .remainder(
+                try RangeCounter(reader: reader, bounds: remainder, revision: revision))
         }
     }
 
@@ -56,24 +56,24 @@ final class TotalCounter {
             if try counter.step() { return known - counter.count }
             if counter.count > Self.pagesBetweenMax * seen {
                 counter.close()
-                phase = .behind(
-                    try RangeCounter(reader: reader, bounds: behind, revision: revision))
+                phase = .remainder(
+                    try RangeCounter(reader: reader, bounds: remainder, revision: revision))
             }
             return nil
-        case .behind(let counter):
+        case .remainder(let counter):
             return try counter.step() ? seen + counter.count : nil
         }
     }
 
     private var counter: RangeCounter {
         switch phase {
-        case .gap(let counter, _), .behind(let counter): counter
+        case .gap(let counter, _), .remainder(let counter): counter
         }
     }
 
     /// Ends the statement between two steps, of which the next has to follow in the same transaction.
-    func rest() {
-        counter.rest()
+    func suspend() {
+        counter.suspend()
     }
 
     /// Frees the statement of a count that is given up.

@@ -17,7 +17,7 @@ package enum EtcdAlarms {
             do throws(WireError) {
                 alarm = try EtcdAlarm(decoding: Array(cursor.key))
             } catch {
-                throw .damaged(page: cursor.pageNumber, reason: "an alarm: \(error)")
+                throw .corrupt(page: cursor.pageNumber, reason: "an alarm: \(error)")
             }
             rows.append(AlarmRow(member: alarm.memberID, kind: alarm.kind))
         }
@@ -27,7 +27,7 @@ package enum EtcdAlarms {
     /// The alarms of a store that etcd is to have: all but those that the store raised for want of space.
     ///
     /// These end by themselves here, and in etcd never. If it lacks space as well, it raises its own.
-    static func lasting(on connection: Connection) throws(StorageError) -> [AlarmRow] {
+    static func exportable(on connection: Connection) throws(StorageError) -> [AlarmRow] {
         let meta = MetaTable(connection: connection)
         let own = try [meta.value(.quotaAlarm), meta.value(.diskAlarm)]
         return try AlarmTable(connection: connection).all().filter {
@@ -44,7 +44,7 @@ package enum EtcdAlarms {
     /// Makes NOSPACE an alarm of the quota, so that it ends once there is room.
     ///
     /// A store knows the cause of one member's alarm only. Several refuse no more than one does, so the first stays.
-    package static func giveCause(on connection: Connection) throws(StorageError) {
+    package static func attributeToQuota(on connection: Connection) throws(StorageError) {
         let table = AlarmTable(connection: connection)
         let raised = try table.all().filter { $0.kind == AlarmType.noSpace.rawValue }
         guard let first = raised.first else { return }

@@ -60,7 +60,7 @@ package struct EtcdAuth: Equatable {
                     isEnabled = cursor.value.first == 1
                 } else if cursor.key.elementsEqual(Self.revisionKey) {
                     guard let number = EtcdNumber.read(cursor.value) else {
-                        throw .damaged(
+                        throw .corrupt(
                             page: cursor.pageNumber, reason: "the auth revision is not a number")
                     }
                     revision = max(1, number)
@@ -78,7 +78,7 @@ package struct EtcdAuth: Equatable {
     private static func user(_ cursor: BoltCursor) throws(BoltError) -> AuthUserRow {
         let user: EtcdUser = try cursor.message("a user")
         guard !user.name.isEmpty, cursor.key.elementsEqual(user.name.array) else {
-            throw .damaged(page: cursor.pageNumber, reason: "a user has two names")
+            throw .corrupt(page: cursor.pageNumber, reason: "a user has two names")
         }
         return AuthUserRow(
             name: user.name.array, hash: user.password.array,
@@ -88,12 +88,12 @@ package struct EtcdAuth: Equatable {
     private static func role(_ cursor: BoltCursor) throws(BoltError) -> AuthRoleRow {
         let role: EtcdRole = try cursor.message("a role")
         guard !role.name.isEmpty, cursor.key.elementsEqual(role.name.array) else {
-            throw .damaged(page: cursor.pageNumber, reason: "a role has two names")
+            throw .corrupt(page: cursor.pageNumber, reason: "a role has two names")
         }
         var row = AuthRoleRow(name: role.name.array)
         for permission in role.permissions {
             guard let kind = AuthPermissionRow.Kind(rawValue: Int64(permission.kind)) else {
-                throw .damaged(
+                throw .corrupt(
                     page: cursor.pageNumber, reason: "a permission of kind \(permission.kind)")
             }
             row.permissions.append(

@@ -32,7 +32,7 @@ package final class EtcdExporter {
     private var changes: ChangeCursor?
     private var leases: LeaseCursor?
     private var record = ProtoWriter(capacity: 4096)
-    private var place: [UInt8] = []
+    private var revisionKey: [UInt8] = []
     private var lastRevision: Int64 = 1
     /// How many changes the current pass has behind it; at the end, how many there are.
     package private(set) var changeCount = 0
@@ -70,9 +70,9 @@ package final class EtcdExporter {
     }
 
     /// Ends the statements between two steps, of which the next has to follow in the same transaction.
-    package func rest() {
-        sizes?.rest()
-        changes?.rest()
+    package func suspend() {
+        sizes?.suspend()
+        changes?.suspend()
     }
 
     // MARK: the history
@@ -106,7 +106,7 @@ package final class EtcdExporter {
             }
             tree.count(
                 keyBytes: EtcdRevision.bytesCount + (change.isLive ? 0 : 1), valueBytes: size)
-            passed(change.revision)
+            countChange(change.revision)
             if reader.isPast(bound) { break }
         }
         return false
@@ -137,12 +137,12 @@ package final class EtcdExporter {
                 EtcdRevision(
                     main: change.revision.main, sub: change.revision.sub,
                     isTombstone: !change.isLive), record.bytes, to: tree)
-            passed(change.revision)
+            countChange(change.revision)
         }
         return false
     }
 
-    private func passed(_ revision: PackedRevision) {
+    private func countChange(_ revision: PackedRevision) {
         lastRevision = revision.main
         changeCount += 1
     }
@@ -155,10 +155,10 @@ package final class EtcdExporter {
         self.tree = nil
     }
 
-    private func add(_ place: EtcdRevision, _ value: [UInt8], to tree: BoltTreeWriter) {
-        self.place.removeAll(keepingCapacity: true)
-        place.append(to: &self.place)
-        add(self.place, value, to: tree)
+    private func add(_ revision: EtcdRevision, _ value: [UInt8], to tree: BoltTreeWriter) {
+        self.revisionKey.removeAll(keepingCapacity: true)
+        revision.append(to: &self.revisionKey)
+        add(self.revisionKey, value, to: tree)
     }
 
     private func add(_ key: [UInt8], _ value: [UInt8], to tree: BoltTreeWriter) {
@@ -191,7 +191,7 @@ package final class EtcdExporter {
         let connection = reader.connection
         write(
             "alarm",
-            try EtcdAlarms.lasting(on: connection).map {
+            try EtcdAlarms.exportable(on: connection).map {
                 (EtcdAlarm(memberID: $0.member, kind: $0.kind).encoded(), [])
             })
         for bucket in try EtcdAuth(on: connection).buckets { write(bucket.name, bucket.entries) }
@@ -211,10 +211,10 @@ package final class EtcdExporter {
         var entries = [(Array("consistent_index".utf8), EtcdNumber.bytes(1))]
         entries.append((Array("term".utf8), EtcdNumber.bytes(1)))
         guard let compacted = try compactor.compacted() else { return entries }
-        let place = EtcdRevision(main: compacted).bytes
-        entries.append((Array("scheduledCompactRev".utf8), place))
+        let revision = EtcdRevision(main: compacted).bytes
+        entries.append((Array("scheduledCompactRev".utf8), revision))
         // Without this etcd removes, when it starts, what a running compaction had left.
-        if try !compactor.isPending() { entries.append((Array("finishedCompactRev".utf8), place)) }
+        if try !compactor.isPending() { entries.append((Array("finishedCompactRev".utf8), revision)) }
         return entries
     }
 

@@ -26,7 +26,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         /// Both know an entry to be committed, but not the same one.
         case diverged(at: UInt64)
         /// One begins behind the end of the other: they may be of one cluster, and nothing shows it.
-        case apart
+        case disjoint
     }
 
     /// What an entry holds, in short: clusters that began alike have entries of the same indexes and terms.
@@ -119,7 +119,7 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     }
 
     /// Whether nothing was written between the two.
-    package func isAlike(_ other: EtcdLogOutline) -> Bool {
+    package func hasSameEnd(_ other: EtcdLogOutline) -> Bool {
         (last, lastTerm) == (other.last, other.lastTerm)
     }
 
@@ -130,11 +130,11 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
         }
         let start = max(first, other.first)
         let end = min(last, other.last)
-        guard start > 0, start <= end else { return .apart }
+        guard start > 0, start <= end else { return .disjoint }
         var agreed = min(committed, other.committed, end)
         if agreed < start {
             // Nothing that both know to be committed, but entries of one index and term are alike, and all before them.
-            guard term(of: start) == other.term(of: start) else { return .apart }
+            guard term(of: start) == other.term(of: start) else { return .disjoint }
             agreed = end
             while let (own, their) = spans(at: agreed, in: other), own.term != their.term {
                 agreed = max(own.index, their.index) - 1
@@ -170,12 +170,12 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     private func newestSamples(
         with other: EtcdLogOutline, through index: UInt64
     ) -> (Sample, Sample)? {
-        var (place, otherPlace) = (samples.count - 1, other.samples.count - 1)
-        while place >= 0, otherPlace >= 0 {
-            let (own, their) = (samples[place], other.samples[otherPlace])
+        var (position, otherPosition) = (samples.count - 1, other.samples.count - 1)
+        while position >= 0, otherPosition >= 0 {
+            let (own, their) = (samples[position], other.samples[otherPosition])
             if own.index == their.index, own.index <= index { return (own, their) }
-            if own.index >= their.index { place -= 1 }
-            if their.index >= own.index { otherPlace -= 1 }
+            if own.index >= their.index { position -= 1 }
+            if their.index >= own.index { otherPosition -= 1 }
         }
         return nil
     }

@@ -101,7 +101,7 @@ extension BoltCursor {
         do throws(WireError) {
             return try Message(decoding: Array(value))
         } catch {
-            throw .damaged(page: pageNumber, reason: "\(what): \(error)")
+            throw .corrupt(page: pageNumber, reason: "\(what): \(error)")
         }
     }
 }

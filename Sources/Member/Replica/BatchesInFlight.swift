@@ -12,7 +12,7 @@ internal import Storage
 /// A batch that waits for its commit.
 struct ProposedBatch {
     /// An answer that leaves with the commit.
-    struct Answer {
+    struct Response {
         let origin: RequestOrigin
         let content: Content
         /// Whether its request must not be executed again.
@@ -43,7 +43,7 @@ struct ProposedBatch {
     let term: UInt64
     /// The entry's size.
     let byteCount: Int
-    fileprivate(set) var answers: [Answer]
+    fileprivate(set) var responses: [Response]
     /// Nil if no loop wanted them when the batch was executed, or if they were too many.
     let events: [ChangeEvent]?
     let header: StateHeader
@@ -87,22 +87,22 @@ struct BatchesInFlight {
     /// Requests in them of this member's own clients.
     var callCount: Int { batches.reduce(0) { $0 + $1.callCount } }
     /// How many answers wait for each.
-    var answerCounts: [Int] { batches.map(\.answers.count) }
+    var responseCounts: [Int] { batches.map(\.responses.count) }
 
     // MARK: room for another
 
     /// Whether those that wait for their commit leave room for another batch.
     ///
-    /// - Parameter isAlone: this member's own disk is all that they wait for.
-    func hasWindow(isAlone: Bool, now: Tick) -> Bool {
-        if isAlone { return count < ReplicaLimits.batchesInFlightAloneMax }
+    /// - Parameter isSoleVoter: this member's own disk is all that they wait for.
+    func hasWindow(isSoleVoter: Bool, now: Tick) -> Bool {
+        if isSoleVoter { return count < ReplicaLimits.batchesInFlightSoleVoterMax }
         return count < ReplicaLimits.batchesInFlightMax || nextWindow.map { $0 <= now } ?? false
     }
 
     /// When there is room for another, where others vote and none of these is committed before; nil for never.
     var nextWindow: Tick? {
-        guard count < ReplicaLimits.batchesInFlightFarMax else { return nil }
-        return lastBegun.advanced(milliseconds: ReplicaLimits.batchPatienceMilliseconds)
+        guard count < ReplicaLimits.batchesInFlightHighLatencyMax else { return nil }
+        return lastBegun.advanced(milliseconds: ReplicaLimits.extraBatchDelayMilliseconds)
     }
 
     /// A batch is begun, whatever comes of it.
@@ -116,14 +116,14 @@ struct BatchesInFlight {
             batches.last.map { $0.index < batch.index } ?? true,
             "batch \(batch.index) comes after \(batches.last?.index ?? 0)")
         batches.append(batch)
-        batches[count - 1].responseBytes = batch.answers.reduce(0) { $0 + $1.byteCount }
+        batches[count - 1].responseBytes = batch.responses.reduce(0) { $0 + $1.byteCount }
     }
 
     /// Has answers leave with the first batch that reaches an entry; false if none here does.
-    mutating func hold(_ answers: [ProposedBatch.Answer], until index: UInt64) -> Bool {
-        guard let place = batches.firstIndex(where: { $0.index >= index }) else { return false }
-        batches[place].answers += answers
-        batches[place].responseBytes += answers.reduce(0) { $0 + $1.byteCount }
+    mutating func hold(_ responses: [ProposedBatch.Response], until index: UInt64) -> Bool {
+        guard let position = batches.firstIndex(where: { $0.index >= index }) else { return false }
+        batches[position].responses += responses
+        batches[position].responseBytes += responses.reduce(0) { $0 + $1.byteCount }
         return true
     }
 
@@ -157,17 +157,17 @@ struct BatchesInFlight {
     }
 
     /// Takes the answers of all, which will not come.
-    mutating func takeAnswers() -> [ProposedBatch.Answer] {
+    mutating func takeResponses() -> [ProposedBatch.Response] {
         defer { (orphans, batches) = ([], []) }
-        return (orphans + batches).flatMap(\.answers)
+        return (orphans + batches).flatMap(\.responses)
     }
 
     #if SIMULATION
         /// Takes the answers of the newest batch before its commit, for `ServerBug.answeredBeforeCommit`.
-        mutating func takeNewestAnswers() -> [ProposedBatch.Answer] {
-            let place = batches.count - 1
-            defer { batches[place].answers = [] }
-            return batches[place].answers
+        mutating func takeNewestResponses() -> [ProposedBatch.Response] {
+            let position = batches.count - 1
+            defer { batches[position].responses = [] }
+            return batches[position].responses
         }
     #endif
 }

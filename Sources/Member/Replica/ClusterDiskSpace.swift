@@ -1,5 +1,5 @@
 // ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space; no other code does.
-// Belongs here: that decision. Never here: measuring this disk (SpaceGuard.swift), refusing requests (Executor), the
+// Belongs here: that decision. Never here: measuring this disk (DiskSpaceMonitor.swift), refusing requests (Executor), the
 // alarm (BackgroundWork). Event loops and members learn the result from `SharedStatus`, batches when they begin.
 // Source: Operations.md, "Disk full".
 
@@ -9,7 +9,7 @@ internal import Storage
 /// The room on this disk, and what the other members say of theirs.
 struct ClusterDiskSpace {
     private let own: MemberID
-    private var space: SpaceGuard
+    private var space: DiskSpaceMonitor
     /// Other members whose disks are full, as far as they said so.
     private var fullMembers: [MemberID] = []
     /// Whether what grows the store is refused for want of space, here or on too many other members.
@@ -17,18 +17,18 @@ struct ClusterDiskSpace {
     /// Whether voters that have space can commit entries without the others.
     private(set) var canCommit = true
 
-    init(of own: MemberID, _ space: SpaceGuard) {
+    init(of own: MemberID, _ space: DiskSpaceMonitor) {
         (self.own, self.space) = (own, space)
     }
 
     /// Whether this disk is full.
-    var isShort: Bool { space.isShort }
+    var isLocalDiskFull: Bool { space.isFull }
     /// Whether the log waits for space: it tries again when this disk is looked at.
     var isLogFull: Bool { space.isLogFull }
 
     /// Looks at this disk if it is time.
-    mutating func look(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
-        try space.look(now: now, pages: pages, log: log)
+    mutating func check(now: Tick, pages: PageStore, log: LogStore) throws(StorageError) {
+        try space.check(now: now, pages: pages, log: log)
     }
 
     /// This disk's free space, as other members are told.
@@ -39,12 +39,12 @@ struct ClusterDiskSpace {
     /// A larger one that stopped halfway for lack of space would block the smaller deletions that could free some.
     ///
     /// - Parameter hasQuorum: whether a quorum has so many bytes free.
-    func takesBatch(
+    func hasSpaceForBatch(
         of byteCount: Int, entryBytesMax: Int, hasQuorum: (UInt64) -> Bool
     ) throws(StorageError) -> Bool {
         guard byteCount > entryBytesMax else { return true }
         // The log, and the pages that the next checkpoint adds.
-        let needed = UInt64(4 * byteCount) + SpaceGuard.reserveBytes
+        let needed = UInt64(4 * byteCount) + DiskSpaceMonitor.reserveBytes
         let free = try space.freeBytes()
         return !isFull && free >= needed && hasQuorum(needed)
     }
@@ -64,7 +64,7 @@ struct ClusterDiskSpace {
 
     /// Whether a member's disk is full.
     func isFull(_ member: MemberID) -> Bool {
-        member == own ? space.isShort : fullMembers.contains(member)
+        member == own ? space.isFull : fullMembers.contains(member)
     }
 
     /// Whether this disk is nearly full, or that of any of these members is full.
@@ -78,15 +78,15 @@ struct ClusterDiskSpace {
     /// Also for the disks of others: entries that no quorum has room for would be committed no more, and then
     /// deletions, which make room, would not be either.
     ///
-    /// - Parameter isAway: who has been silent for long. That matters only once the disk of a voter is full: then such
+    /// - Parameter isUnresponsive: who has been silent for long. That matters only once the disk of a voter is full: then such
     ///   a one does not make up for it.
-    mutating func decide(by voters: [MemberID], isAway: (MemberID) -> Bool) -> Bool {
+    mutating func decide(by voters: [MemberID], isUnresponsive: (MemberID) -> Bool) -> Bool {
         canCommit = true
         if voters.contains(where: { isFull($0) }) {
-            canCommit = voters.count { !isFull($0) && !isAway($0) } > voters.count / 2
+            canCommit = voters.count { !isFull($0) && !isUnresponsive($0) } > voters.count / 2
         }
         let was = isFull
-        isFull = isShort || !canCommit
+        isFull = isLocalDiskFull || !canCommit
         return isFull != was
     }
 }

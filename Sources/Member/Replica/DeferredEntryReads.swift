@@ -9,7 +9,7 @@ struct DeferredEntryReads {
     /// Those that wait, for their turn or for the log's disk.
     private var requests: [EntriesRequest] = []
     /// How many of them waited before this turn.
-    private var lateCount = 0
+    private var carriedOverCount = 0
     /// Whether something was read in this turn: then all others wait for the next.
     private(set) var hasLoaded = false
 
@@ -22,12 +22,12 @@ struct DeferredEntryReads {
     mutating func noteLoaded() { hasLoaded = true }
 
     /// A turn begins.
-    mutating func beginTurn() { (hasLoaded, lateCount) = (false, requests.count) }
+    mutating func beginTurn() { (hasLoaded, carriedOverCount) = (false, requests.count) }
 
     /// Takes the next request that waited before this turn; nil once something was read.
     mutating func takeNext() -> EntriesRequest? {
-        guard !hasLoaded, lateCount > 0 else { return nil }
-        lateCount -= 1
+        guard !hasLoaded, carriedOverCount > 0 else { return nil }
+        carriedOverCount -= 1
         return requests.removeFirst()
     }
 }

@@ -13,11 +13,11 @@ struct FollowerState {
     /// A batch that exceeds this member's memory budget.
     var oversized: OversizedBatch?
 
-    /// A leader sends entries: the room that they need, which counts as refused until `taken`.
+    /// A leader sends entries: the room that they need, which counts as refused until `noteAccepted`.
     ///
     /// Without entries it asks what became of those before it. While there is no room for them it gets no answer: the
     /// leader would send them all again.
-    mutating func ask(for entries: [Entry], commit: LogIndex) -> Int {
+    mutating func bytesNeeded(for entries: [Entry], commit: LogIndex) -> Int {
         let bytes = entries.isEmpty ? refusedBytes : Self.byteCount(of: entries)
         guard bytes > 0 else { return 0 }
         refusedBytes = bytes
@@ -38,10 +38,10 @@ struct FollowerState {
     static func byteCount(of entries: [Entry]) -> Int { entries.reduce(0) { $0 + $1.byteCount } }
 
     /// There was room.
-    mutating func taken() { refusedBytes = 0 }
+    mutating func noteAccepted() { refusedBytes = 0 }
 
     /// The leader's log has no longer what this member lacks: it fetches a snapshot, if its disk has room for that.
-    mutating func offered(reaching index: LogIndex, isDiskFull: Bool) {
+    mutating func noteSnapshotOffer(reaching index: LogIndex, isDiskFull: Bool) {
         refusedBytes = isDiskFull ? max(1, refusedBytes) : 0
         committed = max(committed, index)
     }

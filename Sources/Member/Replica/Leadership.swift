@@ -29,13 +29,13 @@ struct Leadership {
     /// The writer and what runs on it; nil where a damaged page is in its way.
     var tip: Tip?
     /// So many requests at the front of the backlog are carried out one by one: together they were too large.
-    private(set) var singleCount = 0
+    private(set) var isolatedCount = 0
     /// Changes of the members that wait for the one before them.
     private(set) var postponed: [ReplicaRequest] = []
     /// When a reader began to keep so much memory that no batch is begun; nil if none does.
-    private(set) var heldUpSince: Tick?
+    private(set) var blockedByReaderSince: Tick?
     /// Entries that other members lack and that could not be read yet.
-    var lateLoads = DeferredEntryReads()
+    var deferredReads = DeferredEntryReads()
     var fences = Fences()
 
     init(termStart: LogIndex, since: Tick) {
@@ -43,10 +43,10 @@ struct Leadership {
     }
 
     /// Has the next requests carried out one by one.
-    mutating func separate(_ count: Int) { singleCount = max(singleCount, count) }
+    mutating func isolate(_ count: Int) { isolatedCount = max(isolatedCount, count) }
 
     /// Requests were taken from the front of the backlog.
-    mutating func noteTaken(_ count: Int) { singleCount -= min(singleCount, count) }
+    mutating func noteTaken(_ count: Int) { isolatedCount -= min(isolatedCount, count) }
 
     /// Has a change of the members wait until the one before it is committed; false if too many do.
     mutating func postpone(_ change: ReplicaRequest) -> Bool {
@@ -61,7 +61,7 @@ struct Leadership {
     }
 
     /// Notes whether a reader keeps too much memory now.
-    mutating func note(isHeldUp: Bool, now: Tick) {
-        heldUpSince = isHeldUp ? heldUpSince ?? now : nil
+    mutating func note(isBlockedByReader: Bool, now: Tick) {
+        blockedByReaderSince = isBlockedByReader ? blockedByReaderSince ?? now : nil
     }
 }

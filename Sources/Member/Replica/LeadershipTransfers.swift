@@ -12,46 +12,46 @@ struct LeadershipTransfers {
     /// Who waits, and which member each wants to lead.
     typealias Caller = (origin: RequestOrigin, target: UInt64)
 
-    private var underWay: (began: Tick, callers: [Caller])?
+    private var current: (began: Tick, callers: [Caller])?
     /// Whom this member handed leadership to of its own accord, the latest last.
     private var successors: [MemberID] = []
     /// When a leader looks next whether another one had better lead.
-    private var nextLook = Tick(milliseconds: 0)
+    private var nextCheck = Tick(milliseconds: 0)
 
-    var isUnderWay: Bool { underWay != nil }
+    var isInProgress: Bool { current != nil }
 
     /// One begins.
-    mutating func begin(now: Tick, for callers: [Caller]) { underWay = (now, callers) }
+    mutating func begin(now: Tick, for callers: [Caller]) { current = (now, callers) }
 
     /// Lets a caller wait for the one that is under way; false if too many do.
     mutating func join(_ caller: Caller) -> Bool {
-        guard let count = underWay?.callers.count, count < Self.callersMax else { return false }
-        underWay?.callers.append(caller)
+        guard let count = current?.callers.count, count < Self.callersMax else { return false }
+        current?.callers.append(caller)
         return true
     }
 
     /// The one under way is over; who waited for it.
     mutating func end() -> [Caller] {
-        defer { underWay = nil }
-        return underWay?.callers ?? []
+        defer { current = nil }
+        return current?.callers ?? []
     }
 
     /// Whether the one under way must have come to nothing.
-    func isOverdue(now: Tick, patience: UInt64) -> Bool {
-        underWay.map { now.since($0.began) > patience } ?? false
+    func isOverdue(now: Tick, timeout: UInt64) -> Bool {
+        current.map { now.since($0.began) > timeout } ?? false
     }
 
     /// Whether it is time to look for reasons; then the next time is after a pause, in milliseconds.
     mutating func isDue(now: Tick, pause: UInt64) -> Bool {
-        guard now >= nextLook else { return false }
-        nextLook = now.advanced(milliseconds: pause)
+        guard now >= nextCheck else { return false }
+        nextCheck = now.advanced(milliseconds: pause)
         return true
     }
 
     /// Whom to prefer among members that are as good: the lowest turn.
     ///
     /// Who had leadership from this member before comes last: it gave it back, and may be no better off.
-    func turn(of member: MemberID) -> Int { successors.firstIndex(of: member) ?? -1 }
+    func rank(of member: MemberID) -> Int { successors.firstIndex(of: member) ?? -1 }
 
     /// Leadership goes to a member, of this one's own accord.
     mutating func note(successor: MemberID) {

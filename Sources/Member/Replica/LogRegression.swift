@@ -25,16 +25,16 @@ struct LogRegression {
 
     /// Notes an acknowledgement; true if the member has its lost entries back with it.
     mutating func note(_ entry: EntryID, acknowledgedBy member: MemberID) -> Bool {
-        if let place = acknowledged.firstIndex(where: { $0.member == member }) {
-            if entry.isAtLeastAsUpToDate(as: acknowledged[place].entry) {
-                acknowledged[place].entry = entry
+        if let position = acknowledged.firstIndex(where: { $0.member == member }) {
+            if entry.isAtLeastAsUpToDate(as: acknowledged[position].entry) {
+                acknowledged[position].entry = entry
             }
         } else {
             acknowledged.append((member, entry))
         }
-        let place = lost.firstIndex { $0.member == member && $0.through.index <= entry.index }
-        guard let place else { return false }
-        lost.remove(at: place)
+        let position = lost.firstIndex { $0.member == member && $0.through.index <= entry.index }
+        guard let position else { return false }
+        lost.remove(at: position)
         return true
     }
 

@@ -16,13 +16,13 @@ struct PendingSaves {
         let byteCount: Int
         /// The end of the log with them.
         let last: LogIndex
-        fileprivate(set) var asked: Tick
+        fileprivate(set) var requestedAt: Tick
         /// When this leader first saw that others can do without it: enough of them had all that on their disks.
-        fileprivate var doneByOthers: Tick?
+        fileprivate var persistedByOthersAt: Tick?
 
-        init(ticket: LogTicket, number: SaveNumber, byteCount: Int, last: LogIndex, asked: Tick) {
+        init(ticket: LogTicket, number: SaveNumber, byteCount: Int, last: LogIndex, requestedAt: Tick) {
             (self.ticket, self.number, self.last) = (ticket, number, last)
-            (self.byteCount, self.asked) = (byteCount, asked)
+            (self.byteCount, self.requestedAt) = (byteCount, requestedAt)
         }
     }
 
@@ -40,8 +40,8 @@ struct PendingSaves {
     /// Whether so much waits that nothing may be added: others may commit without this disk, and go on.
     var isFull: Bool { byteCount >= bytesMax }
     /// When the log was asked for the oldest one, and for the newest.
-    var oldestAsked: Tick? { saves.first?.asked }
-    var newestAsked: Tick? { saves.last?.asked }
+    var oldestRequestedAt: Tick? { saves.first?.requestedAt }
+    var newestRequestedAt: Tick? { saves.last?.requestedAt }
 
     mutating func add(_ save: Save) { saves.append(save) }
 
@@ -66,24 +66,24 @@ struct PendingSaves {
     }
 
     /// A turn was long: the disk is not to blame for the time before it was asked.
-    mutating func excuse(from began: Tick, to now: Tick) {
-        for place in saves.indices where saves[place].asked == began { saves[place].asked = now }
+    mutating func compensateForStall(from began: Tick, to now: Tick) {
+        for index in saves.indices where saves[index].requestedAt == began { saves[index].requestedAt = now }
     }
 
     /// Whether this disk has long not finished what others have on theirs.
     ///
     /// - Parameters:
-    ///   - patience: how much longer it may take than theirs did, in milliseconds.
+    ///   - tolerance: how much longer it may take than theirs did, in milliseconds.
     ///   - isHeldByOthers: whether enough others have all entries up to one on their disks.
     mutating func areBehind(
-        now: Tick, patience: UInt64, isHeldByOthers: (LogIndex) -> Bool
+        now: Tick, tolerance: UInt64, isHeldByOthers: (LogIndex) -> Bool
     ) -> Bool {
-        for place in saves.indices where saves[place].doneByOthers == nil {
-            guard isHeldByOthers(saves[place].last) else { break }
-            saves[place].doneByOthers = now
+        for index in saves.indices where saves[index].persistedByOthersAt == nil {
+            guard isHeldByOthers(saves[index].last) else { break }
+            saves[index].persistedByOthersAt = now
         }
-        guard let oldest = saves.first, let done = oldest.doneByOthers, isHeldByOthers(oldest.last)
+        guard let oldest = saves.first, let done = oldest.persistedByOthersAt, isHeldByOthers(oldest.last)
         else { return false }
-        return now.since(done) > patience + done.since(oldest.asked)
+        return now.since(done) > tolerance + done.since(oldest.requestedAt)
     }
 }

@@ -7,10 +7,10 @@ struct Publication {
     /// The store's revision as published.
     private(set) var revision: Int64 = 1
     /// Which loops want events.
-    private var wishes: [Bool]
+    private var subscriptions: [Bool]
 
     /// - Parameter loopCount: how many event loops there are.
-    init(loopCount: Int) { wishes = Array(repeating: false, count: loopCount) }
+    init(loopCount: Int) { subscriptions = Array(repeating: false, count: loopCount) }
 
     /// More is published; returns the first revision that was not before.
     @discardableResult
@@ -20,14 +20,14 @@ struct Publication {
     }
 
     /// All event loops.
-    var loops: Range<Int> { wishes.indices }
+    var loops: Range<Int> { subscriptions.indices }
 
     /// Whether any loop wants events.
-    var isWatched: Bool { wishes.contains(true) }
+    var isWatched: Bool { subscriptions.contains(true) }
 
     /// Whether a loop wants events.
-    func isWatched(by loop: Int) -> Bool { wishes[loop] }
+    func isWatched(by loop: Int) -> Bool { subscriptions[loop] }
 
     /// A loop wants events from now on, or no more.
-    mutating func watch(by loop: Int, _ wants: Bool) { wishes[loop] = wants }
+    mutating func watch(by loop: Int, _ wants: Bool) { subscriptions[loop] = wants }
 }

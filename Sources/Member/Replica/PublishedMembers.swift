@@ -27,7 +27,7 @@ struct PublishedMembers {
     /// How many there are to be.
     private(set) var declared = DeclaredMembers.anyNumber
     /// The table has another name or other URLs of this member.
-    private var isWrong = false
+    private var isOwnRowStale = false
     /// This member's name and URLs are on their way into the table.
     private var isPublishing = false
     /// This member is none any more, and has been told so.
@@ -35,7 +35,7 @@ struct PublishedMembers {
     /// Whoever leads: the next leader may be this member.
     private var contacts: [Contact] = []
     /// The members that were told of because their cluster was begun anew.
-    private var foreigners: [MemberID] = []
+    private var otherIncarnationMembers: [MemberID] = []
     /// What a learner must have to become a voter.
     private var promotionMark: (index: LogIndex, taken: Tick) = (.zero, Tick(milliseconds: 0))
 
@@ -46,15 +46,15 @@ struct PublishedMembers {
     // MARK: the table
 
     /// Who is to vote, and who to leave, where members organise themselves.
-    var shape: DesiredMembership { DesiredMembership(members: rows, declared: declared) }
+    var desiredMembership: DesiredMembership { DesiredMembership(members: rows, declared: declared) }
 
     /// Takes the table as it is published now; true if this member is found to be removed, once.
-    mutating func take(
+    mutating func update(
         _ rows: [MemberRow], removed: [UInt64], declared: DeclaredMembers
     ) -> Bool {
         (self.rows, self.declared) = (rows, declared)
         isKnown = true
-        isWrong = rows.contains { $0.id == id && !$0.isPublished(as: own) }
+        isOwnRowStale = rows.contains { $0.id == id && !$0.isPublished(as: own) }
         guard !isRemoved, removed.contains(id) else { return false }
         isRemoved = true
         return true
@@ -67,25 +67,25 @@ struct PublishedMembers {
     }
 
     /// The table can't be read.
-    mutating func lose() { isKnown = false }
+    mutating func invalidate() { isKnown = false }
 
-    /// Whether this member has to be written down anew; then it is on its way until `published`.
+    /// Whether this member has to be written down anew; then it is on its way until `endPublishing`.
     mutating func beginPublishing() -> Bool {
-        guard isKnown, isWrong, !isPublishing else { return false }
+        guard isKnown, isOwnRowStale, !isPublishing else { return false }
         isPublishing = true
         return true
     }
 
     /// What came of that is known; if nothing did it is tried again.
-    mutating func published() { isPublishing = false }
+    mutating func endPublishing() { isPublishing = false }
 
     // MARK: the others
 
     /// A connection with a member stands.
     mutating func connected(_ member: UInt64, now: Tick) {
-        if let place = contacts.firstIndex(where: { $0.member == member }) {
-            contacts[place].connections += 1
-            contacts[place].format = nil
+        if let index = contacts.firstIndex(where: { $0.member == member }) {
+            contacts[index].connections += 1
+            contacts[index].format = nil
         } else {
             contacts.append(Contact(member: member, connections: 1, since: now))
         }
@@ -93,17 +93,17 @@ struct PublishedMembers {
 
     /// A connection with a member broke.
     mutating func disconnected(_ member: UInt64, now: Tick) {
-        guard let place = contacts.firstIndex(where: { $0.member == member }) else { return }
-        contacts[place].connections -= 1
-        contacts[place].since = now
-        contacts[place].format = nil
-        if contacts[place].connections == 0 { contacts.remove(at: place) }
+        guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
+        contacts[index].connections -= 1
+        contacts[index].since = now
+        contacts[index].format = nil
+        if contacts[index].connections == 0 { contacts.remove(at: index) }
     }
 
     /// Notes the newest format that a member accepts.
     mutating func note(_ format: StoreFormat, of member: UInt64) {
-        guard let place = contacts.firstIndex(where: { $0.member == member }) else { return }
-        contacts[place].format = format
+        guard let index = contacts.firstIndex(where: { $0.member == member }) else { return }
+        contacts[index].format = format
     }
 
     /// The newest format that a member accepts; nil if that is not known.
@@ -113,17 +113,17 @@ struct PublishedMembers {
 
     /// How a member is connected.
     ///
-    /// - Parameter isHeard: whether it answers this leader.
-    func contact(with member: UInt64, isHeard: Bool, now: Tick) -> ClusterView.Contact {
+    /// - Parameter isResponsive: whether it answers this leader.
+    func contact(with member: UInt64, isResponsive: Bool, now: Tick) -> ClusterView.Contact {
         guard let contact = contacts.first(where: { $0.member == member }) else { return .none }
-        guard isHeard else { return .silent }
+        guard isResponsive else { return .unresponsive }
         return now.since(contact.since) >= ClusterView.steadyMilliseconds ? .steady : .recent
     }
 
     /// Notes a member whose data has another beginning; true the first time.
-    mutating func note(foreigner member: MemberID) -> Bool {
-        guard !foreigners.contains(member) else { return false }
-        foreigners.append(member)
+    mutating func note(otherIncarnation member: MemberID) -> Bool {
+        guard !otherIncarnationMembers.contains(member) else { return false }
+        otherIncarnationMembers.append(member)
         return true
     }
 

@@ -23,8 +23,8 @@ package enum Corruption: Equatable, Sendable {
         case .corruptPage(let page, _): self = .pages([page])
         case .corrupt: self = .everything
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .disk, .incompatible,
-            .sqlite, .unfinished, .occupied, .apart,
-            .twoHistories:
+            .sqlite, .unfinished, .occupied, .logDirectoryMismatch,
+            .logDivergence:
             return nil
         }
     }
@@ -32,7 +32,7 @@ package enum Corruption: Equatable, Sendable {
 
 /// The way from damage to a whole database.
 struct Repair {
-    private(set) var damage: Corruption?
+    private(set) var corruption: Corruption?
     /// Nothing is applied any more, until a new start: what would be built on is damaged.
     private(set) var isStalled = false
     /// How often another member was asked for good copies since this process began.
@@ -40,10 +40,10 @@ struct Repair {
     private var nextAttempt = Tick(milliseconds: 0)
 
     /// Notes damage, which is due at once; false if it is known already.
-    mutating func found(_ more: Corruption, now: Tick) -> Bool {
-        let all = damage?.merged(with: more) ?? more
-        guard all != damage else { return false }
-        damage = all
+    mutating func add(_ more: Corruption, now: Tick) -> Bool {
+        let all = corruption?.merged(with: more) ?? more
+        guard all != corruption else { return false }
+        corruption = all
         nextAttempt = now
         return true
     }
@@ -53,9 +53,9 @@ struct Repair {
 
     /// What something has to be done about now; the next time is after a pause, in milliseconds.
     mutating func takeDue(now: Tick, pause: UInt64) -> Corruption? {
-        guard let damage, now >= nextAttempt else { return nil }
+        guard let corruption, now >= nextAttempt else { return nil }
         nextAttempt = now.advanced(milliseconds: pause)
-        return damage
+        return corruption
     }
 
     /// The member to ask next; they take turns.
@@ -70,13 +70,13 @@ struct Repair {
 
     /// Pages are whole again; true if all that was damaged is.
     ///
-    /// - Parameter left: pages that were found bad besides, and still are.
-    mutating func mended(_ pages: Set<UInt32>, left: [UInt32]) -> Bool {
-        guard let damage, case .pages(let all) = damage.merged(with: .pages(left)) else {
+    /// - Parameter remaining: pages that were found bad besides, and still are.
+    mutating func markRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) -> Bool {
+        guard let corruption, case .pages(let all) = corruption.merged(with: .pages(remaining)) else {
             return false
         }
         let bad = all.filter { !pages.contains($0) }
-        self.damage = bad.isEmpty ? nil : .pages(bad)
+        self.corruption = bad.isEmpty ? nil : .pages(bad)
         return bad.isEmpty
     }
 }

@@ -14,7 +14,7 @@ extension Replica {
     func publish(_ committed: Range<LogIndex>) throws(StorageError) {
         guard !repair.isStalled, let range = takeWholeBatches(committed) else { return }
         var ownStart = range.upperBound
-        if isLeading, let start = part.leadership?.termStart {
+        if isLeading, let start = role.leadership?.termStart {
             ownStart = max(range.lowerBound, min(start, range.upperBound))
         }
         if range.lowerBound < ownStart { try publishOthers(range.lowerBound..<ownStart) }
@@ -42,8 +42,8 @@ extension Replica {
     /// Patches the tip with the entries of one batch; false if a corrupt page is in the way.
     func apply(batch entries: [Entry]) throws(StorageError) -> Bool {
         for entry in entries {
-            guard try applyUnlessDamaged(entry) else { return false }
-            if entries.count > 1 { showLife() }
+            guard try applyUnlessCorrupt(entry) else { return false }
+            if entries.count > 1 { sendHeartbeats() }
         }
         return true
     }
@@ -54,7 +54,7 @@ extension Replica {
     }
 
     private func publishOthers(_ range: Range<LogIndex>) throws(StorageError) {
-        var changesMembers = !memberBook.isKnown
+        var changesMembers = !publishedMembers.isKnown
         var last = EntryID.zero
         let isWatched = publication.isWatched
         var parts = BatchParts()
@@ -87,14 +87,14 @@ extension Replica {
             changesMembers = changesMembers || batch.changesMembers
             deliver(batch)
         }
-        becomeReadable()
+        enableLocalReads()
         if changesMembers { guarded { () throws(StorageError) in try noteMembers() } }
     }
 
     /// A sole leader needs no quorum once an entry of its own term is committed.
     ///
     /// That of a new store may be committed before the tables are.
-    private func becomeReadable() {
+    private func enableLocalReads() {
         guard !status.readsLocally, node.membership.voters == [node.id],
             node.commit >= node.membershipIndex, pages.committedState.pageCount > 0
         else { return }
@@ -105,9 +105,9 @@ extension Replica {
     private func publishPages(through last: EntryID) {
         pages.publish(through: last.index.rawValue, term: last.term.rawValue)
         status.committed = node.commit.rawValue
-        tip?.executor.leases.agreed = last.index.rawValue
+        tip?.executor.leases.committedIndex = last.index.rawValue
         publishStatus()
-        for loop in status.takeWishes(publication.loops) { output.post(.published, to: loop) }
+        for loop in status.takePublishWaiters(publication.loops) { output.post(.published, to: loop) }
     }
 
     /// Lets other threads know the published state.
@@ -133,7 +133,7 @@ extension Replica {
         status.counts.add(batch.operations)
         if let leaseExpired { batch.expiries.forEach(leaseExpired) }
         for lease in batch.grants { tip?.executor.leases.begin(lease, now: now) }
-        for answer in batch.answers { post(answer, restingOn: batch.index) }
+        for response in batch.responses { post(response, dependingOn: batch.index) }
     }
 
     private func deliver(_ events: [ChangeEvent], revision: Int64) {
@@ -167,8 +167,8 @@ extension Replica {
             deliver(events, revision: revision)
         } catch {
             // Who watches finds them in the history once it is mended.
-            guard let damage = Corruption(error) else { throw error }
-            found(damage, because: error)
+            guard let corruption = Corruption(error) else { throw error }
+            noteCorruption(corruption, because: error)
             skip(through: revision)
         }
     }

@@ -22,47 +22,47 @@ package import Storage
 
 extension Replica {
     /// What of the database is known to be wrong, until the process begins anew with a good one.
-    var damage: Corruption? { repair.damage }
+    var corruption: Corruption? { repair.corruption }
 
     /// Notes damage that was found; what can be done about it follows in the next turns.
-    package func found(_ more: Corruption, because error: StorageError) {
-        guard repair.found(more, now: now) else { return }
-        status.isDamaged = true
-        output.report(.damaged(error))
+    package func noteCorruption(_ more: Corruption, because error: StorageError) {
+        guard repair.add(more, now: now) else { return }
+        status.hasLocalCorruption = true
+        output.report(.corrupt(error))
     }
 
     /// Notes pages that somebody found damaged: readers, the writer, or who sends a snapshot.
-    func lookForDamage() {
+    func checkForCorruption() {
         for error in pages.takeFailures() {
-            if let more = Corruption(error) { found(more, because: error) }
+            if let more = Corruption(error) { noteCorruption(more, because: error) }
         }
     }
 
     /// Does what is due about damage.
-    func mend() {
-        guard let damage = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
+    func repairIfDue() {
+        guard let corruption = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
         else { return }
         guard !isOnlyMember else { return background.raiseCorrupt() }
-        if node.role == .leader { handOverToBest(reason: "this member's database is corrupt") }
+        if node.role == .leader { transferLeadershipToBest(reason: "this member's database is corrupt") }
         // Also while it leads: who takes over may be damaged as well, and hand leadership back.
         guard let other = repair.source(among: repairSources) else { return }
-        if output.repair(damage, from: other) { repair.noteAttempt() }
+        if output.repair(corruption, from: other) { repair.noteAttempt() }
     }
 
     /// Pages of the file are whole again, with copies that another member had.
     ///
-    /// - Parameter left: pages that were found bad besides, and still are.
-    package func mended(_ pages: Set<UInt32>, left: [UInt32]) {
+    /// - Parameter remaining: pages that were found bad besides, and still are.
+    package func pagesRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) {
         // Who met them before they were whole must not have them fetched once more.
-        lookForDamage()
-        guard repair.mended(pages, left: left) else { return }
-        status.isDamaged = false
+        checkForCorruption()
+        guard repair.markRepaired(pages, remaining: remaining) else { return }
+        status.hasLocalCorruption = false
         // What could not be read at the start, applied since, or led with, is best read by a new start.
-        let hasMissedSomething =
+        let needsRestart =
             repair.isStalled || node.membership.members.isEmpty
             || (node.role == .leader && tip == nil)
-        output.report(.mended(startsAnew: hasMissedSomething))
-        guard !hasMissedSomething, !memberBook.isKnown else { return }
+        output.report(.repaired(restarts: needsRestart))
+        guard !needsRestart, !publishedMembers.isKnown else { return }
         guarded { () throws(StorageError) in try noteMembers() }
     }
 
@@ -88,16 +88,16 @@ extension Replica {
     ///
     /// - Throws: also damage that nobody can repair. An only member can't lead before it has applied what is committed,
     ///   so it would neither raise an alarm nor take a write, and answer reads without what it has acknowledged.
-    func applyUnlessDamaged(_ entry: Entry) throws(StorageError) -> Bool {
+    func applyUnlessCorrupt(_ entry: Entry) throws(StorageError) -> Bool {
         guard !repair.isStalled else { return false }
         do throws(StorageError) {
             try apply(entry)
             return true
         } catch {
             guard let more = Corruption(error) else { throw error }
-            guard !isOnlyMember else { throw error.ofOnlyCopy }
+            guard !isOnlyMember else { throw error.withRestoreAdvice }
             repair.stall()
-            found(more, because: error)
+            noteCorruption(more, because: error)
             return false
         }
     }
@@ -105,7 +105,7 @@ extension Replica {
 
 extension StorageError {
     /// Damage, with what is left to do about it where there is no other copy.
-    fileprivate var ofOnlyCopy: StorageError {
+    fileprivate var withRestoreAdvice: StorageError {
         let advice =
             ". Writes acknowledged since the last checkpoint need it, and no other member has a copy: restore a "
             + "backup; see \"Corruption\" in Operations.md"

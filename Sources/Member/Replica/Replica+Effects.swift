@@ -12,7 +12,7 @@ extension ReplicaOutput {
         for message in messages { send(message) }
     }
 
-    var turnMilliseconds: (total: UInt64, silent: UInt64) { (0, 0) }
+    var turnMilliseconds: (total: UInt64, sinceSend: UInt64) { (0, 0) }
     var processorMilliseconds: UInt64 { 0 }
 }
 
@@ -26,17 +26,17 @@ extension Replica {
         }
         status.term = node.term.rawValue
         status.note(last: node.last)
-        if let leadership = effects.leadership { try lead(leadership) }
+        if let leadership = effects.leadership { try handleLeadershipChange(leadership) }
         if let membership = effects.membership { noteMembership(membership) }
         if let committed = effects.committed { try publish(committed) }
         noteReads(effects)
         for request in effects.needEntries { try load(request) }
         if let offer = effects.snapshotOffered {
-            noteOffer(reaching: offer.reaching)
+            noteSnapshotOffer(reaching: offer.reaching)
             output.fetchSnapshot(from: offer.from.rawValue)
         }
         if let outcome = effects.transfer { noteTransfer(outcome) }
-        for member in effects.silent { output.disconnect(member.rawValue) }
+        for member in effects.unresponsive { output.disconnect(member.rawValue) }
     }
 
     private func save(_ effects: Effects) throws(StorageError) {
@@ -57,7 +57,7 @@ extension Replica {
         saves.add(
             PendingSaves.Save(
                 ticket: ticket, number: effects.saveNumber, byteCount: bytes, last: node.last.index,
-                asked: now))
+                requestedAt: now))
     }
 
     private func term(at index: LogIndex) -> Term {
@@ -69,32 +69,32 @@ extension Replica {
     /// The core asks again at once if it gets nothing. So it must know first that the log on disk begins
     /// later by now; and what is not on the disk yet is waited for.
     private func load(_ request: EntriesRequest) throws(StorageError) {
-        guard part.leadership?.lateLoads.hasLoaded == false else { return wait(request) }
+        guard role.leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue
         if let term = log.term(of: first - 1),
-            let found = stored(request)
+            let found = storedEntries(request)
         {
-            part.leadership?.lateLoads.noteLoaded()
+            role.leadership?.deferredReads.noteLoaded()
             let base = EntryID(term: Term(term), index: LogIndex(first - 1))
             return try perform(node.step(.loaded(found, after: base, for: request.member)))
         }
         let begin = log.firstIndex
         guard first < begin, LogIndex(begin - 1) <= node.applied else {
-            return wait(request)
+            return deferRead(request)
         }
         logReleased(before: begin)
         try perform(node.step(.loaded([], after: .zero, for: request.member)))
     }
 
     /// Lets a member wait for entries; whoever follows has nothing to send.
-    private func wait(_ request: EntriesRequest) { part.leadership?.lateLoads.wait(request) }
+    private func deferRead(_ request: EntriesRequest) { role.leadership?.deferredReads.wait(request) }
 
     /// Reads entries from the log's disk; nil if they are not there yet, or no longer.
     ///
     /// A bad one, or one that only a newer version knows, is no reason to stop. Those behind the checkpoint are kept
     /// for members that lag alone: the log gives them up, and such a member gets a snapshot. Later ones are behind the
     /// next checkpoint soon.
-    private func stored(_ request: EntriesRequest) -> [Entry]? {
+    private func storedEntries(_ request: EntriesRequest) -> [Entry]? {
         do throws(StorageError) {
             guard
                 let found = try log.entries(
@@ -106,30 +106,30 @@ extension Replica {
             let checkpoint = pages.checkpointState.index
             guard request.from.rawValue <= checkpoint else { return nil }
             log.forget(through: checkpoint)
-            output.report(.logDamaged(error))
+            output.report(.logCorrupt(error))
             return nil
         }
     }
 
     /// Reads what was not there before, or had to wait; members take turns.
-    func loadLate() throws(StorageError) {
-        part.leadership?.lateLoads.beginTurn()
-        while let request = part.leadership?.lateLoads.takeNext() { try load(request) }
+    func loadDeferredEntries() throws(StorageError) {
+        role.leadership?.deferredReads.beginTurn()
+        while let request = role.leadership?.deferredReads.takeNext() { try load(request) }
     }
 
     // MARK: leadership
 
-    private func lead(_ change: LeadershipChange) throws(StorageError) {
-        reads.askAgain()
-        turnToNewLeader()
+    private func handleLeadershipChange(_ change: LeadershipChange) throws(StorageError) {
+        reads.restartRounds()
+        redirectToNewLeader()
         switch change {
         case .becameLeader(let term):
             status.leader = settings.identity.memberID
-            part = .leads(Leadership(termStart: node.last.index, since: now))
+            role = .leader(Leadership(termStart: node.last.index, since: now))
             // So the others save its first entry while it reads what its writer needs, as its own log does: that is in
             // the hands of the log's writer by now.
-            showLife()
-            if try applyLogToTip(), try openTipUnlessDamaged() { acceptBacklog() }
+            sendHeartbeats()
+            if try applyLogToTip(), try openTipUnlessCorrupt() { acceptBacklog() }
             output.report(.becameLeader(term: term.rawValue))
         case .steppedDown(let term, let leader):
             stepDown()
@@ -137,7 +137,7 @@ extension Replica {
         case .leaderKnown(let term, let leader):
             note(leader, in: term)
         }
-        settleHandover()
+        settleTransfer()
     }
 
     private func note(_ leader: MemberID?, in term: Term) {
@@ -151,14 +151,14 @@ extension Replica {
     /// Sends what is queued for the other members at once, and has them hear of this one.
     ///
     /// Called from the midst of work that takes long, and from time to time while pages come from the database file.
-    func showLife() { output.sendAtOnce(node.signsOfLife) }
+    func sendHeartbeats() { output.sendAtOnce(node.keepAliveMessages) }
 
     /// Keeps heartbeats going during a long turn, and ends its batch early.
     ///
     /// Called from within the store's work, so it must not touch the state of the leadership.
     func checkTurnDuration() {
         let duration = output.turnMilliseconds
-        if duration.silent >= ReplicaLimits.silenceMillisecondsMax { showLife() }
+        if duration.sinceSend >= ReplicaLimits.heartbeatGapMillisecondsMax { sendHeartbeats() }
         if duration.total >= batchDeadline { pages.markOverdue() }
     }
 
@@ -188,11 +188,11 @@ extension Replica {
             }
             if ServerBug.staleCache.isPlanted { keptWriter = tip?.connection ?? keptWriter }
         #endif
-        let postponed = part.leadership?.postponed ?? []
-        part = .follows(FollowerState())
+        let postponed = role.leadership?.postponed ?? []
+        role = .follower(FollowerState())
         pages.discard(after: pages.committedState.index)
         inFlight.orphan()
-        for answer in background.followed() + reads.takeAnswers() { retry(answer.origin) }
+        for response in background.stopLeading() + reads.takeResponses() { retry(response.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()
     }

@@ -25,16 +25,16 @@ extension Replica {
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
             !forwards.isPaused(now: now), forwards.maySend(now: now)
         else { return dropExpired() }
-        forwards.aim(at: leader.rawValue)
+        forwards.setTarget(to: leader.rawValue)
         forwards.windowBytes = capacity.budget.forwardWindowBytes
         var requests: [ForwardedRequest] = []
-        func send(_ request: ReplicaRequest, isPassing: Bool = false) {
+        func send(_ request: ReplicaRequest, bypassesWindow: Bool = false) {
             guard request.expires > now else { return drop(request) }
             var request = request
             request.sent = SenderState(term: node.term.rawValue)
-            var forwarded = forwards.add(request, leader: leader.rawValue, isPassing: isPassing)
+            var forwarded = forwards.add(request, leader: leader.rawValue, bypassesWindow: bypassesWindow)
             forwarded.sent = SenderState(
-                term: node.term.rawValue, round: requests.isEmpty ? forwards.roundToTell(node) : 0)
+                term: node.term.rawValue, round: requests.isEmpty ? forwards.roundToReport(node) : 0)
             requests.append(forwarded)
         }
         while let next = backlog.first, forwards.admits(next) {
@@ -43,8 +43,8 @@ extension Replica {
         }
         // Vital and light requests pass those that wait for the window.
         _ = backlog.takePriority { next in
-            guard forwards.admits(next, isPassing: next.isLight) else { return false }
-            send(next, isPassing: next.isLight)
+            guard forwards.admits(next, bypassesWindow: next.isLight) else { return false }
+            send(next, bypassesWindow: next.isLight)
             #if SIMULATION
                 if ServerBug.passingRequestRepeated.isPlanted { return false }
             #endif
@@ -71,7 +71,7 @@ extension Replica {
     /// Requests could not be sent at all; they wait for another attempt.
     package func forwardRefused(_ sequences: [UInt64]) {
         for sequence in sequences {
-            if let request = forwards.take(sequence) { takeBack(request) }
+            if let request = forwards.take(sequence) { requeueAfterRefusal(request) }
         }
     }
 
@@ -82,21 +82,21 @@ extension Replica {
                 return backlog.append(contentsOf: forwards.takeAll(sentTo: member))
             }
         #endif
-        forwards.takeAll(sentTo: member, where: \.body.kind.isLeaseQuestion).forEach(again)
+        forwards.takeAll(sentTo: member, where: \.body.kind.isLeaseQuery).forEach(requeue)
         forwards.connectionLost(to: member, now: now)
     }
 
     /// Another member leads: it is asked what a former leader has not answered about leases.
     ///
     /// That leader may be paused or gone, and its connections stand: clients would lose their leases by waiting.
-    func turnToNewLeader() {
+    func redirectToNewLeader() {
         guard let leader = node.leader else { return }
         #if SIMULATION
             if ServerBug.resentAtElection.isPlanted {
                 backlog.append(contentsOf: forwards.takeUnexecuted(before: node.term.rawValue))
             }
         #endif
-        forwards.takeLeaseQuestions(exceptTo: leader.rawValue).forEach(again)
+        forwards.takeLeaseQueries(exceptTo: leader.rawValue).forEach(requeue)
         forwards.leaderChanged(
             to: leader.rawValue, until: now.advanced(milliseconds: formerLeaderMilliseconds))
     }
@@ -107,8 +107,8 @@ extension Replica {
     }
 
     /// Fails the requests whose outcome is unknown and will stay so.
-    func giveUpOnForwarded() {
-        for (origin, error) in forwards.takeGivenUp(now: now) { fail(origin, error) }
+    func failUndecidedForwards() {
+        for (origin, error) in forwards.takeFailed(now: now) { fail(origin, error) }
     }
 
     /// A connection for requests to a member stands.
@@ -120,47 +120,47 @@ extension Replica {
     }
 
     /// The leader has answered.
-    package func answered(_ answer: ForwardedAnswer) {
+    package func receivedResponse(_ response: ForwardedResponse) {
         // Also if a receipt has answered the request already.
-        if answer.sent.round > 0 {
+        if response.sent.round > 0 {
             guarded { () throws(StorageError) in
                 try perform(
                     node.step(
-                        .heard(ReadRound(answer.sent.round), in: Term(answer.sent.term))))
+                        .heard(ReadRound(response.sent.round), in: Term(response.sent.term))))
             }
         }
-        if case .failure(let status) = answer.content,
+        if case .failure(let status) = response.content,
             status == EtcdError.timeoutLeaderFailure.status
         {
-            return forwards.leaderFailed(answer.sequence, now: now)
+            return forwards.leaderFailed(response.sequence, now: now)
         }
-        guard let request = forwards.take(answer.sequence) else { return }
+        guard let request = forwards.take(response.sequence) else { return }
         #if SIMULATION
-            if ServerBug.answerDropped.isPlanted, answer.sequence % 50 == 0 { return }
+            if ServerBug.answerDropped.isPlanted, response.sequence % 50 == 0 { return }
         #endif
         if request.isFence {
-            forwards.fenced(by: answer, in: request.sent.term)
+            forwards.fenced(by: response, in: request.sent.term)
             return resendFenced()
         }
-        if case .notTaken = answer.content { return takeBack(request) }
+        if case .notTaken = response.content { return requeueAfterRefusal(request) }
         // By its term the request proved that the leader led when it was sent. If this member is in another one by
         // now, the next leader may have ended the lease before the answer came: that one is asked.
-        guard !request.body.kind.isLeaseQuestion || request.sent.term == node.term.rawValue else {
-            return again(request)
+        guard !request.body.kind.isLeaseQuery || request.sent.term == node.term.rawValue else {
+            return requeue(request)
         }
-        if answer.index <= status.applied {
-            deliver(answer.content, to: request.origin, restingOn: answer.index)
-        } else if request.body.isKeepAlive, answer.tellsOfLiveLease {
-            deliver(answer.content, to: request.origin)
+        if response.index <= status.applied {
+            deliver(response.content, to: request.origin, dependingOn: response.index)
+        } else if request.body.isKeepAlive, response.renewsLease {
+            deliver(response.content, to: request.origin)
         } else {
             forwards.hold(
-                forwards.aheadBytes > settings.memory.queuedResponseBytes
-                    ? ForwardFrames.shortened(answer) : answer, to: request)
+                forwards.heldBytes > settings.memory.queuedResponseBytes
+                    ? ForwardFrames.droppingIfLarge(response) : response, to: request)
         }
     }
 
     /// Starts over with a request that had no effect, for this member or for whoever leads.
-    func again(_ request: ReplicaRequest) {
+    func requeue(_ request: ReplicaRequest) {
         guard request.expires > now, !request.isFence else { return drop(request) }
         if tip != nil { accept(request) } else { backlog.append(request) }
     }
@@ -169,11 +169,11 @@ extension Replica {
     func resend(_ request: ReplicaRequest) {
         var request = request
         request.isRetry = true
-        again(request)
+        requeue(request)
     }
 
-    private func takeBack(_ request: ReplicaRequest) {
-        again(request)
+    private func requeueAfterRefusal(_ request: ReplicaRequest) {
+        requeue(request)
         // That a former leader did not take it says nothing of the present one.
         guard request.sent.term == node.term.rawValue else { return }
         forwards.pause(until: now.advanced(milliseconds: settings.tickMilliseconds))
@@ -181,8 +181,8 @@ extension Replica {
 
     /// Gives answers whose index is applied by now.
     func releaseForwarded() {
-        for (answer, origin) in forwards.release(applied: status.applied) {
-            deliver(answer.content, to: origin, restingOn: answer.index)
+        for (response, origin) in forwards.release(applied: status.applied) {
+            deliver(response.content, to: origin, dependingOn: response.index)
         }
     }
 
@@ -191,7 +191,7 @@ extension Replica {
     /// Takes what a member was at when it passed a request on for an acknowledgement.
     func acknowledged(by member: UInt64, _ sent: SenderState) {
         guard sent.term == node.term.rawValue else { return }
-        reads.asked(now: now)
+        reads.notePeerRequest(now: now)
         guard sent.round > 0 else { return }
         received(
             Message(
@@ -220,7 +220,7 @@ extension Replica {
     /// Ends a request that was not begun, or may be asked twice; another member's waits there for the next leader.
     ///
     /// - Parameter reason: what others are told; by default that the store can't go on.
-    func turnAway(_ origin: RequestOrigin, _ reason: EtcdError = .stopped) {
+    func reject(_ origin: RequestOrigin, _ reason: EtcdError = .stopped) {
         if case .member = origin { refuse(origin) } else { fail(origin, reason) }
     }
 
@@ -246,9 +246,9 @@ extension Replica {
     }
 }
 
-extension ForwardedAnswer {
+extension ForwardedResponse {
     /// Whether this answer to a keep-alive gives the lease more time.
-    fileprivate var tellsOfLiveLease: Bool {
+    fileprivate var renewsLease: Bool {
         guard case .message(let bytes) = content else { return false }
         var reader = ProtoReader(bytes)
         do throws(WireError) {

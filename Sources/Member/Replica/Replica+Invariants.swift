@@ -7,7 +7,7 @@ internal import Storage
 
 extension Replica {
     /// Traps if an answer that rests on more than is committed is about to leave.
-    func checkAnswer(restingOn index: UInt64) {
+    func checkResponse(dependingOn index: UInt64) {
         precondition(
             index <= node.commit.rawValue,
             "an answer leaves that rests on entry \(index), committed \(node.commit.rawValue)")
@@ -21,7 +21,7 @@ extension Replica {
             published <= node.commit.rawValue,
             "published \(published), committed \(node.commit.rawValue)")
         precondition(published <= tip, "published \(published), tip \(tip)")
-        let leads = part.leadership != nil
+        let leads = role.leadership != nil
         precondition(
             leads == (node.role == .leader), "\(leads ? "leads" : "follows") as \(node.role)")
         guard let open = inFlight.indexes else { return }

@@ -9,9 +9,9 @@ internal import Storage
 extension Replica {
     /// Responds to a keepalive or a lease query, and returns the size of a query's response.
     @discardableResult
-    func answerLeaseQuestion(_ request: ReplicaRequest, on executor: Executor) -> Int {
+    func respondToLeaseQuery(_ request: ReplicaRequest, on executor: Executor) -> Int {
         keepForRetry(request)
-        guard mayAsk(for: request, on: executor) else { return 0 }
+        guard checkAuthorization(for: request, on: executor) else { return 0 }
         if case .leaseKeepAlive(let renewal) = request.body {
             keepAlive(renewal.id, for: request)
             return 0
@@ -26,12 +26,12 @@ extension Replica {
             }
             return 0
         }
-        let response = ProposedBatch.Answer(to: request.origin, .message(message))
+        let response = ProposedBatch.Response(to: request.origin, .message(message))
         // The list of leases is this member's own view (L5), so it needs no quorum once everything is committed.
         if case .leaseLeases = request.body, inFlight.isEmpty, hasCommittedInTerm {
-            post(response, restingOn: pages.tipState.index)
+            post(response, dependingOn: pages.tipState.index)
         } else {
-            answer([response], isConfirmed: isConfirmed(by: request))
+            respond([response], isConfirmed: isConfirmed(by: request))
         }
         return message.count
     }
@@ -40,12 +40,12 @@ extension Replica {
         toQuery request: ReplicaRequest, on executor: Executor
     ) throws(RequestFailure) -> [UInt8] {
         let header = executor.header(
-            revision: publication.revision, answering: member(answering: request.origin))
-        var writer = ProtoWriter(capacity: Executor.answerBytesExpected)
+            revision: publication.revision, respondingAs: member(respondingTo: request.origin))
+        var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
         switch request.body {
-        case .leaseTimeToLive(let question):
-            guard let lease = executor.leases[question.id] else {
-                writer.beginLeaseTimeToLiveResponse(header, id: question.id, ttl: -1, grantedTTL: 0)
+        case .leaseTimeToLive(let query):
+            guard let lease = executor.leases[query.id] else {
+                writer.beginLeaseTimeToLiveResponse(header, id: query.id, ttl: -1, grantedTTL: 0)
                 break
             }
             #if SIMULATION
@@ -58,20 +58,20 @@ extension Replica {
             let remaining = Int64(lease.deadline.since(now) / 1000)
             writer.beginLeaseTimeToLiveResponse(
                 header, id: lease.id, ttl: remaining, grantedTTL: lease.timeToLive)
-            guard question.keys else { break }
+            guard query.keys else { break }
             let bytesMax = capacity.budget.messageBytes
             try storing { () throws(StorageError) in
                 try executor.keys.reader.forEachKey(
                     ofLease: lease.id, while: { writer.count <= bytesMax }
                 ) { key, _ in
-                    executor.showLifeIfDue()
+                    executor.sendHeartbeatsIfDue()
                     writer.appendLeaseKey(key)
                 }
             }
-            guard writer.count <= bytesMax else { throw .refused(.answerTooLarge) }
+            guard writer.count <= bytesMax else { throw .refused(.responseTooLarge) }
         case .leaseLeases:
             // To sort a million takes so long that the other members would take this one for gone.
-            if executor.leases.count >= ReplicaLimits.changesPerBatchMax { executor.showLife() }
+            if executor.leases.count >= ReplicaLimits.changesPerBatchMax { executor.sendHeartbeats() }
             writer.leaseLeasesResponse(
                 header, ids: executor.leases.bySoonestExpiry().map { $0.id })
         default: preconditionFailure("\(request.body) is no question about leases")
@@ -84,13 +84,13 @@ extension Replica {
         #if SIMULATION
             if ServerBug.leaseAnsweredLate.isPlanted {
                 let early = keepAliveResponse(id, ttl: lease.timeToLive, to: request.origin)
-                return answer(
-                    [ProposedBatch.Answer(to: request.origin, .message(early))],
+                return respond(
+                    [ProposedBatch.Response(to: request.origin, .message(early))],
                     isConfirmed: isConfirmed(by: request))
             }
         #endif
-        answer(
-            [ProposedBatch.Answer(to: request.origin, renewing: id)], restingOn: lease.entry,
+        respond(
+            [ProposedBatch.Response(to: request.origin, renewing: id)], dependingOn: lease.entry,
             isConfirmed: isConfirmed(by: request))
     }
 
@@ -108,24 +108,24 @@ extension Replica {
     /// Gives a lease its full time; nil if that is not all there is to do before the answer.
     private func renew(_ id: Int64, for origin: RequestOrigin) -> Lease? {
         guard let lease = tip?.executor.leases.renew(id, now: now) else {
-            answerEnded(id, to: origin)
+            respondLeaseExpired(id, to: origin)
             return nil
         }
         // The next leader would go by what was written down: the client may rely on more only once that is (L11).
         guard lease.checkpointed >= lease.timeToLive else {
             background.checkpointSoon(
-                id, answering: ProposedBatch.Answer(to: origin, renewing: id))
+                id, respondingWith: ProposedBatch.Response(to: origin, renewing: id))
             return nil
         }
         return lease
     }
 
     /// Tells that a lease is over, once its keys are gone, too (L3).
-    private func answerEnded(_ id: Int64, to origin: RequestOrigin) {
-        let ended = ProposedBatch.Answer(
+    private func respondLeaseExpired(_ id: Int64, to origin: RequestOrigin) {
+        let ended = ProposedBatch.Response(
             to: origin, .message(keepAliveResponse(id, ttl: 0, to: origin)))
-        if tip?.executor.leases[id] != nil { return background.expireNow(id, answering: ended) }
-        answer([ended])
+        if tip?.executor.leases[id] != nil { return background.expireNow(id, respondingWith: ended) }
+        respond([ended])
     }
 
     private func keepAliveResponse(
@@ -133,24 +133,24 @@ extension Replica {
     ) -> [UInt8] {
         guard let executor = tip?.executor else { return [] }
         let header = executor.header(
-            revision: publication.revision, answering: member(answering: origin))
-        var writer = ProtoWriter(capacity: Executor.answerBytesExpected)
+            revision: publication.revision, respondingAs: member(respondingTo: origin))
+        var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
         writer.leaseKeepAliveResponse(header, id: id, ttl: ttl)
         return writer.take()
     }
 
     /// Whether a request's caller may ask for it, as the tip has it; else the caller is told so.
-    func mayAsk(for request: ReplicaRequest, on executor: Executor) -> Bool {
+    func checkAuthorization(for request: ReplicaRequest, on executor: Executor) -> Bool {
         do throws(RequestFailure) {
-            try executor.authorize(request.body, by: request.authority)
+            try executor.authorize(request.body, by: request.principal)
             if case .leaseLeases = request.body, case .member = request.origin {
-                try executor.authorizeLeaseList(by: request.authority)
+                try executor.authorizeLeaseList(by: request.principal)
             }
             return true
         } catch {
             switch error {
             case .refused(let reason):
-                answer([ProposedBatch.Answer(to: request.origin, .failure(reason.status))])
+                respond([ProposedBatch.Response(to: request.origin, .failure(reason.status))])
             case .store(let error): fail(request.origin, after: error)
             }
             return false
@@ -160,7 +160,7 @@ extension Replica {
     /// Refuses a request that met an error of the store outside of any batch: it has only read, and all else goes on.
     private func fail(_ origin: RequestOrigin, after error: StorageError) {
         output.report(.requestFailed(error))
-        lookForDamage()
+        checkForCorruption()
         fail(origin, .corrupt)
     }
 
@@ -173,18 +173,18 @@ extension Replica {
     /// - Parameters:
     ///   - entry: the last one that the answers rest on; nil for all there are.
     ///   - isConfirmed: the request itself has proven that.
-    func answer(
-        _ answers: [ProposedBatch.Answer], restingOn entry: UInt64? = nil, isConfirmed: Bool = false
+    func respond(
+        _ responses: [ProposedBatch.Response], dependingOn entry: UInt64? = nil, isConfirmed: Bool = false
     ) {
         let entry = entry ?? inFlight.indexes?.upperBound ?? 0
         guard status.readsLocally || isConfirmed else {
-            for answer in answers {
+            for respond in responses {
                 status.countRead()
-                reads.add(.answer(answer, after: entry))
+                reads.add(.response(respond, after: entry))
             }
             return
         }
-        if entry > status.applied, inFlight.hold(answers, until: entry) { return }
-        for answer in answers { post(answer, restingOn: entry) }
+        if entry > status.applied, inFlight.hold(responses, until: entry) { return }
+        for respond in responses { post(respond, dependingOn: entry) }
     }
 }

@@ -25,19 +25,19 @@ extension Replica {
         regression.keep(only: membership.members)
         status.note(lost: regression.lost)
         if status.readsLocally, membership.voters != [node.id] {
-            tip?.executor.leases.settleAll()
+            tip?.executor.leases.unshareAll()
             status.readsLocally = false
         }
     }
 
     /// A connection for a member's messages stands.
     package func connected(_ member: UInt64) {
-        memberBook.connected(member, now: now)
+        publishedMembers.connected(member, now: now)
     }
 
     /// A connection for a member's messages broke: a hint that it is gone.
     package func disconnected(_ member: UInt64) {
-        memberBook.disconnected(member, now: now)
+        publishedMembers.disconnected(member, now: now)
         guarded { () throws(StorageError) in
             try perform(node.step(.peerDisconnected(MemberID(member))))
         }
@@ -47,9 +47,9 @@ extension Replica {
     ///
     /// Members that lost their disks while the others were down can begin the cluster anew, for nobody tells them of
     /// it. Raft would make the two one, and the data of whoever has the older term would be gone.
-    func isOfOurs(_ member: MemberID, _ incarnation: UInt64) -> Bool {
-        if status.isOfOurs(incarnation) { return true }
-        if memberBook.note(foreigner: member) {
+    func isSameIncarnation(_ member: MemberID, _ incarnation: UInt64) -> Bool {
+        if status.isSameIncarnation(incarnation) { return true }
+        if publishedMembers.note(otherIncarnation: member) {
             output.report(.otherIncarnation(of: member.rawValue))
         }
         return false
@@ -70,12 +70,12 @@ extension Replica {
                 )
             }
         } catch {
-            guard let damage = Corruption(error) else { throw error }
-            memberBook.lose()
-            return found(damage, because: error)
+            guard let corruption = Corruption(error) else { throw error }
+            publishedMembers.invalidate()
+            return noteCorruption(corruption, because: error)
         }
-        if memberBook.hasMoved(in: rows) { try saveCommit() }
-        let isRemoved = memberBook.take(rows, removed: removed, declared: declared)
+        if publishedMembers.hasMoved(in: rows) { try saveCommit() }
+        let isRemoved = publishedMembers.update(rows, removed: removed, declared: declared)
         status.desiredSize = declared.count
         output.report(.membersChanged(rows, removed: removed))
         if isRemoved { output.report(.removed) }
@@ -84,7 +84,7 @@ extension Replica {
     /// Persists the commit index, which otherwise waits for the next entry.
     ///
     /// A member whose peer URL was updated is about to be restarted there. It has to find that URL in its own table,
-    /// even after a kill: peers that missed the update tell it from a clone by that (`CallerCheck`).
+    /// even after a kill: peers that missed the update tell it from a clone by that (`CloneCheck`).
     private func saveCommit() throws(StorageError) {
         let state = LogHardState(
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
@@ -106,21 +106,21 @@ extension Replica {
 
     /// Whether this member leads, and an entry of its term is committed: then all before that is.
     var hasCommittedInTerm: Bool {
-        guard let start = part.leadership?.termStart else { return false }
+        guard let start = role.leadership?.termStart else { return false }
         return node.commit >= start
     }
 
     /// What checks on membership changes go by (K3, K6).
     var clusterView: ClusterView {
         var view = ClusterView(lastIndex: node.durable.rawValue)
-        for row in memberBook.rows where row.id != settings.identity.memberID {
+        for row in publishedMembers.rows where row.id != settings.identity.memberID {
             let progress = node.progress(of: MemberID(row.id))
             view.peers.append(
                 ClusterView.Peer(
                     id: row.id,
-                    contact: memberBook.contact(
-                        with: row.id, isHeard: progress?.isActive ?? false, now: now),
-                    match: progress?.match.rawValue ?? 0, format: memberBook.format(of: row.id)))
+                    contact: publishedMembers.contact(
+                        with: row.id, isResponsive: progress?.isActive ?? false, now: now),
+                    match: progress?.match.rawValue ?? 0, format: publishedMembers.format(of: row.id)))
         }
         return view
     }
@@ -134,7 +134,7 @@ extension Replica {
 
     /// Writes down this member's name and client URLs if the table has others (K9).
     func publishSelf() {
-        guard node.leader != nil, memberBook.beginPublishing() else { return }
+        guard node.leader != nil, publishedMembers.beginPublishing() else { return }
         queue(
             ReplicaRequest(
                 origin: .replica,
@@ -143,7 +143,7 @@ extension Replica {
                         ($0.id, $0.name) = (settings.identity.memberID, settings.member.name)
                         $0.clientURLs = settings.member.clientURLs
                     }),
-                byteCount: 256, authority: .member))
+                byteCount: 256, principal: .member))
     }
 
     /// Whether the executor would take the request (Executor+Cluster.swift).
@@ -153,7 +153,7 @@ extension Replica {
         guard settings.executor.strictReconfigCheck else { return true }
         do throws(EtcdError) {
             try ReconfigurationRules(
-                members: memberBook.rows, view: view, ownID: settings.identity.memberID
+                members: publishedMembers.rows, view: view, ownID: settings.identity.memberID
             ).checkPromoting()
             return true
         } catch {
@@ -164,23 +164,23 @@ extension Replica {
     /// Makes learners voters that have caught up, where the operator wants that.
     func promoteLearners() {
         guard mayChangeMembers else { return }
-        let mark = memberBook.promotionMark(
+        let mark = publishedMembers.promotionMark(
             commit: node.commit, now: now, age: settings.electionTimeoutMilliseconds)
-        let promotesAll = settings.promotesLearners || settings.organisesItself
-        let ready = memberBook.rows.filter { row in
+        let promotesAll = settings.promotesLearners || settings.hasAutomaticMembership
+        let ready = publishedMembers.rows.filter { row in
             guard row.role == .joining || row.isLearner && promotesAll else { return false }
             // What would be refused is not asked for: a batch costs an entry whatever comes of it.
             let id = MemberID(row.id)
-            guard node.hears(id), let progress = node.progress(of: id) else { return false }
+            guard node.isResponsive(id), let progress = node.progress(of: id) else { return false }
             return progress.match >= mark && isPromotable(row)
         }
         let joining = ready.first { settings.promotesLearners || $0.role == .joining }
         let learners = ready.filter { $0.role == .learner }.map(\.id)
-        guard let next = joining?.id ?? memberBook.shape.promotion(among: learners) else { return }
+        guard let next = joining?.id ?? publishedMembers.desiredMembership.nextToPromote(among: learners) else { return }
         queue(
             ReplicaRequest(
                 origin: .replica, body: .memberPromote(.with { $0.id = next }), byteCount: 64,
-                authority: .member))
+                principal: .member))
     }
 }
 

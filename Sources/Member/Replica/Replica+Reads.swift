@@ -7,13 +7,13 @@ internal import Storage
 
 extension Replica {
     /// Asks once a turn for all reads that came, as soon as a leader is known.
-    func askReads() throws(StorageError) {
-        reads.giveUp(now: now)
-        if reads.takeHurry(now: now) { try perform(node.step(.hurryReads)) }
+    func requestReadIndex() throws(StorageError) {
+        reads.expireRounds(now: now)
+        if reads.takePeerWaitTimeout(now: now) { try perform(node.step(.hurryReads)) }
         guard node.leader != nil else { return }
-        guard let context = reads.ask(begun: status.readsBegun, now: now) else { return }
-        let mayWait = tip != nil && reads.mayRelyOnQuestions(now: now)
-        if mayWait { reads.waitForQuestions(now: now) }
+        guard let context = reads.beginRound(begun: status.readsBegun, now: now) else { return }
+        let mayWait = tip != nil && reads.mayWaitForPeerRequests(now: now)
+        if mayWait { reads.waitForPeerRequests(now: now) }
         try perform(node.step(.readIndex(context, mayWait: mayWait)))
     }
 
@@ -31,7 +31,7 @@ extension Replica {
     func releaseReads() {
         for waiter in reads.release(applied: status.applied) {
             switch waiter {
-            case .answer(let answer, let index): post(answer, restingOn: index)
+            case .response(let response, let index): post(response, dependingOn: index)
             case .reader(.call(let ticket)): output.post(.readable(ticket), to: Int(ticket.loop))
             case .reader(.replica): output.report(.readable)
             case .reader(let origin): preconditionFailure("\(origin) reads nothing here")

@@ -5,7 +5,7 @@ internal import Raft
 
 extension Replica {
     /// A member has connected, and has said where its log ends.
-    func introduced(_ member: UInt64, lastIndex: UInt64) {
+    func peerReportedLog(_ member: UInt64, lastIndex: UInt64) {
         guard hasCommittedInTerm,
             let found = regression.check(
                 MemberID(member), endsAt: LogIndex(lastIndex),
@@ -29,7 +29,7 @@ extension Replica {
         }
         switch message.body {
         case .appendAccepted(let match):
-            guard let start = part.leadership?.termStart, message.term == node.term,
+            guard let start = role.leadership?.termStart, message.term == node.term,
                 start <= match, match <= node.last.index
             else { break }
             let entry = EntryID(term: message.term, index: match)

@@ -8,38 +8,38 @@ internal import Storage
 
 extension Replica {
     /// Removes the next member that is beyond the declared number, once the others need it no more.
-    func shapeCluster() {
-        guard settings.organisesItself, mayChangeMembers else { return }
+    func removeSurplusMember() {
+        guard settings.hasAutomaticMembership, mayChangeMembers else { return }
         let own = settings.identity.memberID
         let view = clusterView
-        let others = memberBook.rows.map(\.id).filter { $0 != own }
+        let others = publishedMembers.rows.map(\.id).filter { $0 != own }
         let down = others.filter { view.contact(with: $0) == .none }
-        let heard = others.filter { view.contact(with: $0).isHeard }
-        var next = memberBook.shape.leaving(down: down, heard: heard)
+        let responsive = others.filter { view.contact(with: $0).isResponsive }
+        var next = publishedMembers.desiredMembership.nextToRemove(down: down, responsive: responsive)
         #if SIMULATION
             if ServerBug.silentRemoved.isPlanted {
-                next = memberBook.rows.first { down.contains($0.id) }
+                next = publishedMembers.rows.first { down.contains($0.id) }
             }
         #endif
         guard let leaving = next else { return }
-        let voters = memberBook.rows.filter { $0.role == .voter }
+        let voters = publishedMembers.rows.filter { $0.role == .voter }
         let staying = voters.filter { $0.id != leaving.id }
         // Whoever is there has to have everything: one that was down may still need it from the member that leaves.
         let isReady = staying.allSatisfy { row in
             row.id == own || view.contact(with: row.id) == .none || view.isCaughtUp(row.id)
         }
         // A machine that has just vanished may take with it what two that are left can't do without.
-        let isHeard = { (row: MemberRow) in row.id == own || self.node.hears(MemberID(row.id)) }
-        guard isReady, staying.count(where: isHeard) > staying.count / 2 else { return }
+        let isResponsive = { (row: MemberRow) in row.id == own || self.node.isResponsive(MemberID(row.id)) }
+        guard isReady, staying.count(where: isResponsive) > staying.count / 2 else { return }
         guard leaving.id != own else {
             let successor = staying.first { view.contact(with: $0.id) == .steady }
-            guard let successor, !handovers.isUnderWay else { return }
-            return beginHandover(
+            guard let successor, !transfers.isInProgress else { return }
+            return beginTransfer(
                 to: successor.id, for: [], reason: "this member is outside the desired cluster size"
             )
         }
         do throws(EtcdError) {
-            try ReconfigurationRules(members: memberBook.rows, view: view, ownID: own)
+            try ReconfigurationRules(members: publishedMembers.rows, view: view, ownID: own)
                 .checkRemoving(leaving.id)
         } catch {
             return
@@ -47,6 +47,6 @@ extension Replica {
         queue(
             ReplicaRequest(
                 origin: .replica, body: .memberRemove(.with { $0.id = leaving.id }), byteCount: 64,
-                authority: .member))
+                principal: .member))
     }
 }

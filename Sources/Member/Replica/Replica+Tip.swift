@@ -10,16 +10,16 @@ extension Replica {
     /// Opens a writer on the tip; false if a damaged page is in the way.
     ///
     /// Such a member executes nothing until it has transferred leadership, or the page is repaired.
-    func openTipUnlessDamaged(
-        with memory: Executor.Memory? = nil
+    func openTipUnlessCorrupt(
+        with carriedState: Executor.CarriedState? = nil
     ) throws(StorageError) -> Bool {
         do throws(StorageError) {
-            try openTip(with: memory)
+            try openTip(with: carriedState)
             return true
         } catch {
-            lookForDamage()
-            guard damage != nil else { throw error }
-            part.leadership?.tip = nil
+            checkForCorruption()
+            guard corruption != nil else { throw error }
+            role.leadership?.tip = nil
             // Without a tip they are published like entries of others: the log shows what becomes of them.
             inFlight.orphan()
             return false
@@ -28,30 +28,30 @@ extension Replica {
 
     /// Opens a writer on the tip.
     ///
-    /// - Parameter memory: what to go on with, where this member led before.
-    private func openTip(with memory: Executor.Memory?) throws(StorageError) {
+    /// - Parameter carriedState: what to go on with, where this member led before.
+    private func openTip(with carriedState: Executor.CarriedState?) throws(StorageError) {
         let connection = try openWriter()
-        if try !isBegun(connection) { try bootstrap(connection) }
+        if try !isBootstrapped(connection) { try bootstrap(connection) }
         let executor = try Executor(
             connection: connection, identity: settings.identity, settings: settings.executor,
             leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
             leaseGrace: settings.electionTimeoutMilliseconds, logIndex: pages.tipState.index,
-            showLife: { [unowned self] in showLife() })
-        if let memory { executor.goOn(with: memory) }
-        executor.leases.agreed = status.applied
+            sendHeartbeats: { [unowned self] in sendHeartbeats() })
+        if let carriedState { executor.resume(with: carriedState) }
+        executor.leases.committedIndex = status.applied
         executor.writtenBytes = { [pages] in pages.pendingBytes }
         executor.allowance.clock = { [unowned self] in output.processorMilliseconds }
         executor.allowance.elapsedClock = { [unowned self] in output.turnMilliseconds.total }
         executor.clusterView = { [unowned self] in clusterView }
-        executor.isAnyDiskNearlyFull = { [unowned self] in diskRoom.isAnyNearlyFull(of: $0) }
-        executor.leases.use(status.leaseBoard)
-        part.leadership?.tip = Tip(connection: connection, executor: executor)
-        status.alarmKinds = executor.alarmBook.kinds
+        executor.isAnyDiskNearlyFull = { [unowned self] in diskSpace.isAnyNearlyFull(of: $0) }
+        executor.leases.use(status.sharedLeases)
+        role.leadership?.tip = Tip(connection: connection, executor: executor)
+        status.alarmKinds = executor.alarmRegistry.kinds
         // A disk that was full when this store was last open may have space now.
-        if try executor.alarmBook.isRaisedByDisk() {
-            background.diskChanged(isFull: diskRoom.isFull)
+        if try executor.alarmRegistry.isRaisedByDisk() {
+            background.diskChanged(isFull: diskSpace.isFull)
         }
-        background.leading(isCompacting: try executor.compactor.isPending(), now: now)
+        background.beginLeading(isCompacting: try executor.compactor.isPending(), now: now)
     }
 
     /// The connection of a new tip: never one from before, whose cache has pages that were cut off or changed since.
@@ -69,7 +69,7 @@ extension Replica {
         return connection
     }
 
-    private func isBegun(_ connection: Connection) throws(StorageError) -> Bool {
+    private func isBootstrapped(_ connection: Connection) throws(StorageError) -> Bool {
         guard try Schema.isCurrent(on: connection) else { return false }
         if status.incarnation != 0 { return true }
         return try MetaTable(connection: connection).value(.incarnation) != nil
@@ -113,11 +113,11 @@ extension Replica {
             preconditionFailure("the first proposal was refused: \(effects.proposal as Any)")
         }
         pages.seal(index: first.index.rawValue, term: first.term.rawValue)
-        issueReceipts(of: first, answers: [])
+        issueReceipts(of: first, responses: [])
         inFlight.add(
             ProposedBatch(
                 index: first.index.rawValue, term: first.term.rawValue, byteCount: payload.count,
-                answers: [], events: [], header: header, changesMembers: true))
+                responses: [], events: [], header: header, changesMembers: true))
         try perform(effects)
     }
 }

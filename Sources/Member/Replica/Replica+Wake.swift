@@ -10,15 +10,15 @@ extension Replica {
     /// Ends a turn; true if it took so long that the other members have to be heard before the next one.
     ///
     /// - Parameter now: the time at its end; all else in the turn went by the time at its beginning.
-    package func end(now: Tick) -> Bool {
+    package func endTurn(now: Tick) -> Bool {
         let began = self.now
         let length = now.since(began)
         background.ended(turn: began, at: now)
         tip?.executor.turnEnded(after: length)
         releaseCacheIfDue(now: now)
         guard length >= ReplicaLimits.longTurnMilliseconds else { return false }
-        tip?.executor.leases.excuse(from: began, to: now)
-        saves.excuse(from: began, to: now)
+        tip?.executor.leases.compensateForStall(from: began, to: now)
+        saves.compensateForStall(from: began, to: now)
         return true
     }
 
@@ -38,32 +38,32 @@ extension Replica {
         let soon = now.advanced(milliseconds: settings.tickMilliseconds)
         let tick = ticks.due(after: node.ticksUntilDue)
         // What gathers may be waiting outside still.
-        let gathered = reads.gather.until > now ? reads.gather.until : nil
-        var wake = Earliest()
+        let coalescingDeadline = reads.coalescer.until > now ? reads.coalescer.until : nil
+        var wake = EarliestDeadline()
         if isWaiting { wake.add(soon) }
-        wake.add(gathered)
+        wake.add(coalescingDeadline)
         wake.add(forwards.nextDeadline)
         guard let tip else {
             wake.add(tick)
             return wake.tick
         }
-        wake.add(reads.hurry)
+        wake.add(reads.peerWaitDeadline)
         // What gathers meanwhile wakes nobody. Behind that moment there is a window.
         if !status.readsLocally, !hasWindow { wake.add(inFlight.nextWindow) }
-        if isAlone { wake.add(reads.nextRetry) }
+        if isSingleNode { wake.add(reads.nextRetry) }
         // What was due in the last turn already could not be begun: a batch has to wait. What it waits for wakes the
         // replica, or time does.
-        wake.add(nextOwnWork(of: tip.executor).map { $0 > now ? $0 : soon })
-        if !isAlone { wake.add(tick) }
-        if diskRoom.isFull || diskRoom.isLogFull {
-            wake.add(now.advanced(milliseconds: SpaceGuard.lookMilliseconds))
+        wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
+        if !isSingleNode { wake.add(tick) }
+        if diskSpace.isFull || diskSpace.isLogFull {
+            wake.add(now.advanced(milliseconds: DiskSpaceMonitor.checkMilliseconds))
         }
         return wake.tick
     }
 
     /// When the leader has something to do that nobody asks for.
-    private func nextOwnWork(of executor: Executor) -> Tick? {
-        var due = Earliest()
+    private func nextBackgroundWork(of executor: Executor) -> Tick? {
+        var due = EarliestDeadline()
         due.add(executor.leases.nextDeadline.map { max($0, background.nextLeaseCheck) })
         due.add(executor.logins.clock.nextDeadline.map { max($0, background.nextLoginCheck) })
         due.add(background.nextWake)
@@ -73,9 +73,9 @@ extension Replica {
 
     /// Whether anything waits to be tried again from time to time.
     private var isWaiting: Bool {
-        damage != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
+        corruption != nil || reads.waitingCount > 0 || awaitsLoads || !leaseLists.isEmpty
             // What is in flight wakes the replica by its commit.
-            || !backlog.isEmpty && (inFlight.isEmpty || isPaced)
+            || !backlog.isEmpty && (inFlight.isEmpty || isThrottled)
             || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))
     }
 
@@ -83,14 +83,14 @@ extension Replica {
     ///
     /// They then gather: larger batches cost less. What they wait for, or at the latest the next tick, wakes
     /// the replica.
-    package var gathering: CoalescedRequests {
+    package var coalescing: CoalescedRequests {
         if tip == nil ? !forwards.maySend(now: now) : !hasWindow {
             // A sole voter has no ticks: who keeps a lease alive would wait for a slow disk, and lose it.
             return status.readsLocally ? .writes : .everything
         }
-        if reads.isAsking { return .reads(until: .max) }
-        if reads.gather.holds(begun: status.readsBegun, now: now) {
-            return .reads(until: reads.gather.wanted)
+        if reads.isAtRoundLimit { return .reads(until: .max) }
+        if reads.coalescer.holds(begun: status.readsBegun, now: now) {
+            return .reads(until: reads.coalescer.target)
         }
         return .nothing
     }
@@ -106,5 +106,5 @@ extension Replica {
     }
 
     /// Whether members wait for entries that have to be read for them.
-    private var awaitsLoads: Bool { part.leadership?.lateLoads.isEmpty == false }
+    private var awaitsLoads: Bool { role.leadership?.deferredReads.isEmpty == false }
 }

@@ -28,19 +28,19 @@ package protocol ReplicaOutput: AnyObject {
     /// Sends such messages, and hands over what was posted, before the turn ends, which takes long.
     func sendAtOnce(_ messages: [Message])
     /// How long this turn has taken so far, and how much of that has passed since the last `sendAtOnce`.
-    var turnMilliseconds: (total: UInt64, silent: UInt64) { get }
+    var turnMilliseconds: (total: UInt64, sinceSend: UInt64) { get }
     /// The processor time of the replica's thread.
     var processorMilliseconds: UInt64 { get }
     /// Passes requests on to the leader, in order; what can't be sent comes back by `forwardRefused`.
     func forward(_ requests: [ForwardedRequest], to member: UInt64)
     /// Answers what another member forwarded.
-    func answer(_ answer: ForwardedAnswer, to member: UInt64)
+    func respond(_ respond: ForwardedResponse, to member: UInt64)
     /// Breaks the connections with a member once all is sent, so that it learns of it though nothing of it comes.
     func disconnect(_ member: UInt64)
     /// Answers a member that is about to join.
-    func answer(_ outcome: RequestOutcome, toNewcomer number: UInt64)
+    func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
     /// Begins to fetch what is damaged from a member; false if that is under way, or was tried a moment ago.
-    func repair(_ damage: Corruption, from member: UInt64) -> Bool
+    func repair(_ corruption: Corruption, from member: UInt64) -> Bool
     /// Begins to fetch a snapshot from a member, unless one is being fetched.
     func fetchSnapshot(from member: UInt64)
     /// The same, if that snapshot has an entry; otherwise `snapshotUseless` follows.
@@ -97,10 +97,10 @@ package final class Replica {
     var node: RaftNode
 
     /// Whether this member leads or follows, and what it needs for that alone.
-    var part = ReplicaRole.follows(FollowerState())
+    var role = ReplicaRole.follower(FollowerState())
     /// The writer and what runs on it; only while this member leads.
     var tip: Tip? {
-        guard case .leads(let leadership) = part else { return nil }
+        guard case .leader(let leadership) = role else { return nil }
         return leadership.tip
     }
     /// When the writer's cache is emptied next.
@@ -119,22 +119,22 @@ package final class Replica {
     var firstHeldPart: LogIndex?
     /// Saves that the log was asked for, and the messages that wait for them.
     var saves = PendingSaves() {
-        didSet { status.oldestSave = saves.oldestAsked }
+        didSet { status.oldestSave = saves.oldestRequestedAt }
     }
     /// Since when this member has not got on, if anything keeps it.
-    var standstill = StallDetector()
+    var stallDetector = StallDetector()
     var reads: ReadRequests
     var forwards: ForwardTable
     /// Requests of this member's own clients that it has begun as a leader and not answered; never iterated.
     var begunCalls: [CallTicket: ReplicaRequest] = [:]
-    var memberBook: PublishedMembers
+    var publishedMembers: PublishedMembers
     /// Logs that went backwards.
     var regression = LogRegression()
     /// Takes no part in elections, nor in anything that others send.
-    private var isHeldBack: Bool
+    private var awaitsBootstrapQuorum: Bool
     /// What of the database is damaged, and how far its repair is.
     var repair = Repair()
-    var handovers = LeadershipTransfers()
+    var transfers = LeadershipTransfers()
     /// The committed state, for what this member reads itself.
     let store: LoopStore
     /// What the event loops know of the store.
@@ -144,8 +144,8 @@ package final class Replica {
     private(set) var failure: StorageError?
     package var now = Tick(milliseconds: 0)
     /// Those of the core.
-    private(set) var ticks: CoreTicks
-    var diskRoom: ClusterDiskSpace
+    private(set) var ticks: RaftTicker
+    var diskSpace: ClusterDiskSpace
     /// What versions of pages take of the memory.
     let pageMemory: PageMemory
     /// The memory limits and free disk space of the other members.
@@ -159,16 +159,16 @@ package final class Replica {
     /// Outlives every term, because it compares the wall clock with the process's monotonic clock.
     var revisionClock: RevisionClock
     /// Tells when the quota comes near.
-    var quotaWatch = QuotaWatch()
+    var quotaMonitor = QuotaMonitor()
 
     package init(
         settings: ReplicaSettings, node: RaftNode, log: LogStore, pages: PageStore,
-        space: SpaceGuard, status: SharedStatus, output: any ReplicaOutput
+        space: DiskSpaceMonitor, status: SharedStatus, output: any ReplicaOutput
     ) {
-        diskRoom = ClusterDiskSpace(of: node.id, space)
+        diskSpace = ClusterDiskSpace(of: node.id, space)
         self.settings = settings
         revisionClock = RevisionClock(start: settings.readClocks?())
-        isHeldBack = settings.isUnconfirmedFounder
+        awaitsBootstrapQuorum = settings.isUnconfirmedInitialMember
         self.node = node
         self.log = log
         self.pages = pages
@@ -176,9 +176,9 @@ package final class Replica {
         capacity = ClusterCapacity(settings.memory)
         self.status = status
         self.output = output
-        memberBook = PublishedMembers(of: settings.identity.memberID, publishing: settings.member)
+        publishedMembers = PublishedMembers(of: settings.identity.memberID, publishing: settings.member)
         publication = Publication(loopCount: settings.loopCount)
-        ticks = CoreTicks(
+        ticks = RaftTicker(
             milliseconds: settings.tickMilliseconds, lateMilliseconds: settings.lateMilliseconds)
         reads = ReadRequests(seed: settings.seed)
         forwards = ForwardTable(seed: settings.seed)
@@ -188,9 +188,9 @@ package final class Replica {
         status.capacity = MemberCapacity(settings.memory, freeDiskBytes: nil)
         status.note(last: node.last)
         status.acceptedFormat = settings.executor.acceptedFormat
-        status.learnersServe = settings.organisesItself
+        status.learnersServe = settings.hasAutomaticMembership
         // Followers too: an entry may change thousands of pages, and its leader needs a quorum that it hears from.
-        pages.whileLoading = { [weak self] in self?.showLife() }
+        pages.whileLoading = { [weak self] in self?.sendHeartbeats() }
         pages.whileBusy = { [weak self] in self?.checkTurnDuration() }
     }
 
@@ -205,7 +205,7 @@ package final class Replica {
         reads.add(.reader(.replica))
         guarded { () throws(StorageError) in
             try noteRestored()
-            if !isHeldBack { try perform(node.step(.tick)) }
+            if !awaitsBootstrapQuorum { try perform(node.step(.tick)) }
         }
         turn(now: now)
     }
@@ -235,10 +235,10 @@ package final class Replica {
     ///
     /// - Parameter stamp: what came with it; nil if nothing did.
     package func received(_ message: Message, stamp: SenderStamp? = nil) {
-        guard !isHeldBack, isOfOurs(message.from, stamp?.incarnation ?? 0) else { return }
+        guard !awaitsBootstrapQuorum, isSameIncarnation(message.from, stamp?.incarnation ?? 0) else { return }
         if let stamp {
-            diskRoom.note(message.from, isFull: stamp.isDiskFull)
-            memberBook.note(stamp.acceptedFormat, of: message.from.rawValue)
+            diskSpace.note(message.from, isFull: stamp.isDiskFull)
+            publishedMembers.note(stamp.acceptedFormat, of: message.from.rawValue)
             keep(stamp.receipts)
             if stamp.capacity != MemberCapacity() {
                 capacity.note(stamp.capacity, of: message.from, among: node.membership.members)
@@ -247,16 +247,16 @@ package final class Replica {
         guard checkRegression(message, stamp: stamp) else { return }
         // Nothing else brings entries, and to ask the core that takes a copy of it.
         if case .append = message.body, let entry = node.contradiction(in: message) {
-            return stop(.twoHistories(index: entry.index.rawValue, member: message.from.rawValue))
+            return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }
         if case .append = message.body { return receive(append: message) }
-        if case .readIndexRequest = message.body { reads.asked(now: now) }
+        if case .readIndexRequest = message.body { reads.notePeerRequest(now: now) }
         if case .heartbeat = message.body { fenceIfNeeded(in: message.term) }
         guarded { () throws(StorageError) in try perform(node.step(.received(message))) }
     }
 
     /// A quorum of initial members is known: this one may take part.
-    package func confirmed() { isHeldBack = false }
+    package func bootstrapConfirmed() { awaitsBootstrapQuorum = false }
 
     /// The log has saved everything up to a ticket.
     package func saved(through ticket: LogTicket) {
@@ -291,23 +291,23 @@ package final class Replica {
             }
         #endif
         // Followers too, whenever something wakes them: the next leader needs what they have seen.
-        background.look(now: now, revision: publication.revision)
+        background.sampleRevision(now: now, revision: publication.revision)
         guarded { () throws(StorageError) in
-            try passTime()
-            try loadLate()
-            try lookAtDisk()
-            try lookAtLeadership()
-            lookForDamage()
-            mend()
-            lookForStandstill()
-            giveUpOnForwarded()
+            try advanceTicks()
+            try loadDeferredEntries()
+            try checkDiskSpace()
+            try checkLeadership()
+            checkForCorruption()
+            repairIfDue()
+            checkForStall()
+            failUndecidedForwards()
             serveLeaseLists()
             if tip == nil {
                 forwardBacklog()
             } else if node.transferTarget == nil {
                 try runBatches()
             }
-            try askReads()
+            try requestReadIndex()
         }
         if failure == nil { checkInvariants() }
         status.pendingProposals = backlog.callCount + forwards.count + inFlight.callCount
@@ -317,40 +317,40 @@ package final class Replica {
     ///
     /// Ticks that only count are made up for here. One that would have an effect comes after the messages that
     /// are waiting (`turn`): a heartbeat that is here already means that the leader lives.
-    package func begin(now: Tick) {
+    package func beginTurn(now: Tick) {
         self.now = max(self.now, now)
-        guard ticks.areDue(now: now), !isAlone, !isHeldBack else { return }
+        guard ticks.areDue(now: now), !isSingleNode, !awaitsBootstrapQuorum else { return }
         node.skip(ticks: ticks.skip(before: node.ticksUntilDue, now: now))
     }
 
-    private func passTime() throws(StorageError) {
-        ticks.excuse(now: now)
+    private func advanceTicks() throws(StorageError) {
+        ticks.dropMissedTicks(now: now)
         while ticks.take(now: now) {
             // A sole leader's ticks decide nothing; skipping them keeps an idle member asleep.
-            if !isAlone, !isHeldBack { try perform(node.step(.tick)) }
+            if !isSingleNode, !awaitsBootstrapQuorum { try perform(node.step(.tick)) }
         }
     }
 
     /// Whether there is nobody to talk to.
-    package var isAlone: Bool { status.readsLocally && node.membership.learners.isEmpty }
+    package var isSingleNode: Bool { status.readsLocally && node.membership.learners.isEmpty }
 
     // MARK: requests
 
     /// Answers a request that needs no log entry, and lets others wait.
     func accept(_ request: ReplicaRequest) {
-        guard failure == nil else { return turnAway(request.origin) }
+        guard failure == nil else { return reject(request.origin) }
         if case .member(let member, _) = request.origin, request.sent.term > 0 {
             acknowledged(by: member, request.sent)
         }
         switch request.body {
         case .subscribe(let wants): subscribe(request.origin, wants)
         case .readIndex: reads.add(.reader(request.origin))
-        case .moveLeader(let target): handOver(to: target, for: request.origin)
+        case .moveLeader(let target): transferLeadership(to: target, for: request.origin)
         case .defragment: background.defragment(now: now)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases:
             guard let tip else { return queue(request) }
             if request.body.kind.concernsKeys { return queueLeaseList(request) }
-            answerLeaseQuestion(request, on: tip.executor)
+            respondToLeaseQuery(request, on: tip.executor)
         case .loginUsed(let login):
             guard let tip else { return queue(request) }
             tip.executor.logins.renew(login.digest.array, now: now)
@@ -386,35 +386,35 @@ package final class Replica {
     /// Hands an answer out.
     ///
     /// - Parameter index: the last entry that it rests on, which is published.
-    func post(_ answer: ProposedBatch.Answer, restingOn index: UInt64) {
-        switch answer.content {
-        case .outcome(let outcome): deliver(outcome, to: answer.origin, restingOn: index)
+    func post(_ response: ProposedBatch.Response, dependingOn index: UInt64) {
+        switch response.content {
+        case .outcome(let outcome): deliver(outcome, to: response.origin, dependingOn: index)
         case .renewed(let lease):
-            checkAnswer(restingOn: index)
-            confirmRenewal(of: lease, to: answer.origin)
+            checkResponse(dependingOn: index)
+            confirmRenewal(of: lease, to: response.origin)
         }
     }
 
     /// Hands over what became of a request: there is no other way out.
     ///
     /// - Parameter index: the last entry that it rests on; 0 if it rests on none.
-    func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, restingOn index: UInt64 = 0) {
-        checkAnswer(restingOn: index)
+    func deliver(_ outcome: RequestOutcome, to origin: RequestOrigin, dependingOn index: UInt64 = 0) {
+        checkResponse(dependingOn: index)
         switch origin {
         case .call(let ticket):
             if !begunCalls.isEmpty { begunCalls[ticket] = nil }
-            switch fitting(outcome, on: Int(ticket.loop)) {
-            case .message(let bytes): output.post(.answer(ticket, bytes), to: Int(ticket.loop))
+            switch droppingIfOverBudget(outcome, on: Int(ticket.loop)) {
+            case .message(let bytes): output.post(.response(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))
             case .notTaken: break
             }
         case .member(let member, let sequence):
-            output.answer(
-                ForwardedAnswer(
+            output.respond(
+                ForwardedResponse(
                     sequence: sequence, index: status.applied, content: outcome, sent: senderState),
                 to: member)
-        case .newcomer(let number): output.answer(outcome, toNewcomer: number)
-        case .replica: memberBook.published()
+        case .joiner(let number): output.respond(outcome, toJoiner: number)
+        case .replica: publishedMembers.endPublishing()
         case .nobody: break
         }
     }
@@ -436,19 +436,19 @@ package final class Replica {
         failure = error
         status.noteFailure(of: settings.identity.memberID, now: now)
         output.report(.stopped(error))
-        for answer in inFlight.takeAnswers() {
+        for response in inFlight.takeResponses() {
             // The others may commit it all the same, and only this member stops.
-            fail(answer.origin, answer.origin.isCall ? .stopped : .timeoutLeaderFailure)
+            fail(response.origin, response.origin.isCall ? .stopped : .timeoutLeaderFailure)
         }
         for origin in forwards.removeAll() { fail(origin, .stopped) }
-        while let request = part.leadership?.takePostponed() { turnAway(request.origin) }
+        while let request = role.leadership?.takePostponed() { reject(request.origin) }
         // Questions, which may be asked twice.
-        for waiter in reads.removeAll() { turnAway(waiter.origin) }
-        for waiter in background.followed() { turnAway(waiter.origin) }
+        for waiter in reads.removeAll() { reject(waiter.origin) }
+        for waiter in background.stopLeading() { reject(waiter.origin) }
         failBacklog()
     }
 
     private func failBacklog() {
-        for request in backlog.takeAll() + leaseLists.takeAll() { turnAway(request.origin) }
+        for request in backlog.takeAll() + leaseLists.takeAll() { reject(request.origin) }
     }
 }

@@ -12,11 +12,11 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// The members are these now.
     case membersChanged([MemberRow], removed: [UInt64])
     /// The database is damaged, as this error says.
-    case damaged(StorageError)
+    case corrupt(StorageError)
     /// All pages that were damaged are whole again; whether the process has to start anew all the same.
-    case mended(startsAnew: Bool)
+    case repaired(restarts: Bool)
     /// Entries that the log kept for members that lag cannot be read, as this error says; they were given up.
-    case logDamaged(StorageError)
+    case logCorrupt(StorageError)
     /// This member has the same cluster's name, but data of another beginning: nothing that it says is believed.
     case otherIncarnation(of: UInt64)
     /// A member, this one or another, acknowledged committed entries that its log no longer has.
@@ -24,7 +24,7 @@ package enum ReplicaEvent: Equatable, Sendable {
     /// This member was removed from the cluster; the process has to stop.
     case removed
     /// Leadership was handed over, or stays, for this reason.
-    case handingOver(to: UInt64, reason: String)
+    case transferringLeadership(to: UInt64, reason: String)
     /// The published state may be read.
     case readable
     /// A request, or the leader's own work, met an error of the store: nothing of its batch counts.

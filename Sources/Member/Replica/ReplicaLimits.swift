@@ -22,14 +22,14 @@ package enum ReplicaLimits {
     /// timeout on a host that greedy clients overload.
     static let changesPerHeartbeat = 1000
     /// The time within a turn after which heartbeats are sent, however little work was counted.
-    static let silenceMillisecondsMax: UInt64 = 20
+    static let heartbeatGapMillisecondsMax: UInt64 = 20
     /// The time after which a batch takes no further request, and background work ends its step.
     static let batchMillisecondsMax: UInt64 = 150
     /// The time per turn after which no further list of leases or of their keys begins.
     static let leaseListMillisecondsMax: UInt64 = 20
     /// Steps of `KeyReader.work`, and bytes of answers, that take as long as a change.
     static let readStepsPerChange = 128
-    static let answerBytesPerChange = 1024
+    static let responseBytesPerChange = 1024
     /// Changes that take as long as reading a page from the database file at a millisecond or so, as after a start of
     /// the machine.
     ///
@@ -44,7 +44,7 @@ package enum ReplicaLimits {
     /// took time.
     static let quickPageLoadsPerMillisecond: UInt64 = 10
     /// Pages below which a turn tells nothing: it is measured in whole milliseconds.
-    static let judgedPageLoadsMin = 50
+    static let sampledPageLoadsMin = 50
     /// A deletion counts as one more change for each of these bytes of its key.
     ///
     /// The log has to hold the key, and where it is long its whole row of the key index as well.
@@ -59,11 +59,11 @@ package enum ReplicaLimits {
     static let batchesInFlightMax = 2
     /// The same where the others are far away: a further one begins so long after the last, in milliseconds, for what
     /// came meanwhile would else wait for a round trip before its own.
-    static let batchesInFlightFarMax = 16
-    static let batchPatienceMilliseconds: UInt64 = 20
+    static let batchesInFlightHighLatencyMax = 16
+    static let extraBatchDelayMilliseconds: UInt64 = 20
     /// The same for a sole voter, who waits for its own disk alone: one is being synced, one is next, and
     /// what comes meanwhile gathers, since a batch costs more than the requests in it.
-    static let batchesInFlightAloneMax = 2
+    static let batchesInFlightSoleVoterMax = 2
 
     /// Entry bytes that wait for their commit, above which no batch is begun; and those that wait for this disk,
     /// above which no entries of a leader are taken either.
@@ -91,20 +91,20 @@ package enum ReplicaLimits {
     package static let queuedRequestsMax = 20_000
     /// What requests that wait may cost in bytes, in the inbox and in the replica each.
     package static let queuedBytesMax = 64 << 20
-    /// Places beyond both for requests that keep the cluster alive; see `RequestKind.isVital`.
-    static let vitalRequestsReserve = 8_000
-    static let vitalBytesReserve = 32 << 20
+    /// Places beyond both for requests that keep the cluster alive; see `RequestKind.isHighPriority`.
+    static let highPriorityRequestsReserve = 8_000
+    static let highPriorityBytesReserve = 32 << 20
     /// The part of them that other requests may use too, if their connection has little waiting.
     ///
     /// A client that does not wait for its answers may fill the queue: all others would be refused.
-    static let modestRequestsReserve = 4_000
-    static let modestBytesReserve = 16 << 20
+    static let lightLoadRequestsReserve = 4_000
+    static let lightLoadBytesReserve = 16 << 20
     /// A connection that has as much waiting, an eighth of that, has no use of them.
-    static let modestRequestsMax = 500
-    static let modestBytesMax = 2 << 20
+    static let lightLoadRequestsMax = 500
+    static let lightLoadBytesMax = 2 << 20
     /// Requests of one connection that may wait before its further ones count as a burst.
     static let burstRequestsMin = 8
-    /// The same for its keepalives, and the part of `vitalRequestsReserve` that such bursts may use.
+    /// The same for its keepalives, and the part of `highPriorityRequestsReserve` that such bursts may use.
     static let burstKeepAlivesMin = 64
     static let keepAliveBurstsReserve = 3_000
     /// What a request takes in memory beside its encoded bytes.
@@ -123,15 +123,15 @@ package enum ReplicaLimits {
     /// What they may cost in bytes.
     static let forwardedBytesMax = 64 << 20
     /// What those without an answer may cost: what keeps leases alive stands behind them on a slow way.
-    static let forwardedUnansweredBytesMax = 4 << 20
+    static let forwardedUnacknowledgedBytesMax = 4 << 20
     /// Places beyond both for requests that keep the cluster alive.
-    static let forwardedVitalReserve = 1024
+    static let forwardedHighPriorityReserve = 1024
     /// Rounds of read indexes under way at once; what comes meanwhile shares the next one.
     static let readRoundsMax = 1
     /// Frames of forwarded requests without any answer; what comes meanwhile shares the next one.
     static let forwardedFramesMax = 2
     /// A frame without any answer for so long holds up the next no more, in milliseconds.
-    static let forwardedFramePatienceMilliseconds: UInt64 = 25
+    static let forwardedFrameTimeoutMilliseconds: UInt64 = 25
     /// Heartbeats after which nobody waits any more for what a former leader took, unless the log will decide it.
     static let formerLeaderHeartbeats: UInt64 = 3
     /// Bytes of responses in the receipts of one entry: two values of the maximum default size.
@@ -140,9 +140,9 @@ package enum ReplicaLimits {
     static let appendBytesWithReceiptsMax = 39 << 19
     /// A leader's own reads wait so long for the questions of other members, if there was one within that time; in
     /// milliseconds.
-    static let questionWaitMilliseconds: UInt64 = 4
+    static let peerRequestWaitMilliseconds: UInt64 = 4
     /// If that was in vain they ask by heartbeats for so long.
-    static let questionPauseMilliseconds: UInt64 = 100
+    static let peerRequestBackoffMilliseconds: UInt64 = 100
     /// After this a read index is asked for anew, as its question or answer was lost; in milliseconds.
     ///
     /// Each time in a row it is twice as long, for the answer may only be slow.
@@ -150,9 +150,9 @@ package enum ReplicaLimits {
     static let readRetryMillisecondsMax: UInt64 = 4_000
 
     /// Groups of fewer requests never wait for more (`Coalescer`).
-    static let gatheringMin = 8
+    static let coalescingMin = 8
     /// The longest that a group waits for more, in milliseconds; on average half of it.
-    static let gatheringMilliseconds: UInt64 = 3
+    static let coalescingMilliseconds: UInt64 = 3
 
     /// Bytes of events handed to one event loop and not yet taken; beyond, it reads them from the store.
     static let eventBytesPerLoopMax = 32 << 20

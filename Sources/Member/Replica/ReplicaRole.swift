@@ -3,31 +3,31 @@
 
 /// What a member does, with what it needs for that alone.
 enum ReplicaRole {
-    case follows(FollowerState)
-    case leads(Leadership)
+    case follower(FollowerState)
+    case leader(Leadership)
 
     /// The leadership of this member; nil while it follows.
     var leadership: Leadership? {
         get {
-            guard case .leads(let leadership) = self else { return nil }
+            guard case .leader(let leadership) = self else { return nil }
             return leadership
         }
         // Moved out of the enum meanwhile: else each change would copy what is changed.
         _modify {
             var own = leadership
-            if own != nil { self = .follows(FollowerState()) }
-            defer { if let own { self = .leads(own) } }
+            if own != nil { self = .follower(FollowerState()) }
+            defer { if let own { self = .leader(own) } }
             yield &own
         }
     }
 
     /// What this member knows as a follower; nil while it leads.
-    var following: FollowerState? {
+    var followerState: FollowerState? {
         get {
-            guard case .follows(let following) = self else { return nil }
-            return following
+            guard case .follower(let followerState) = self else { return nil }
+            return followerState
         }
         // Two numbers: copied sooner than moved. Nil comes back from each change that found a leader.
-        set { if let newValue { self = .follows(newValue) } }
+        set { if let newValue { self = .follower(newValue) } }
     }
 }

@@ -44,12 +44,12 @@ package struct ReplicaSettings: Sendable {
     /// This member, as it is published at the start (K9).
     package var member: MemberRow
     /// A founder without data, which must not vote before it knows that the others found the cluster too.
-    package var isUnconfirmedFounder: Bool
+    package var isUnconfirmedInitialMember: Bool
     /// `--martlet-auto-promote`.
     package var promotesLearners: Bool
     /// Whether the leader lets learners vote where that helps, and removes those that are too many: the members were
     /// started with `--martlet-members`.
-    package var organisesItself = false
+    package var hasAutomaticMembership = false
     /// All members of a cluster that begins; the first leader writes them down.
     package var initialMembers: [MemberRow]
 
@@ -63,7 +63,7 @@ package struct ReplicaSettings: Sendable {
         loopCount: Int = 1, overlayBytesMax: Int = MemoryBudget().versionBytes,
         appendBytesMax: Int = Raft.Limits().appendBytesMax,
         requestTimeoutMilliseconds: UInt64 = 7000, seed: UInt64 = 0, incarnation: UInt64 = 0,
-        member: MemberRow, isUnconfirmedFounder: Bool = false, promotesLearners: Bool = false,
+        member: MemberRow, isUnconfirmedInitialMember: Bool = false, promotesLearners: Bool = false,
         initialMembers: [MemberRow] = []
     ) {
         self.identity = identity
@@ -82,7 +82,7 @@ package struct ReplicaSettings: Sendable {
         self.seed = seed
         self.incarnation = incarnation
         self.member = member
-        self.isUnconfirmedFounder = isUnconfirmedFounder
+        self.isUnconfirmedInitialMember = isUnconfirmedInitialMember
         self.promotesLearners = promotesLearners
         self.initialMembers = initialMembers
     }

@@ -11,7 +11,7 @@ package final class SharedStatus: Sendable {
     private let atomicTerm = Atomic<UInt64>(0)
     private let atomicLeader = Atomic<UInt64>(0)
     private let atomicLeaderLost = Atomic<UInt64>(0)
-    private let atomicReigns = Atomic<Int>(0)
+    private let atomicLeaderCount = Atomic<Int>(0)
     private let atomicIncarnation = Atomic<UInt64>(0)
     private let atomicMigration = Atomic<UInt64>(0)
     private let atomicUnreached = Atomic<Bool>(false)
@@ -28,9 +28,9 @@ package final class SharedStatus: Sendable {
     private let atomicReadsLocally = Atomic<Bool>(false)
     private let atomicLearner = Atomic<Bool>(false)
     private let atomicLearnersServe = Atomic<Bool>(false)
-    private let atomicDamaged = Atomic<Bool>(false)
+    private let atomicLocalCorruption = Atomic<Bool>(false)
     private let atomicDiskFull = Atomic<Bool>(false)
-    private let atomicStandsStill = Atomic<Bool>(false)
+    private let atomicStalled = Atomic<Bool>(false)
     private let atomicStoreFailed = Atomic<Bool>(false)
     private let atomicHungLoop = Atomic<Int>(-1)
     private let atomicOldestSave = Atomic<UInt64>(0)
@@ -48,7 +48,7 @@ package final class SharedStatus: Sendable {
     private let atomicFormat = Atomic<UInt8>(1)
     private let atomicAcceptedFormat = Atomic<UInt8>(1)
     private let atomicCapacity = Atomic<UInt64>(0)
-    private let atomicWishes = Atomic<UInt64>(0)
+    private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
     private let atomicWithoutV2Users = Atomic<Bool>(false)
 
@@ -63,7 +63,7 @@ package final class SharedStatus: Sendable {
         get { atomicLeader.load(ordering: .acquiring) }
         set {
             // First: whoever then sees no leader still sees that there was one.
-            if newValue != 0 { atomicReigns.wrappingAdd(1, ordering: .releasing) }
+            if newValue != 0 { atomicLeaderCount.wrappingAdd(1, ordering: .releasing) }
             atomicLeader.store(newValue, ordering: .releasing)
         }
     }
@@ -77,13 +77,13 @@ package final class SharedStatus: Sendable {
     }
 
     /// The time without a leader that this moment is part of; nil while there is one.
-    package var interregnum: Int? {
-        let reigns = atomicReigns.load(ordering: .acquiring)
-        return leader == 0 ? reigns : nil
+    package var leaderlessPeriod: Int? {
+        let leaderCount = atomicLeaderCount.load(ordering: .acquiring)
+        return leader == 0 ? leaderCount : nil
     }
 
     /// Whether no leader was known since the process began.
-    package var hadNoLeader: Bool { interregnum == 0 }
+    package var hadNoLeader: Bool { leaderlessPeriod == 0 }
 
     /// What tells the cluster that this member's data is of from one begun anew (`MetaTable.Name.incarnation`); 0 is
     /// not known yet.
@@ -126,7 +126,7 @@ package final class SharedStatus: Sendable {
     }
 
     /// Whether data that begins with a number may be of the same cluster: nobody knows better.
-    package func isOfOurs(_ other: UInt64) -> Bool {
+    package func isSameIncarnation(_ other: UInt64) -> Bool {
         let own = incarnation
         return other == own || other == 0 || own == 0
     }
@@ -153,7 +153,7 @@ package final class SharedStatus: Sendable {
         get { atomicReadsLocally.load(ordering: .acquiring) }
         set {
             atomicReadsLocally.store(newValue, ordering: .releasing)
-            if !newValue { leaseBoard.clear() }
+            if !newValue { sharedLeases.clear() }
         }
     }
 
@@ -176,9 +176,9 @@ package final class SharedStatus: Sendable {
     package var refusesAsLearner: Bool { isLearner && !learnersServe }
 
     /// Whether something of this member's database is known to be damaged.
-    package var isDamaged: Bool {
-        get { atomicDamaged.load(ordering: .relaxed) }
-        set { atomicDamaged.store(newValue, ordering: .relaxed) }
+    package var hasLocalCorruption: Bool {
+        get { atomicLocalCorruption.load(ordering: .relaxed) }
+        set { atomicLocalCorruption.store(newValue, ordering: .relaxed) }
     }
 
     /// Whether this member's disk has no space for what grows the store.
@@ -190,9 +190,9 @@ package final class SharedStatus: Sendable {
     /// Whether this member lacks what is committed and does not get on: for its clients there is no leader.
     ///
     /// They would wait for its state in vain, to see a change or to hear what became of their own.
-    package var standsStill: Bool {
-        get { atomicStandsStill.load(ordering: .relaxed) }
-        set { atomicStandsStill.store(newValue, ordering: .relaxed) }
+    package var isStalled: Bool {
+        get { atomicStalled.load(ordering: .relaxed) }
+        set { atomicStalled.store(newValue, ordering: .relaxed) }
     }
 
     /// Whether this member's store can't go on: it takes part in nothing any more, and the process is about to end.
@@ -293,22 +293,22 @@ package final class SharedStatus: Sendable {
     /// Has a loop hear of the next state that is published, once (`LoopMessage.published`).
     ///
     /// To be said before the store is read: then no change falls between the two.
-    package func wishToKnow(loop: Int32) {
-        atomicWishes.bitwiseOr(1 << UInt64(loop & 63), ordering: .sequentiallyConsistent)
+    package func notifyOnNextPublish(loop: Int32) {
+        atomicPublishWaiters.bitwiseOr(1 << UInt64(loop & 63), ordering: .sequentiallyConsistent)
     }
 
     /// The loops that wish to know of a state; those that share a bit all hear of it.
-    func takeWishes(_ loops: Range<Int>) -> [Int] {
-        guard atomicWishes.load(ordering: .sequentiallyConsistent) != 0 else { return [] }
-        let wishes = atomicWishes.exchange(0, ordering: .sequentiallyConsistent)
-        return loops.filter { wishes & 1 << UInt64($0 & 63) != 0 }
+    func takePublishWaiters(_ loops: Range<Int>) -> [Int] {
+        guard atomicPublishWaiters.load(ordering: .sequentiallyConsistent) != 0 else { return [] }
+        let waiters = atomicPublishWaiters.exchange(0, ordering: .sequentiallyConsistent)
+        return loops.filter { waiters & 1 << UInt64($0 & 63) != 0 }
     }
 
     /// What event loops count.
     package let counts = LoopCounts()
 
     /// What event loops may renew without the replica.
-    package let leaseBoard = SharedLeases()
+    package let sharedLeases = SharedLeases()
 
     package init() {}
 

@@ -5,22 +5,22 @@
 /// Since when a member has been where it is, though it lacks what is committed.
 struct StallDetector {
     /// How far it has been since then; nil while nothing keeps it from getting on.
-    private var place: (applied: UInt64, since: Tick)?
+    private var lastProgress: (applied: UInt64, since: Tick)?
 
     /// Nothing is known to keep this member from getting on.
-    mutating func end() { place = nil }
+    mutating func reset() { lastProgress = nil }
 
     /// Whether nothing has come of what is committed for long.
     ///
     /// - Parameters:
     ///   - isStalled: whether something keeps this member from getting on now.
-    ///   - patience: how long that is, in milliseconds.
-    mutating func lasts(isStalled: Bool, applied: UInt64, now: Tick, patience: UInt64) -> Bool {
+    ///   - timeout: how long that is, in milliseconds.
+    mutating func hasTimedOut(isStalled: Bool, applied: UInt64, now: Tick, timeout: UInt64) -> Bool {
         guard isStalled else {
-            place = nil
+            lastProgress = nil
             return false
         }
-        if place?.applied != applied { place = (applied, now) }
-        return place.map { now.since($0.since) >= patience } ?? false
+        if lastProgress?.applied != applied { lastProgress = (applied, now) }
+        return lastProgress.map { now.since($0.since) >= timeout } ?? false
     }
 }

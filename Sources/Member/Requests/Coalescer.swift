@@ -13,7 +13,7 @@ struct Coalescer {
     /// How many the last group had.
     private(set) var last = 0
     /// How many shall have begun before the next group goes.
-    private(set) var wanted = 0
+    private(set) var target = 0
     /// When it goes whatever their number.
     private(set) var until = Tick(milliseconds: 0)
 
@@ -25,13 +25,13 @@ struct Coalescer {
     }
 
     /// Notes that the answer to a group came: the next one begins to gather.
-    mutating func answered(begun: Int, now: Tick) {
+    mutating func responseReceived(begun: Int, now: Tick) {
         let clients = last + begun - covered
-        guard clients >= ReplicaLimits.gatheringMin else { return }
-        wanted = covered + clients * 3 / 4
-        until = now.advanced(milliseconds: ReplicaLimits.gatheringMilliseconds)
+        guard clients >= ReplicaLimits.coalescingMin else { return }
+        target = covered + clients * 3 / 4
+        until = now.advanced(milliseconds: ReplicaLimits.coalescingMilliseconds)
     }
 
     /// Whether the next group should wait for others.
-    func holds(begun: Int, now: Tick) -> Bool { now < until && begun < wanted }
+    func holds(begun: Int, now: Tick) -> Bool { now < until && begun < target }
 }

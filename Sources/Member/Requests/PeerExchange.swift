@@ -10,9 +10,9 @@ package struct ForwardedRequest: Sendable {
     let byteCount: Int
     /// As `ReplicaRequest.encoded`.
     var encoded: [UInt8] = []
-    var authority = Authority.nobody
+    var principal = Principal.anonymous
     /// As the member that its client asked has counted.
-    var isModest = false
+    var isLightlyLoaded = false
     var isFence = false
     var isRetry = false
     var isBurst = false
@@ -29,7 +29,7 @@ package struct SenderState: Hashable, Sendable {
 }
 
 /// The answer to a forwarded request.
-package struct ForwardedAnswer: Sendable {
+package struct ForwardedResponse: Sendable {
     let sequence: UInt64
     /// The asking member may pass the answer on once it has applied this.
     let index: UInt64

@@ -10,25 +10,25 @@ enum ReadWaiter {
     /// Whoever wants to read the published state.
     case reader(RequestOrigin)
     /// An answer that rests on this member leading, and on the entries up to an index; void once it leads no more.
-    case answer(ProposedBatch.Answer, after: UInt64)
+    case response(ProposedBatch.Response, after: UInt64)
 
     /// Who is told if nothing comes of it.
     var origin: RequestOrigin {
         switch self {
         case .reader(let origin): origin
-        case .answer(let answer, _): answer.origin
+        case .response(let response, _): response.origin
         }
     }
 
     /// The index that has to be applied besides that of the read.
-    fileprivate var restsOn: UInt64 {
-        if case .answer(_, let index) = self { index } else { 0 }
+    fileprivate var requiredIndex: UInt64 {
+        if case .response(_, let index) = self { index } else { 0 }
     }
 }
 
 /// The linearizable reads of one member that may not be served yet.
 struct ReadRequests {
-    private struct Asked {
+    private struct Round {
         let context: ReadContext
         let waiters: [ReadWaiter]
         let since: Tick
@@ -36,20 +36,20 @@ struct ReadRequests {
 
     /// Came and were not asked for yet, or asked in vain.
     private var waiting: [ReadWaiter] = []
-    private var asked: [Asked] = []
+    private var rounds: [Round] = []
     /// Have their index and wait until it is applied.
     private var indexed: [(index: UInt64, waiters: [ReadWaiter])] = []
     private var counter: UInt64
     private var pausedUntil = Tick(milliseconds: 0)
     /// How long an answer may take, in milliseconds.
-    private var patience = ReplicaLimits.readRetryMilliseconds
-    private(set) var gather = Coalescer()
+    private var retryMilliseconds = ReplicaLimits.readRetryMilliseconds
+    private(set) var coalescer = Coalescer()
     /// When the other members were last heard asking.
-    private var lastQuestion = Tick(milliseconds: 0)
+    private var lastPeerRequest = Tick(milliseconds: 0)
     /// When a leader's own reads wait no longer for other members' questions.
-    private(set) var hurry: Tick?
+    private(set) var peerWaitDeadline: Tick?
     /// Those came too late: they are not relied on before.
-    private var hurriedUntil = Tick(milliseconds: 0)
+    private var peerWaitDisabledUntil = Tick(milliseconds: 0)
 
     /// - Parameter seed: differs between starts, so that no context is ever used twice.
     init(seed: UInt64) {
@@ -57,11 +57,11 @@ struct ReadRequests {
     }
 
     /// Whether as many rounds are under way as may be.
-    var isAsking: Bool { asked.count >= ReplicaLimits.readRoundsMax }
+    var isAtRoundLimit: Bool { rounds.count >= ReplicaLimits.readRoundsMax }
 
     /// When the oldest question counts as lost; nil if nothing is asked.
     var nextRetry: Tick? {
-        asked.first.map { $0.since.advanced(milliseconds: patience) }
+        rounds.first.map { $0.since.advanced(milliseconds: retryMilliseconds) }
     }
 
     /// How many reads wait to be asked for.
@@ -69,89 +69,89 @@ struct ReadRequests {
 
     /// Bytes of the responses that wait here; it visits every waiter.
     var responseBytes: Int {
-        let groups = [waiting] + asked.map(\.waiters) + indexed.map(\.waiters)
+        let groups = [waiting] + rounds.map(\.waiters) + indexed.map(\.waiters)
         var bytes = 0
-        for case .answer(let response, _) in groups.joined() { bytes += response.byteCount }
+        for case .response(let response, _) in groups.joined() { bytes += response.byteCount }
         return bytes
     }
 
     mutating func add(_ waiter: ReadWaiter) { waiting.append(waiter) }
 
     /// Another member asked for a read index.
-    mutating func asked(now: Tick) { lastQuestion = now }
+    mutating func notePeerRequest(now: Tick) { lastPeerRequest = now }
 
     /// Whether others ask so often that their next questions will confirm a group of a leader's own reads.
     ///
     /// Few reads never wait for that: what they cost is little, and their latency is all there is to gain.
-    func mayRelyOnQuestions(now: Tick) -> Bool {
-        gather.last >= ReplicaLimits.gatheringMin && now >= hurriedUntil
-            && now.since(lastQuestion) <= ReplicaLimits.questionWaitMilliseconds
+    func mayWaitForPeerRequests(now: Tick) -> Bool {
+        coalescer.last >= ReplicaLimits.coalescingMin && now >= peerWaitDisabledUntil
+            && now.since(lastPeerRequest) <= ReplicaLimits.peerRequestWaitMilliseconds
     }
 
     /// The reads just asked for wait for other members' questions.
-    mutating func waitForQuestions(now: Tick) {
-        hurry = now.advanced(milliseconds: ReplicaLimits.questionWaitMilliseconds)
+    mutating func waitForPeerRequests(now: Tick) {
+        peerWaitDeadline = now.advanced(milliseconds: ReplicaLimits.peerRequestWaitMilliseconds)
     }
 
     /// Whether that took too long.
-    mutating func takeHurry(now: Tick) -> Bool {
-        guard let moment = hurry, moment <= now else { return false }
-        hurry = nil
-        hurriedUntil = now.advanced(milliseconds: ReplicaLimits.questionPauseMilliseconds)
+    mutating func takePeerWaitTimeout(now: Tick) -> Bool {
+        guard let moment = peerWaitDeadline, moment <= now else { return false }
+        peerWaitDeadline = nil
+        peerWaitDisabledUntil = now.advanced(milliseconds: ReplicaLimits.peerRequestBackoffMilliseconds)
         return true
     }
 
     /// A fresh context for everything that waits; nil if nothing does, or enough is under way.
     ///
     /// - Parameter begun: linearizable reads that clients have begun since the start.
-    mutating func ask(begun: Int, now: Tick) -> ReadContext? {
-        guard !waiting.isEmpty, asked.count < ReplicaLimits.readRoundsMax, now >= pausedUntil,
-            !gather.holds(begun: begun, now: now)
+    mutating func beginRound(begun: Int, now: Tick) -> ReadContext? {
+        guard !waiting.isEmpty, rounds.count < ReplicaLimits.readRoundsMax, now >= pausedUntil,
+            !coalescer.holds(begun: begun, now: now)
         else { return nil }
         counter += 1
-        gather.sent(begun: begun)
+        coalescer.sent(begun: begun)
         let context = ReadContext(counter)
-        asked.append(Asked(context: context, waiters: waiting, since: now))
+        rounds.append(Round(context: context, waiters: waiting, since: now))
         waiting = []
         return context
     }
 
     /// Notes the index of a context; one that was given up meanwhile is passed over.
     ///
-    /// - Parameter begun: as for `ask`.
+    /// - Parameter begun: as for `beginRound`.
     mutating func resolve(_ context: ReadContext, index: UInt64, begun: Int, now: Tick) {
-        guard let place = asked.firstIndex(where: { $0.context == context }) else { return }
-        gather.answered(begun: begun, now: now)
-        patience = ReplicaLimits.readRetryMilliseconds
-        hurry = nil
-        let waiters = asked.remove(at: place).waiters
-        guard waiters.contains(where: { $0.restsOn > index }) else {
+        guard let position = rounds.firstIndex(where: { $0.context == context }) else { return }
+        coalescer.responseReceived(begun: begun, now: now)
+        retryMilliseconds = ReplicaLimits.readRetryMilliseconds
+        peerWaitDeadline = nil
+        let waiters = rounds.remove(at: position).waiters
+        guard waiters.contains(where: { $0.requiredIndex > index }) else {
             return indexed.append((index, waiters))
         }
-        for waiter in waiters { indexed.append((max(index, waiter.restsOn), [waiter])) }
+        for waiter in waiters { indexed.append((max(index, waiter.requiredIndex), [waiter])) }
     }
 
     /// Lets the reads of a context wait for another one, not before `pause`.
     mutating func failed(_ context: ReadContext, pause: Tick) {
-        guard let place = asked.firstIndex(where: { $0.context == context }) else { return }
-        waiting = asked.remove(at: place).waiters + waiting
+        guard let position = rounds.firstIndex(where: { $0.context == context }) else { return }
+        waiting = rounds.remove(at: position).waiters + waiting
         pausedUntil = pause
     }
 
     /// Lets all reads that were asked for wait for another context: who was asked leads no more, or can't be heard.
-    mutating func askAgain() {
-        waiting = asked.flatMap(\.waiters) + waiting
-        asked = []
-        hurry = nil
+    mutating func restartRounds() {
+        waiting = rounds.flatMap(\.waiters) + waiting
+        rounds = []
+        peerWaitDeadline = nil
         pausedUntil = Tick(milliseconds: 0)
-        patience = ReplicaLimits.readRetryMilliseconds
+        retryMilliseconds = ReplicaLimits.readRetryMilliseconds
     }
 
     /// Gives up contexts whose question or answer must have been lost.
-    mutating func giveUp(now: Tick) {
+    mutating func expireRounds(now: Tick) {
         while let moment = nextRetry, moment <= now {
-            waiting = asked.removeFirst().waiters + waiting
-            patience = min(2 * patience, ReplicaLimits.readRetryMillisecondsMax)
+            waiting = rounds.removeFirst().waiters + waiting
+            retryMilliseconds = min(2 * retryMilliseconds, ReplicaLimits.readRetryMillisecondsMax)
         }
     }
 
@@ -171,22 +171,22 @@ struct ReadRequests {
     }
 
     /// Takes out the answers of a leader that is none any more; the reads stay.
-    mutating func takeAnswers() -> [ProposedBatch.Answer] {
+    mutating func takeResponses() -> [ProposedBatch.Response] {
         let all = removeAll()
-        var answers: [ProposedBatch.Answer] = []
+        var responses: [ProposedBatch.Response] = []
         for waiter in all {
             switch waiter {
             case .reader: waiting.append(waiter)
-            case .answer(let answer, _): answers.append(answer)
+            case .response(let response, _): responses.append(response)
             }
         }
-        return answers
+        return responses
     }
 
     /// Takes out everything.
     mutating func removeAll() -> [ReadWaiter] {
-        let all = indexed.flatMap(\.waiters) + asked.flatMap(\.waiters) + waiting
-        (indexed, asked, waiting) = ([], [], [])
+        let all = indexed.flatMap(\.waiters) + rounds.flatMap(\.waiters) + waiting
+        (indexed, rounds, waiting) = ([], [], [])
         return all
     }
 }

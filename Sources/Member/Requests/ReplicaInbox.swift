@@ -12,13 +12,13 @@ package final class ReplicaInbox: @unchecked Sendable {
     private var wake: @Sendable () -> Void = {}
     private var requests: [ReplicaRequest] = []
     private var requestBytes = 0
-    private var news: [ReplicaNotification] = []
+    private var notifications: [ReplicaNotification] = []
     private var messageBytes = 0
     /// A turn is under way or will come: nobody need ask for one.
     private var isTurning = false
     /// Which requests do not wake the replica.
-    private var gathering = CoalescedRequests.nothing
-    /// How many of `news` only tell of a finished save.
+    private var coalescing = CoalescedRequests.nothing
+    /// How many of `notifications` only tell of a finished save.
     private var savedCount = 0
     /// Whether those wake the replica.
     private var awaitsSaves = true
@@ -61,7 +61,7 @@ package final class ReplicaInbox: @unchecked Sendable {
             requestBytes += bytes
         }
         unlockAndWake(
-            unless: gathering.holds(
+            unless: coalescing.holds(
                 isForReadsOnly: isForReadsOnly, isForLogOnly: isForLogOnly,
                 readsBegun: status.readsBegun))
     }
@@ -73,13 +73,13 @@ package final class ReplicaInbox: @unchecked Sendable {
             return monitor.unlock()
         }
         messageBytes += byteCount
-        news.append(.message(message, stamp: stamp))
+        notifications.append(.message(message, stamp: stamp))
         unlockAndWake()
     }
 
     package func add(_ item: ReplicaNotification) {
         monitor.lock()
-        news.append(item)
+        notifications.append(item)
         guard case .saved = item else { return unlockAndWake() }
         savedCount += 1
         unlockAndWake(unless: !awaitsSaves)
@@ -96,11 +96,11 @@ package final class ReplicaInbox: @unchecked Sendable {
     /// Begins a turn: takes everything that came.
     ///
     /// The arrays given are handed over empty and come back full: two buffers take turns.
-    package func take(_ requests: inout [ReplicaRequest], _ news: inout [ReplicaNotification]) {
+    package func take(_ requests: inout [ReplicaRequest], _ notifications: inout [ReplicaNotification]) {
         monitor.lock()
         isTurning = true
         swap(&self.requests, &requests)
-        swap(&self.news, &news)
+        swap(&self.notifications, &notifications)
         requestBytes = 0
         messageBytes = 0
         savedCount = 0
@@ -112,17 +112,17 @@ package final class ReplicaInbox: @unchecked Sendable {
     /// What came during the turn is judged by the parameters too.
     ///
     /// - Parameters:
-    ///   - gathering: requests that wait for news, which the caller knows will come.
+    ///   - coalescing: requests that wait for news, which the caller knows will come.
     ///   - awaitsSaves: whether a finished save is worth a turn; if not, it is taken with what comes next.
-    package func endTurn(gathering: CoalescedRequests, awaitsSaves: Bool) -> Bool {
+    package func endTurn(coalescing: CoalescedRequests, awaitsSaves: Bool) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        self.gathering = gathering
+        self.coalescing = coalescing
         self.awaitsSaves = awaitsSaves
         isTurning =
-            news.count > (awaitsSaves ? 0 : savedCount)
+            notifications.count > (awaitsSaves ? 0 : savedCount)
             || requests.contains {
-                !gathering.holds(
+                !coalescing.holds(
                     isForReadsOnly: $0.isReadIndex, isForLogOnly: $0.body.kind.isLogged,
                     readsBegun: status.readsBegun)
             }

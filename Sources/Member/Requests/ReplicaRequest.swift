@@ -23,7 +23,7 @@ package enum RequestOrigin: Hashable, Sendable {
     /// Another member, which numbers what it forwards.
     case member(UInt64, sequence: UInt64)
     /// A member that is about to join, on a connection that this number stands for.
-    case newcomer(UInt64)
+    case joiner(UInt64)
     /// The replica itself, which only wants it done.
     case replica
     /// Nobody wants to know.
@@ -42,12 +42,12 @@ package struct ReplicaRequest: Sendable {
     /// The request's encoded size, which bounds of queues count.
     package let byteCount: Int
     /// On whose authority it is carried out.
-    let authority: Authority
+    let principal: Principal
     /// After this nobody waits for it any more: it is dropped where it still waits.
     package var expires = Tick(milliseconds: .max)
     /// Whether little else of its client's connection waits: then it has places that others can't take
-    /// (`ReplicaLimits.modestRequestsReserve`).
-    package var isModest = false
+    /// (`ReplicaLimits.lightLoadRequestsReserve`).
+    package var isLightlyLoaded = false
     /// Whether many earlier requests of its connection were waiting when it arrived.
     package var isBurst = false
     /// The body as its client sent it; empty if this member made it, or changed it.
@@ -65,14 +65,14 @@ package struct ReplicaRequest: Sendable {
     package let cost: Int
 
     package init(
-        origin: RequestOrigin, body: Body, byteCount: Int, authority: Authority = .nobody,
+        origin: RequestOrigin, body: Body, byteCount: Int, principal: Principal = .anonymous,
         encoded: [UInt8] = []
     ) {
         cost = byteCount + ReplicaLimits.requestOverheadBytes + body.decodedBytes
         self.origin = origin
         self.body = body
         self.byteCount = byteCount
-        self.authority = authority
+        self.principal = principal
         self.encoded = encoded
     }
 
@@ -133,7 +133,7 @@ extension ReplicaRequest {
 /// What the replica tells an event loop; order is kept.
 package enum LoopMessage: Sendable {
     /// The bytes of a response message; ends a unary call.
-    case answer(CallTicket, [UInt8])
+    case response(CallTicket, [UInt8])
     /// The call failed.
     case failure(CallTicket, RPCStatus)
     /// Reads that asked under this ticket may go on.
@@ -144,8 +144,8 @@ package enum LoopMessage: Sendable {
     case events(EventBatch)
     /// Events up to this revision were too many to hand over: read them from the store.
     case skipped(through: Int64)
-    /// A state was published since this loop wished to know (`SharedStatus.wishToKnow`).
+    /// A state was published since this loop wished to know (`SharedStatus.notifyOnNextPublish`).
     case published
     /// This member does not get on any more (`SharedStatus.standsStill`).
-    case standsStill
+    case stalled
 }

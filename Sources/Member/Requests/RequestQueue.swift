@@ -17,15 +17,15 @@ package enum Admission {
         guard count > 0 else { return true }
         var countMax = ReplicaLimits.queuedRequestsMax
         var bytesMax = ReplicaLimits.queuedBytesMax
-        if request.body.kind.isVital {
+        if request.body.kind.isHighPriority {
             // A flood of keepalives must leave slots for those of other clients, and for modest requests.
             countMax +=
                 request.isBurst
-                ? ReplicaLimits.keepAliveBurstsReserve : ReplicaLimits.vitalRequestsReserve
-            bytesMax += ReplicaLimits.vitalBytesReserve
-        } else if request.isModest {
-            countMax += ReplicaLimits.modestRequestsReserve
-            bytesMax += ReplicaLimits.modestBytesReserve
+                ? ReplicaLimits.keepAliveBurstsReserve : ReplicaLimits.highPriorityRequestsReserve
+            bytesMax += ReplicaLimits.highPriorityBytesReserve
+        } else if request.isLightlyLoaded {
+            countMax += ReplicaLimits.lightLoadRequestsReserve
+            bytesMax += ReplicaLimits.lightLoadBytesReserve
         }
         return count < countMax && bytes + request.cost <= bytesMax
     }
@@ -33,8 +33,8 @@ package enum Admission {
 
 extension ConnectionLoad {
     /// Whether the next request of the connection is a modest one.
-    package var isModest: Bool {
-        requestCount < ReplicaLimits.modestRequestsMax && byteCount < ReplicaLimits.modestBytesMax
+    package var isLightlyLoaded: Bool {
+        requestCount < ReplicaLimits.lightLoadRequestsMax && byteCount < ReplicaLimits.lightLoadBytesMax
     }
 
     /// Whether the next request of the connection is part of a burst.
@@ -50,7 +50,7 @@ extension ReplicaRequest {
 
     /// Whether it would be light outside a burst.
     fileprivate var isSmall: Bool {
-        guard isModest, byteCount <= ClientMemory.smallBytesMax else { return false }
+        guard isLightlyLoaded, byteCount <= ClientMemory.smallBytesMax else { return false }
         switch body {
         case .put(let put): return !put.ignoreValue
         case .deleteRange(let deletion): return deletion.rangeEnd.isEmpty
@@ -61,7 +61,7 @@ extension ReplicaRequest {
     }
 
     /// Whether it may pass heavier requests that came before it.
-    var hasPriority: Bool { body.kind.isVital || isLight }
+    var hasPriority: Bool { body.kind.isHighPriority || isLight }
 }
 
 extension TxnRequest {
@@ -117,7 +117,7 @@ struct RequestQueue {
     var first: ReplicaRequest? { isEmpty ? nil : items[start] }
 
     /// The request at a place, counted from the oldest.
-    subscript(place: Int) -> ReplicaRequest { items[start + place] }
+    subscript(index: Int) -> ReplicaRequest { items[start + index] }
 
     mutating func append(_ request: ReplicaRequest) {
         items.append(request)
@@ -203,12 +203,12 @@ struct RequestQueue {
         // A fence keeps its place among the requests of its sender, which it refuses from then on.
         let movable = items[start...].prefix { !$0.isFence }
         let light = movable.filter(\.isLight)
-        var front: [ReplicaRequest] = []
+        var promoted: [ReplicaRequest] = []
         var rest = movable.filter { !$0.isLight }
-        let place: Int? =
+        let index: Int? =
             switch favored {
             case .isolated:
-                rest.firstIndex(where: \.body.kind.isVital) ?? rest.firstIndex { !$0.isBurst }
+                rest.firstIndex(where: \.body.kind.isHighPriority) ?? rest.firstIndex { !$0.isBurst }
             case .small: nil
             // By its deadline, because earlier turns have changed the order.
             case .oldest:
@@ -216,16 +216,16 @@ struct RequestQueue {
                     rest[$0].expires < rest[$1].expires
                 }
             }
-        if let place { front.append(rest.remove(at: place)) }
+        if let index { promoted.append(rest.remove(at: index)) }
         if favored != .oldest {
-            front += rest.filter(\.isSmall)
+            promoted += rest.filter(\.isSmall)
             #if SIMULATION
-                if ServerBug.promotedRequestRepeated.isPlanted { front += rest.filter(\.isSmall) }
+                if ServerBug.promotedRequestRepeated.isPlanted { promoted += rest.filter(\.isSmall) }
             #endif
             rest.removeAll(where: \.isSmall)
         }
         items.replaceSubrange(
-            movable.indices, with: (afterOnlyLight ? front + light : light + front) + rest)
+            movable.indices, with: (afterOnlyLight ? promoted + light : light + promoted) + rest)
     }
 
     /// Takes the requests whose clients have timed out, which could otherwise occupy a leader for hours.
@@ -233,7 +233,7 @@ struct RequestQueue {
     /// - Parameter deadline: for forwarded requests, which arrive without one.
     mutating func takeExpired(now: Tick, deadline: Tick) -> [ReplicaRequest] {
         items.removeFirst(start)
-        for place in items.indices { items[place].expires = min(items[place].expires, deadline) }
+        for index in items.indices { items[index].expires = min(items[index].expires, deadline) }
         let expired = items.filter { $0.expires <= now }
         items.removeAll { $0.expires <= now }
         for request in expired { forget(request) }

@@ -87,7 +87,7 @@ struct AlarmRegistry {
     }
 
     /// Forgets why an alarm was raised: an operator raised it too, or ended it.
-    mutating func disownNoSpace(of member: UInt64) throws(StorageError) {
+    mutating func forgetNoSpaceCauses(of member: UInt64) throws(StorageError) {
         for cause in try causes(of: member) {
             try meta.remove(cause.name)
             if cause == .quota { isRaisedByQuota = false }

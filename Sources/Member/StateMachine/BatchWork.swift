@@ -5,7 +5,7 @@
 /// The work in the open batch.
 struct BatchWork {
     /// What the writer's connection has read since it was opened.
-    struct Reading {
+    struct ReadCounters {
         /// Steps of its statements (`KeyReader.work`).
         var steps = 0
         /// Pages from the database file.
@@ -15,48 +15,48 @@ struct BatchWork {
     /// Changes of keys; deletions of long keys count several times.
     private(set) var changeCount = 0
     /// Bytes of responses, and of stored values that were written again.
-    private(set) var answerBytes = 0
+    private(set) var responseBytes = 0
     /// What reading had cost when the batch began.
-    private var before = Reading()
+    private var before = ReadCounters()
     /// What each page counts for.
     private var pageLoadCost: PageLoadCost
     /// The work at which the other members have to hear of their leader.
-    private var nextSignOfLife = 0
+    private var nextHeartbeat = 0
 
     /// - Parameter pageLoads: pages that have been read so far.
     init(pageLoads: Int) { pageLoadCost = PageLoadCost(loads: pageLoads) }
 
     /// A batch begins.
-    mutating func begin(at reading: Reading) {
-        before = reading
-        (changeCount, answerBytes) = (0, 0)
-        nextSignOfLife = ReplicaLimits.changesPerHeartbeat
+    mutating func begin(at counters: ReadCounters) {
+        before = counters
+        (changeCount, responseBytes) = (0, 0)
+        nextHeartbeat = ReplicaLimits.changesPerHeartbeat
     }
 
     /// Counts changes of keys.
     mutating func add(changes: Int) { changeCount += changes }
 
     /// Counts an answer.
-    mutating func add(answerBytes: Int) { self.answerBytes += answerBytes }
+    mutating func add(responseBytes: Int) { self.responseBytes += responseBytes }
 
     /// How long the batch has taken: its changes, and as many more as take as long as what it has read.
-    func total(at reading: Reading) -> Int {
+    func total(at counters: ReadCounters) -> Int {
         changeCount
-            + (reading.steps - before.steps) / ReplicaLimits.readStepsPerChange
-            + answerBytes / ReplicaLimits.answerBytesPerChange
-            + (reading.pageLoads - before.pageLoads) * pageLoadCost.changesPerLoad
+            + (counters.steps - before.steps) / ReplicaLimits.readStepsPerChange
+            + responseBytes / ReplicaLimits.responseBytesPerChange
+            + (counters.pageLoads - before.pageLoads) * pageLoadCost.changesPerLoad
     }
 
     /// Whether the batch has taken long since the other members last heard of their leader; then they do now.
-    mutating func takeSignOfLife(at reading: Reading) -> Bool {
-        let total = total(at: reading)
-        guard total >= nextSignOfLife else { return false }
-        nextSignOfLife = total + ReplicaLimits.changesPerHeartbeat
+    mutating func takeHeartbeatDue(at counters: ReadCounters) -> Bool {
+        let total = total(at: counters)
+        guard total >= nextHeartbeat else { return false }
+        nextHeartbeat = total + ReplicaLimits.changesPerHeartbeat
         return true
     }
 
     /// Takes the length of the turn that ends now, in milliseconds.
-    mutating func turnEnded(after milliseconds: UInt64, at reading: Reading) {
-        pageLoadCost.turnEnded(after: milliseconds, loads: reading.pageLoads)
+    mutating func turnEnded(after milliseconds: UInt64, at counters: ReadCounters) {
+        pageLoadCost.turnEnded(after: milliseconds, loads: counters.pageLoads)
     }
 }

@@ -23,12 +23,12 @@ package final class ChangeHasher {
         } else {
             record.tombstoneRecord(key: key)
         }
-        let place = change.revision
+        let revision = change.revision
         var name: [UInt8] = []
         name.reserveCapacity(18)
-        withUnsafeBytes(of: place.main.bigEndian) { name.append(contentsOf: $0) }
+        withUnsafeBytes(of: revision.main.bigEndian) { name.append(contentsOf: $0) }
         name.append(UInt8(ascii: "_"))
-        withUnsafeBytes(of: place.sub.bigEndian) { name.append(contentsOf: $0) }
+        withUnsafeBytes(of: revision.sub.bigEndian) { name.append(contentsOf: $0) }
         if !change.isLive { name.append(UInt8(ascii: "t")) }
         name.withUnsafeBytes { checksum.add($0) }
         record.bytes.withUnsafeBytes { checksum.add($0) }

@@ -7,20 +7,20 @@ internal import Storage
 
 extension Executor {
     /// Users, roles and permissions as stored.
-    package var auth: AuthState { authBook.state }
+    package var auth: AuthState { authRegistry.state }
 
     /// Refuses what its caller may not ask for, where calls are checked.
     package func authorize(
-        _ body: ReplicaRequest.Body, by authority: Authority
+        _ body: ReplicaRequest.Body, by principal: Principal
     ) throws(RequestFailure) {
         #if SIMULATION
             let isOld = ServerBug.permissionOfOldRevision.isPlanted
-            let auth = isOld ? authBook.stateOfBatch ?? self.auth : self.auth
+            let auth = isOld ? authRegistry.stateOfBatch ?? self.auth : self.auth
         #endif
         guard auth.isEnabled, let method = body.kind.method else { return }
-        if case .member = authority { return }
-        let caller = authority.caller
-        switch method.access.need {
+        if case .member = principal { return }
+        let caller = principal.caller
+        switch method.access.requirement {
         case .nothing: return
         case .user: _ = try refusing { () throws(EtcdError) in try auth.checkUser(caller) }
         // Whatever is asked about is read elsewhere: here only "root" may.
@@ -29,7 +29,7 @@ extension Executor {
         case .alarm: try authorizeAlarm(body, caller)
         case .keys:
             let grant = try refusing { () throws(EtcdError) in
-                try body.kind.concernsKeys ? auth.checkUserOfNow(caller) : auth.checkUser(caller)
+                try body.kind.concernsKeys ? auth.checkUserAndRevision(caller) : auth.checkUser(caller)
             }
             try authorize(body, KeyAccess(grant))
         }
@@ -53,18 +53,18 @@ extension Executor {
         switch body {
         case .put(let request):
             try access.check(request) { (lease) throws(RequestFailure) in
-                try writeKeys(ofLease: lease, access)
+                try checkWritableKeys(ofLease: lease, access)
             }
         case .deleteRange(let request):
             try refusing { () throws(EtcdError) in try access.check(request) }
         case .txn(let request):
             try access.check(request) { (lease) throws(RequestFailure) in
-                try writeKeys(ofLease: lease, access)
+                try checkWritableKeys(ofLease: lease, access)
             }
-        case .leaseRevoke(let request): try writeKeys(ofLease: request.id, access)
-        case .leaseKeepAlive(let request): try writeKeys(ofLease: request.id, access)
+        case .leaseRevoke(let request): try checkWritableKeys(ofLease: request.id, access)
+        case .leaseKeepAlive(let request): try checkWritableKeys(ofLease: request.id, access)
         case .leaseTimeToLive(let request):
-            if request.keys { try readKeys(ofLease: request.id, access) }
+            if request.keys { try checkReadableKeys(ofLease: request.id, access) }
         // The member that was asked has looked at the keys of all of them; see `authorizeLeaseList`.
         case .leaseLeases: break
         // Nothing else has this need.
@@ -75,24 +75,24 @@ extension Executor {
     /// Refuses the list of leases to whoever may not read every key that hangs on one.
     ///
     /// For lists that another member asks for: those of older releases leave that to the leader.
-    func authorizeLeaseList(by authority: Authority) throws(RequestFailure) {
-        guard auth.isEnabled, let caller = authority.caller else { return }
-        let grant = try refusing { () throws(EtcdError) in try auth.checkUserOfNow(caller) }
+    func authorizeLeaseList(by principal: Principal) throws(RequestFailure) {
+        guard auth.isEnabled, let caller = principal.caller else { return }
+        let grant = try refusing { () throws(EtcdError) in try auth.checkUserAndRevision(caller) }
         let refusal = try storing { () throws(StorageError) -> EtcdError? in
             let check = try LeaseKeyCheck(reader: keys.reader, access: KeyAccess(grant))
-            while try !check.step() { showLife() }
+            while try !check.step() { sendHeartbeats() }
             return check.refusal
         }
         if let refusal { throw .refused(refusal) }
     }
 
-    private func writeKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
-        guard !authBook.covers(id, access.grant) else { return }
+    private func checkWritableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
+        guard !authRegistry.covers(id, access.grant) else { return }
         try eachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.write(bounds) }
-        if leases[id] != nil { authBook.note(access.grant, covering: id) }
+        if leases[id] != nil { authRegistry.note(access.grant, covering: id) }
     }
 
-    private func readKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
+    private func checkReadableKeys(ofLease id: Int64, _ access: KeyAccess) throws(RequestFailure) {
         try eachKey(ofLease: id) { (bounds) throws(EtcdError) in try access.read(bounds) }
     }
 
@@ -103,7 +103,7 @@ extension Executor {
         var refusal: EtcdError?
         try storing { () throws(StorageError) in
             try keys.reader.forEachKey(ofLease: id, while: { refusal == nil }) { key, _ in
-                showLifeIfDue()
+                sendHeartbeatsIfDue()
                 do throws(EtcdError) {
                     try check(KeyBounds(start: Bytes(Array(key)), end: .single))
                 } catch {

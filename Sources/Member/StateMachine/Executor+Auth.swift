@@ -203,7 +203,7 @@ extension Executor {
         raisesRevision: Bool = true, _ body: (AuthTable) throws(StorageError) -> Void
     ) throws(RequestFailure) {
         try storing { () throws(StorageError) in
-            try authBook.write(raisesRevision: raisesRevision, body)
+            try authRegistry.write(raisesRevision: raisesRevision, body)
         }
     }
 }

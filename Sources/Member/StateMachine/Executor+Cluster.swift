@@ -9,12 +9,12 @@ package import Storage
 
 extension Executor {
     /// The members as stored, by ascending id.
-    var members: [MemberRow] { roll.rows }
+    var members: [MemberRow] { memberRegistry.rows }
 
     func addMember(
         _ request: MemberAddRequest, nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
-        try strictly { rules throws(EtcdError) in
+        try checkIfStrict { rules throws(EtcdError) in
             try rules.checkAdding(isLearner: request.isLearner)
         }
         guard members.count < ClusterLimits.membersMax else { throw .refused(.notCapable) }
@@ -28,14 +28,14 @@ extension Executor {
             MemberRow(
                 id: id, name: "", peerURLs: request.peerURLs, clientURLs: [],
                 role: request.isLearner ? .learner : .joining))
-        return added(try member(id))
+        return memberAddResponse(try member(id))
     }
 
     /// Adds a member that runs and has asked for it, as a learner.
     func addLearner(
         name: String, peerURLs: [String], nonce: UInt64
     ) throws(RequestFailure) -> [UInt8] {
-        try strictly { rules throws(EtcdError) in try rules.checkJoining() }
+        try checkIfStrict { rules throws(EtcdError) in try rules.checkJoining() }
         guard members.count < ClusterLimits.membersMax else { throw .refused(.notCapable) }
         let id = ClusterIdentity.addedMemberID(peerURLs: peerURLs, nonce: nonce)
         try refuseUsedID(id)
@@ -43,7 +43,7 @@ extension Executor {
         let row = MemberRow(
             id: id, name: name, peerURLs: peerURLs, clientURLs: [], role: .learner)
         try write(row)
-        return added(row)
+        return memberAddResponse(row)
     }
 
     func removeMember(_ request: MemberRemoveRequest) throws(RequestFailure) -> [UInt8] {
@@ -51,9 +51,9 @@ extension Executor {
         guard row.isLearner || members.contains(where: { !$0.isLearner && $0.id != row.id }) else {
             throw .refused(.notEnoughStartedMembers)
         }
-        try strictly { rules throws(EtcdError) in try rules.checkRemoving(row.id) }
-        try storing { () throws(StorageError) in try roll.remove(row.id) }
-        return listed()
+        try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(row.id) }
+        try storing { () throws(StorageError) in try memberRegistry.remove(row.id) }
+        return memberListResponse()
     }
 
     func updateMember(_ request: MemberUpdateRequest) throws(RequestFailure) -> [UInt8] {
@@ -61,7 +61,7 @@ extension Executor {
         try refuseUsedURLs(request.peerURLs, except: row.id)
         row.peerURLs = request.peerURLs
         try write(row)
-        return listed()
+        return memberListResponse()
     }
 
     func promoteMember(_ request: MemberPromoteRequest) throws(RequestFailure) -> [UInt8] {
@@ -72,10 +72,10 @@ extension Executor {
         guard clusterView().isCaughtUp(row.id), !row.clientURLs.isEmpty else {
             throw .refused(.learnerNotReady)
         }
-        try strictly { rules throws(EtcdError) in try rules.checkPromoting() }
+        try checkIfStrict { rules throws(EtcdError) in try rules.checkPromoting() }
         row.role = .voter
         try write(row)
-        return listed()
+        return memberListResponse()
     }
 
     /// Notes what a member publishes at its start (K9); nothing is written if it is known.
@@ -101,25 +101,25 @@ extension Executor {
             throw .refused(.memberExists)
         }
         #if SIMULATION
-            if ServerBug.lostIDKept.isPlanted { return added(old) }
+            if ServerBug.lostIDKept.isPlanted { return memberAddResponse(old) }
         #endif
         // The new one needs no vote that the others do not have without the old one.
-        try strictly { rules throws(EtcdError) in try rules.checkRemoving(old.id) }
+        try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(old.id) }
         let id = ClusterIdentity.addedMemberID(peerURLs: old.peerURLs, nonce: nonce)
         try refuseUsedID(id)
         let row = MemberRow(
             id: id, name: request.name, peerURLs: old.peerURLs, clientURLs: [],
             role: old.role == .voter ? .joining : old.role)
         try storing { () throws(StorageError) in
-            try roll.remove(old.id)
-            try roll.set(row)
+            try memberRegistry.remove(old.id)
+            try memberRegistry.set(row)
         }
-        return added(row)
+        return memberAddResponse(row)
     }
 
     // MARK: checks; nothing is written before the last of them
 
-    private func strictly(
+    private func checkIfStrict(
         _ check: (ReconfigurationRules) throws(EtcdError) -> Void
     ) throws(RequestFailure) {
         guard settings.strictReconfigCheck else { return }
@@ -133,15 +133,15 @@ extension Executor {
     }
 
     private func member(_ id: UInt64) throws(RequestFailure) -> MemberRow {
-        guard let row = roll[id] else { throw .refused(.memberNotFound) }
+        guard let row = memberRegistry[id] else { throw .refused(.memberNotFound) }
         return row
     }
 
     // An id that was removed never comes back (K5, G18).
     private func refuseUsedID(_ id: UInt64) throws(RequestFailure) {
-        let isRemoved = try storing { () throws(StorageError) in try roll.wasRemoved(id) }
+        let isRemoved = try storing { () throws(StorageError) in try memberRegistry.wasRemoved(id) }
         guard !isRemoved else { throw .refused(.memberNotFound) }
-        guard id != 0, roll[id] == nil else { throw .refused(.memberExists) }
+        guard id != 0, memberRegistry[id] == nil else { throw .refused(.memberExists) }
     }
 
     private func refuseUsedURLs(
@@ -161,19 +161,19 @@ extension Executor {
     }
 
     private func write(_ row: MemberRow) throws(RequestFailure) {
-        try storing { () throws(StorageError) in try roll.set(row) }
+        try storing { () throws(StorageError) in try memberRegistry.set(row) }
     }
 
     // MARK: answers, whose headers have revision 0 (G4)
 
-    private func added(_ row: MemberRow) -> [UInt8] {
+    private func memberAddResponse(_ row: MemberRow) -> [UInt8] {
         var writer = ProtoWriter()
         writer.memberAddResponse(
             header(revision: 0), added: WireMember(row), members: members.map(WireMember.init))
         return writer.take()
     }
 
-    private func listed() -> [UInt8] {
+    private func memberListResponse() -> [UInt8] {
         var writer = ProtoWriter()
         writer.memberListResponse(header(revision: 0), members: members.map(WireMember.init))
         return writer.take()

@@ -42,12 +42,12 @@ extension Executor {
             limits.deletionsMax - deletionCount, settings.changesPerRequestMax - keys.changeCount)
         guard chunk.keys.count <= keysMax else { throw .refused(.requestTooLarge) }
         if chunk.isFull {
-            try measure(request, startingWith: chunk, keysMax: keysMax, answered: writer.count)
+            try measure(request, startingWith: chunk, keysMax: keysMax, responseBytesSoFar: writer.count)
         }
         let start = writer.count
         var count = 0
         while let last = chunk.keys.last?.key {
-            if request.prevKV { try show(chunk, in: &writer) }
+            if request.prevKV { try appendDeleted(chunk, in: &writer) }
             for (key, record) in chunk.keys {
                 try allowance.check()
                 try storing { () throws(StorageError) in try delete(key, record) }
@@ -62,15 +62,15 @@ extension Executor {
     }
 
     /// Writes what is about to be deleted into the response.
-    private func show(_ chunk: DeletionChunk, in writer: inout ProtoWriter) throws(RequestFailure) {
+    private func appendDeleted(_ chunk: DeletionChunk, in writer: inout ProtoWriter) throws(RequestFailure) {
         for (_, record) in chunk.keys {
-            showLifeIfDue()
+            sendHeartbeatsIfDue()
             try storing { () throws(StorageError) in
                 _ = try keys.reader.withChange(at: record.revision) { key, record, value in
                     writer.appendDeletedKV(KeyValueView(key, record, value))
                 }
             }
-            guard writer.count <= limits.responseBytesMax else { throw .refused(.answerTooLarge) }
+            guard writer.count <= limits.responseBytesMax else { throw .refused(.responseTooLarge) }
         }
     }
 
@@ -86,7 +86,7 @@ extension Executor {
     /// Refuses a deletion that exceeds the limits of a request.
     private func measure(
         _ request: DeleteRangeRequest, startingWith chunk: DeletionChunk, keysMax: Int,
-        answered: Int
+        responseBytesSoFar: Int
     ) throws(RequestFailure) {
         // Counting is several times faster than a scan, and all writes wait meanwhile. But only a scan stops at the
         // limit in bytes, which long keys reach first.
@@ -95,7 +95,7 @@ extension Executor {
         {
             throw .refused(.requestTooLarge)
         }
-        var (count, keyBytes, responseBytes) = (0, 0, answered)
+        var (count, keyBytes, responseBytes) = (0, 0, responseBytesSoFar)
         try scan(request.bounds, values: request.prevKV ? .length : .none) { cursor in
             count += 1
             keyBytes += cursor.key.count + RequestLimits.rowBytes
@@ -103,7 +103,7 @@ extension Executor {
             return count <= keysMax && keyBytes <= limits.deletedBytesMax
                 && responseBytes <= limits.responseBytesMax
         }
-        guard responseBytes <= limits.responseBytesMax else { throw .refused(.answerTooLarge) }
+        guard responseBytes <= limits.responseBytesMax else { throw .refused(.responseTooLarge) }
         guard count <= keysMax, keyBytes <= limits.deletedBytesMax else {
             throw .refused(.requestTooLarge)
         }
@@ -113,7 +113,7 @@ extension Executor {
     private func hasMoreKeys(than limit: Int, in bounds: KeyBounds) throws(RequestFailure) -> Bool {
         try storing { () throws(StorageError) in
             try bounds.withBounds { (start, end) throws(StorageError) in
-                try keys.reader.hasMoreKeys(than: limit, from: start, to: end) { showLifeIfDue() }
+                try keys.reader.hasMoreKeys(than: limit, from: start, to: end) { sendHeartbeatsIfDue() }
             }
         }
     }
@@ -127,7 +127,7 @@ extension Executor {
                 reader: keys.reader, bounds: bounds, at: nil, values: values)
             defer { cursor.close() }
             let sendingHeartbeats = { () -> Bool in
-                self.showLifeIfDue()
+                self.sendHeartbeatsIfDue()
                 return true
             }
             while try cursor.next(while: sendingHeartbeats), body(cursor) {}
@@ -136,7 +136,7 @@ extension Executor {
 
     /// Deletes a live key and notes the event.
     func delete(_ key: Bytes, _ record: KeyRecord) throws(StorageError) {
-        let place = try key.withUnsafeBytes { (bytes) throws(StorageError) in
+        let revision = try key.withUnsafeBytes { (bytes) throws(StorageError) in
             try keys.delete(bytes, replacing: record)
         }
         let weight = Self.changes(deleting: key)
@@ -145,7 +145,7 @@ extension Executor {
         deletionCount += 1
         try checkPageMemory()
         var tombstone = record
-        tombstone.revision = place
+        tombstone.revision = revision
         tombstone.version = 0
         tombstone.lease = 0
         batch.add(

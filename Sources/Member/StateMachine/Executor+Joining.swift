@@ -21,7 +21,7 @@ extension Executor {
             return try replaceMember(replacement, nonce: nonce)
         }
         // The joining member says so in its own words.
-        guard try !shape().isBeyond(newcomer: request.name) else { throw .refused(.notCapable) }
+        guard try !desiredMembership().isSurplus(joining: request.name) else { throw .refused(.notCapable) }
         return try addLearner(name: request.name, peerURLs: request.peerURLs, nonce: nonce)
     }
 
@@ -30,27 +30,27 @@ extension Executor {
         let version = try storing { () throws(StorageError) in
             try meta.value(.declaredVersion) ?? 0
         }
-        let former = try shape()
-        let isKnown = request.statefulSet.isEmpty || former.isOf(statefulSet: request.statefulSet)
+        let former = try desiredMembership()
+        let isKnown = request.statefulSet.isEmpty || former.matches(statefulSet: request.statefulSet)
         let isNewer = request.isCurrent || request.version == 0 || request.version >= version
         if request.count >= 0, isKnown, isNewer {
             try storing { () throws(StorageError) in
                 try meta.set(.declaredMembers, to: request.count)
                 try meta.set(.declaredVersion, to: request.version)
-                try meta.set(.declaredPodsStart, to: request.podsStart)
-                try roll.renew()
+                try meta.set(.declaredPodsStart, to: request.firstOrdinalPlusOne)
+                try memberRegistry.reload()
             }
         }
-        let next = try shape()
-        return DeclareMembersAnswer.with {
+        let next = try desiredMembership()
+        return DeclareMembersResponse.with {
             $0.count = Int64(next.declared.count)
             $0.members = members.map(WireMember.init)
-            $0.beyond = next.beyond.map(\.name)
+            $0.surplus = next.surplus.map(\.name)
         }.encoded()
     }
 
     /// The members as the tip has them, and how many there are to be.
-    private func shape() throws(RequestFailure) -> DesiredMembership {
+    private func desiredMembership() throws(RequestFailure) -> DesiredMembership {
         let declared = try storing { () throws(StorageError) in try DeclaredMembers(meta) }
         return DesiredMembership(members: members, declared: declared)
     }

@@ -14,7 +14,7 @@ extension Executor {
         } catch {
             throw .refused(error)
         }
-        var writer = ProtoWriter(capacity: Executor.answerBytesExpected)
+        var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
         try put(request, header: header(revision: keys.nextRevision), into: &writer)
         return writer.take()
     }
@@ -46,8 +46,8 @@ extension Executor {
                     try keys.put(key, value: value, lease: lease)
                 }
             }
-            authBook.attached(request.key, to: lease)
-            if request.ignoreValue { noteAnswer(byteCount: value.count) }
+            authRegistry.attached(request.key, to: lease)
+            if request.ignoreValue { noteResponse(byteCount: value.count) }
             noteChanges(1)
             allowance.noteChange()
             try checkPageMemory()
@@ -78,7 +78,7 @@ extension Executor {
     }
 
     /// A header and a few numbers.
-    package static let answerBytesExpected = 64
+    package static let responseBytesExpected = 64
 }
 
 extension PutRequest {

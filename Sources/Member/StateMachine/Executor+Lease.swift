@@ -64,7 +64,7 @@ extension Executor {
                 ofLease: id, limit: limits.deletionsMax + 1,
                 while: { bytes <= limits.deletedBytesMax }
             ) { key, _ in
-                showLifeIfDue()
+                sendHeartbeatsIfDue()
                 count += 1
                 bytes += key.count + RequestLimits.rowBytes
             }
@@ -103,14 +103,14 @@ extension Executor {
     /// Removes a lease whose keys are deleted.
     private func end(_ id: Int64) throws(RequestFailure) {
         try storing { () throws(StorageError) in try leaseTable.remove(id) }
-        leases.settle(id)
+        leases.unshare(id)
         if let lease = leases[id] { batch.ended(lease) }
         leases.remove(id)
-        authBook.ended(id)
+        authRegistry.ended(id)
     }
 
     /// Gives the clock back the leases that the open batch has ended, for the batch is void.
-    func reviveLeases() {
+    func restoreEndedLeases() {
         for lease in batch.takeEndedLeases() { leases.insert(lease) }
     }
 

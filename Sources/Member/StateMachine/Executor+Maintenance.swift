@@ -36,7 +36,7 @@ extension Executor {
     /// Raises CORRUPT for this member: from now on nothing is written (M4).
     func raiseCorrupt() throws(RequestFailure) {
         let row = AlarmRow(member: identity.memberID, kind: AlarmType.corrupt.rawValue)
-        try storing { () throws(StorageError) in try alarmBook.raise(row) }
+        try storing { () throws(StorageError) in try alarmRegistry.raise(row) }
     }
 
     func alarm(_ request: AlarmRequest) throws(RequestFailure) -> [UInt8] {
@@ -52,9 +52,9 @@ extension Executor {
                 }
                 try storing { () throws(StorageError) in
                     if request.alarm == .noSpace {
-                        try alarmBook.disownNoSpace(of: request.memberID)
+                        try alarmRegistry.forgetNoSpaceCauses(of: request.memberID)
                     }
-                    try alarmBook.raise(row)
+                    try alarmRegistry.raise(row)
                 }
                 shown = [row]
             }
@@ -62,9 +62,9 @@ extension Executor {
             if alarms.contains(row) {
                 try storing { () throws(StorageError) in
                     if request.alarm == .noSpace {
-                        try alarmBook.disownNoSpace(of: request.memberID)
+                        try alarmRegistry.forgetNoSpaceCauses(of: request.memberID)
                     }
-                    try alarmBook.clear(row)
+                    try alarmRegistry.clear(row)
                 }
                 shown = [row]
             }

@@ -1,27 +1,27 @@
 // Executor+Space.swift: what may grow the store, and the alarms that stop it.
 // Belongs here: the quota, a full disk. Never here: who may end an alarm (AlarmRegistry.swift), when a leader looks
-// (BackgroundWork), what the disk has (SpaceGuard).
+// (BackgroundWork), what the disk has (DiskSpaceMonitor).
 // Source: Rules.md M2-M4, T14, S4.
 
 package import Etcd
 package import Storage
 
 /// What the quota means in bytes.
-package enum QuotaMarks {
+package enum QuotaThresholds {
     /// What an empty store has in use: its tables and their indexes begin with a page each.
     private static let emptyStoreBytes: Int64 = 18 * 4096
 
     /// The bytes that may be in use under a quota that somebody gave, for which an empty store counts nothing.
     package static func limit(_ quota: Int64) -> Int64 {
-        let (limit, isBeyond) = quota.addingReportingOverflow(emptyStoreBytes)
-        return isBeyond ? .max : limit
+        let (limit, overflows) = quota.addingReportingOverflow(emptyStoreBytes)
+        return overflows ? .max : limit
     }
 
     /// An alarm of the quota ends when no more than this is in use: nine tenths, so that it does not come
     /// and go with every put.
     static func low(_ quota: Int64) -> Int64 { quota / 10 * 9 }
     /// Where more is in use half-empty pages are filled anew: three quarters, so that it does not come to an alarm.
-    static func packing(_ quota: Int64) -> Int64 { quota / 4 * 3 }
+    static func defragmentation(_ quota: Int64) -> Int64 { quota / 4 * 3 }
 }
 
 extension Executor {
@@ -42,16 +42,16 @@ extension Executor {
     }
 
     /// The alarms that are raised, as stored.
-    package var alarms: [AlarmRow] { alarmBook.rows }
+    package var alarms: [AlarmRow] { alarmRegistry.rows }
 
     /// Whether NOSPACE is raised: then nothing that makes the store grow is written (M3).
-    package var isOutOfSpace: Bool { alarmBook.isRaised(.noSpace) }
+    package var isOutOfSpace: Bool { alarmRegistry.isRaised(.noSpace) }
 
     /// Whether data is corrupt: then nothing is written but alarms (M4).
-    var isCorrupt: Bool { alarmBook.isRaised(.corrupt) }
+    var isCorrupt: Bool { alarmRegistry.isRaised(.corrupt) }
 
     /// Whether NOSPACE is raised because of the quota, and goes by itself.
-    var hasQuotaAlarm: Bool { alarmBook.isRaisedByQuota }
+    var hasQuotaAlarm: Bool { alarmRegistry.isRaisedByQuota }
 
     func refuseIfCorrupt() throws(RequestFailure) {
         guard !isCorrupt else { throw .refused(.corrupt) }
@@ -63,16 +63,16 @@ extension Executor {
     func isQuotaAlarmOver(bytesInUse: Int64) -> Bool {
         guard hasQuotaAlarm else { return false }
         guard let quota = settings.quotaBytes else { return true }
-        return bytesInUse <= QuotaMarks.low(quota)
+        return bytesInUse <= QuotaThresholds.low(quota)
     }
 
     /// Raises NOSPACE for this member, for a cause that can go.
     func raiseNoSpace(_ cause: NoSpaceCause) throws(RequestFailure) {
-        try storing { () throws(StorageError) in try alarmBook.raiseNoSpace(cause) }
+        try storing { () throws(StorageError) in try alarmRegistry.raiseNoSpace(cause) }
     }
 
     /// Ends what was raised for a cause; the alarm goes unless it has another one.
     func clearNoSpace(_ cause: NoSpaceCause) throws(RequestFailure) {
-        try storing { () throws(StorageError) in try alarmBook.clearNoSpace(cause) }
+        try storing { () throws(StorageError) in try alarmRegistry.clearNoSpace(cause) }
     }
 }

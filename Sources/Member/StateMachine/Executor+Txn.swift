@@ -15,15 +15,15 @@ extension Executor {
         let path = try view.path(of: request)
         try view.check(request, path) { leases[$0] != nil }
         let operationCount = (path.succeeded ? request.success : request.failure).count
-        var answers = DeferredLengths(
-            capacity: Executor.answerBytesExpected * operationCount, messages: 2 * operationCount)
+        var responses = DeferredLengths(
+            capacity: Executor.responseBytesExpected * operationCount, messages: 2 * operationCount)
         let before = batch.operationCount
         // What the checks read is not counted again.
-        try run(request, path, currentView, into: &answers)
+        try run(request, path, currentView, into: &responses)
         batch.countTxn(since: before)
         // Its revision is known only now.
-        let front = header(revision: visibleRevision)
-        return answers.take { $0.beginTxnResponse(front, succeeded: path.succeeded) }
+        let responseHeader = header(revision: visibleRevision)
+        return responses.take { $0.beginTxnResponse(responseHeader, succeeded: path.succeeded) }
     }
 
     /// The tip, for a transaction that has read nothing yet.
@@ -31,7 +31,7 @@ extension Executor {
         TxnView(
             reader: keys.reader, revision: keys.revision, compacted: compacted,
             responseBytesMax: limits.responseBytesMax, allowance: allowance,
-            showLife: showLifeIfDue)
+            sendHeartbeats: sendHeartbeatsIfDue)
     }
 
     /// The larger cost of the two lists; 0 if neither puts (T14).
@@ -49,41 +49,41 @@ extension Executor {
     }
 
     private func run(
-        _ txn: TxnRequest, _ path: TxnPath, _ view: TxnView, into answers: inout DeferredLengths
+        _ txn: TxnRequest, _ path: TxnPath, _ view: TxnView, into responses: inout DeferredLengths
     ) throws(RequestFailure) {
         var nested = path.nested.makeIterator()
         for operation in path.succeeded ? txn.success : txn.failure {
-            guard answers.count <= limits.responseBytesMax else {
-                throw .refused(.answerTooLarge)
+            guard responses.count <= limits.responseBytesMax else {
+                throw .refused(.responseTooLarge)
             }
             switch operation {
             case .range(let request):
                 try view.admitRange()
-                let bytes = try range(request, view, answered: answers.count)
+                let bytes = try range(request, view, responseBytes: responses.count)
                 batch.countRange()
-                answers.responseOp(.range, encoded: bytes)
+                responses.responseOp(.range, encoded: bytes)
             case .put(let request):
                 try allowance.check()
-                answers.openResponseOp(.put)
+                responses.openResponseOp(.put)
                 try put(
-                    request, header: .inTxn(revision: keys.nextRevision), into: &answers.content)
+                    request, header: .inTxn(revision: keys.nextRevision), into: &responses.content)
                 #if SIMULATION
                     if ServerBug.txnInTwoRevisions.isPlanted { keys.finishRequest() }
                 #endif
-                answers.closeResponseOp()
+                responses.closeResponseOp()
             case .deleteRange(let request):
                 try request.rangeEnd.isEmpty ? allowance.admitOperation() : allowance.admitScan()
-                answers.openResponseOp(.deleteRange)
-                try deleteRange(request, into: &answers.content) { .inTxn(revision: $0) }
-                answers.closeResponseOp()
+                responses.openResponseOp(.deleteRange)
+                try deleteRange(request, into: &responses.content) { .inTxn(revision: $0) }
+                responses.closeResponseOp()
             case .txn(let inner):
                 guard let innerPath = nested.next() else {
                     preconditionFailure("a nested transaction has no path")
                 }
-                answers.openResponseOp(.txn)
-                answers.content.beginTxnResponse(.empty, succeeded: innerPath.succeeded)
-                try run(inner, innerPath, view, into: &answers)
-                answers.closeResponseOp()
+                responses.openResponseOp(.txn)
+                responses.content.beginTxnResponse(.empty, succeeded: innerPath.succeeded)
+                try run(inner, innerPath, view, into: &responses)
+                responses.closeResponseOp()
             case .none:
                 preconditionFailure("an empty operation passed validation")
             }
@@ -91,11 +91,11 @@ extension Executor {
     }
 
     private func range(
-        _ request: RangeRequest, _ view: TxnView, answered: Int
+        _ request: RangeRequest, _ view: TxnView, responseBytes: Int
     ) throws(RequestFailure) -> [UInt8] {
         try RangeOperation.inTxn(
-            request, in: view, shown: visibleRevision,
-            newest: keys.hasChanges ? nil : keys.revision, answered: answered)
+            request, in: view, headerRevision: visibleRevision,
+            newest: keys.hasChanges ? nil : keys.revision, responseBytes: responseBytes)
     }
 }
 

@@ -73,14 +73,14 @@ package final class Executor {
             [unowned self] in noteChanges(1)
         }
     /// Users, roles and permissions as stored.
-    var authBook: AuthRegistry
+    var authRegistry: AuthRegistry
     var logins: LoginRegistry
     var leases: LeaseClock
     private var leaseIDs: LeaseIDGenerator
     /// The alarms that are raised.
-    var alarmBook: AlarmRegistry
+    var alarmRegistry: AlarmRegistry
     /// The members as stored.
-    var roll: MemberRegistry
+    var memberRegistry: MemberRegistry
     /// What is known of the other members now; asked for by membership changes only.
     ///
     /// Until somebody sets it nobody can be heard, so that changes are refused rather than dared.
@@ -102,27 +102,27 @@ package final class Executor {
     /// How long the open batch has taken.
     private var work: BatchWork
     /// Tells the other members that their leader lives; called in the midst of work that keeps it from its heartbeats.
-    var showLife: () -> Void
+    var sendHeartbeats: () -> Void
     /// Whether the last request changed keys.
     package private(set) var hasChangedKeys = false
     /// Who answers the client: the member that it asked (G4).
-    private var answeringMember: UInt64
+    private var respondingMember: UInt64
 
     /// Reads the tables of the tip.
     ///
     /// - Parameters:
     ///   - now: leases get their remaining time from here on (L7).
     ///   - logIndex: the entry that the tip ends with.
-    ///   - showLife: see there; called from the beginning on, for there may be millions of leases.
+    ///   - sendHeartbeats: see there; called from the beginning on, for there may be millions of leases.
     package init(
         connection: Connection, identity: Identity, settings: ExecutorSettings,
         leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: UInt64 = 0,
-        showLife: @escaping () -> Void = {}
+        sendHeartbeats: @escaping () -> Void = {}
     ) throws(StorageError) {
-        self.showLife = showLife
+        self.sendHeartbeats = sendHeartbeats
         work = BatchWork(pageLoads: connection.pageLoads)
         self.identity = identity
-        answeringMember = identity.memberID
+        respondingMember = identity.memberID
         self.settings = settings
         limits = RequestLimits(MemoryBudget(), changesMax: settings.changesPerRequestMax)
         self.leaseIDs = leaseIDs
@@ -132,45 +132,45 @@ package final class Executor {
         leaseTable = LeaseTable(connection: connection)
         meta = MetaTable(connection: connection)
         times = try RevisionTimeWriter(connection: connection)
-        authBook = try AuthRegistry(connection: connection)
+        authRegistry = try AuthRegistry(connection: connection)
         var rowCount = 0
-        func passRow() {
+        func onRow() {
             rowCount += 1
-            if rowCount % ReplicaLimits.changesPerBatchMax == 0 { showLife() }
+            if rowCount % ReplicaLimits.changesPerBatchMax == 0 { sendHeartbeats() }
         }
         logins = try LoginRegistry(
             connection: connection, lifetimeMilliseconds: settings.loginLifetimeMilliseconds,
-            now: now, passRow: passRow)
-        alarmBook = try AlarmRegistry(connection: connection, own: identity.memberID)
-        roll = try MemberRegistry(connection: connection)
+            now: now, onRow: onRow)
+        alarmRegistry = try AlarmRegistry(connection: connection, own: identity.memberID)
+        memberRegistry = try MemberRegistry(connection: connection)
         compaction = CompactionMark(try compactor.compacted())
         var leases = LeaseClock()
         try leaseTable.forEach { row in
             leases.insert(Lease(row, now: now, grace: leaseGrace, entry: logIndex))
-            passRow()
+            onRow()
         }
         self.leases = leases
     }
 
     /// What a leader knows and no table does: the writer after this one goes on with it.
-    struct Memory {
+    struct CarriedState {
         fileprivate let leases: LeaseClock
         fileprivate let logins: LoginClock
         fileprivate let leaseIDs: LeaseIDGenerator
         fileprivate let v2Clock: V2Clock
     }
 
-    var memory: Memory {
-        Memory(leases: leases, logins: logins.clock, leaseIDs: leaseIDs, v2Clock: v2.clock)
+    var carriedState: CarriedState {
+        CarriedState(leases: leases, logins: logins.clock, leaseIDs: leaseIDs, v2Clock: v2.clock)
     }
 
     /// Goes on where the writer before this one was, whose last batch is void.
-    func goOn(with memory: Memory) {
-        leases.keepDeadlines(of: memory.leases)
-        logins.keepDeadlines(of: memory.logins)
+    func resume(with carriedState: CarriedState) {
+        leases.keepDeadlines(of: carriedState.leases)
+        logins.keepDeadlines(of: carriedState.logins)
         // An id is given out once: whoever had it before may still keep it alive, or revoke it.
-        leaseIDs = memory.leaseIDs
-        v2.clock.goOn(from: memory.v2Clock)
+        leaseIDs = carriedState.leaseIDs
+        v2.clock.resume(from: carriedState.v2Clock)
     }
 
     /// Begins a batch.
@@ -182,10 +182,10 @@ package final class Executor {
             now: now, term: term, logIndex: logIndex, bytesInUse: bytesInUse,
             isDiskFull: isDiskFull, recordsEvents: recordsEvents, budget: budget)
         limits = RequestLimits(budget, changesMax: settings.changesPerRequestMax)
-        work.begin(at: reading)
-        roll.beginBatch()
+        work.begin(at: readCounters)
+        memberRegistry.beginBatch()
         #if SIMULATION
-            authBook.beginBatch()
+            authRegistry.beginBatch()
         #endif
     }
 
@@ -193,19 +193,19 @@ package final class Executor {
     var now: Tick { batch.now }
 
     /// What has been read of the tip so far.
-    private var reading: BatchWork.Reading {
-        BatchWork.Reading(steps: keys.reader.work, pageLoads: keys.reader.connection.pageLoads)
+    private var readCounters: BatchWork.ReadCounters {
+        BatchWork.ReadCounters(steps: keys.reader.work, pageLoads: keys.reader.connection.pageLoads)
     }
 
     /// Changes of keys in the open batch; deletions of long keys count several times.
     package var changesInBatch: Int { work.changeCount }
 
     /// How long the open batch has taken, in changes of keys.
-    var workInBatch: Int { work.total(at: reading) }
+    var workInBatch: Int { work.total(at: readCounters) }
 
     /// Whether the open batch has taken so much time or memory that further requests wait for the next one.
     var isBatchFull: Bool {
-        isBatchLong || work.answerBytes >= batch.budget.messageBytes / 2
+        isBatchLong || work.responseBytes >= batch.budget.messageBytes / 2
             || writtenBytes() >= batch.budget.batchPageBytes / 4
     }
 
@@ -223,30 +223,30 @@ package final class Executor {
 
     /// Takes the length of the turn that ends now, in milliseconds.
     func turnEnded(after milliseconds: UInt64) {
-        work.turnEnded(after: milliseconds, at: reading)
+        work.turnEnded(after: milliseconds, at: readCounters)
     }
 
     /// Counts changes of keys.
     func noteChanges(_ count: Int) {
         work.add(changes: count)
-        showLifeIfDue()
+        sendHeartbeatsIfDue()
     }
 
     /// Counts an answer of the open batch.
-    func noteAnswer(byteCount: Int) { work.add(answerBytes: byteCount) }
+    func noteResponse(byteCount: Int) { work.add(responseBytes: byteCount) }
 
     /// Has the other members hear of this one if the open batch has taken long since they last did.
     ///
     /// One request may change or read so much that they would take its leader for gone.
-    func showLifeIfDue() {
-        if work.takeSignOfLife(at: reading) { showLife() }
+    func sendHeartbeatsIfDue() {
+        if work.takeHeartbeatDue(at: readCounters) { sendHeartbeats() }
     }
 
     /// What readers of the tip will find in its header.
     var stateHeader: StateHeader {
         StateHeader(
             revision: keys.revision, compactedRevision: compacted,
-            spare: auth.mark.spare(alarmKinds: alarmBook.kinds), format: converter.state.current)
+            spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds), format: converter.state.current)
     }
 
     /// Hands over the batch's changes.
@@ -265,11 +265,11 @@ package final class Executor {
 
     /// A header at a revision, of the member that the client of the present request asked (G4).
     func header(revision: Int64) -> ResponseHeader {
-        header(revision: revision, answering: answeringMember)
+        header(revision: revision, respondingAs: respondingMember)
     }
 
     /// A header at a revision, of a member (G4).
-    func header(revision: Int64, answering member: UInt64) -> ResponseHeader {
+    func header(revision: Int64, respondingAs member: UInt64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: member, revision: revision,
             raftTerm: batch.term)
@@ -285,31 +285,31 @@ package final class Executor {
     ///   - member: the one that the client asked; nil for this one.
     ///   - isRetry: whether a leader failed while it had this request.
     package func execute(
-        _ body: ReplicaRequest.Body, by authority: Authority = .nobody,
-        answering member: UInt64? = nil, isRetry: Bool = false
+        _ body: ReplicaRequest.Body, by principal: Principal = .anonymous,
+        respondingAs member: UInt64? = nil, isRetry: Bool = false
     ) throws(RequestFailure) -> [UInt8] {
-        answeringMember = member ?? identity.memberID
+        respondingMember = member ?? identity.memberID
         deletionCount = 0
         allowance.begin(milliseconds: (isRetry ? limits.forRetry : limits).processorMilliseconds)
         defer {
             hasChangedKeys = keys.hasChanges
             keys.finishRequest()
         }
-        if auth.isEnabled { try authorize(body, by: authority) }
-        guard isRetry else { return try dispatch(body, by: authority) }
+        if auth.isEnabled { try authorize(body, by: principal) }
+        guard isRetry else { return try dispatch(body, by: principal) }
         let usual = limits
         limits = usual.forRetry
         defer { limits = usual }
         do throws(RequestFailure) {
-            return try dispatch(body, by: authority)
-        } catch .refused(.requestTooLarge), .refused(.answerTooLarge) {
+            return try dispatch(body, by: principal)
+        } catch .refused(.requestTooLarge), .refused(.responseTooLarge) {
             // The request had no effect, and its client decides whether to send it again.
             throw .refused(.leaderChanged)
         }
     }
 
     private func dispatch(
-        _ body: ReplicaRequest.Body, by authority: Authority
+        _ body: ReplicaRequest.Body, by principal: Principal
     ) throws(RequestFailure) -> [UInt8] {
         switch body {
         case .put(let request): return try put(request)
@@ -329,7 +329,7 @@ package final class Executor {
                 ? joinMember(request, nonce: nonce) : replaceMember(request, nonce: nonce)
         case .declareMembers(let request): return try declareMembers(request)
         case .auth(let command): return try change(command)
-        case .v2(let command): return try run(command, by: authority)
+        case .v2(let command): return try run(command, by: principal)
         case .format(let request): return try format(request)
         case .archive(let request): return try archive(request)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .moveLeader, .loginUsed, .defragment,

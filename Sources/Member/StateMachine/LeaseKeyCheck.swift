@@ -41,7 +41,7 @@ package final class LeaseKeyCheck {
     }
 
     /// Ends the statement between two steps, of which the next has to follow in the same transaction.
-    package func rest() {
+    package func suspend() {
         guard keys.hasRow else { return }
         let (key, lease) = (Array(keys.bytes(0)), keys.integer(1))
         keys.reset()

@@ -14,15 +14,15 @@ struct LoginRegistry {
 
     /// Reads the table: all have their full time from now on, for whoever led before knew when they were used.
     ///
-    /// - Parameter passRow: called for each row.
+    /// - Parameter onRow: called for each row.
     init(
-        connection: Connection, lifetimeMilliseconds: UInt64, now: Tick, passRow: () -> Void = {}
+        connection: Connection, lifetimeMilliseconds: UInt64, now: Tick, onRow: () -> Void = {}
     ) throws(StorageError) {
         table = AuthTokenTable(connection: connection)
         var clock = LoginClock(lifetimeMilliseconds: lifetimeMilliseconds)
         try table.forEach { row in
             clock.add(row.digest, of: row.user, now: now)
-            passRow()
+            onRow()
         }
         #if SIMULATION
             if ServerBug.loginsEndWithLeader.isPlanted { clock.endAll(now: now) }
@@ -38,8 +38,8 @@ struct LoginRegistry {
     {
         let isShort = row.user.count <= AuthLimits.shortNameBytesMax
         let userMax = isShort ? AuthLimits.loginsPerUserMax : AuthLimits.loginsPerLongNameMax
-        if let displaced = clock.displaced(by: row.user, userMax: userMax, max: countMax) {
-            try end([displaced])
+        if let evicted = clock.evictionCandidate(by: row.user, userMax: userMax, max: countMax) {
+            try end([evicted])
         }
         try table.add(row)
         clock.add(row.digest, of: row.user, now: now)

@@ -32,18 +32,18 @@ struct MemberRegistry {
     /// Adds a member or rewrites it.
     mutating func set(_ row: MemberRow) throws(StorageError) {
         try table.set(row)
-        try renew()
+        try reload()
     }
 
     /// Removes a member for good.
     mutating func remove(_ id: UInt64) throws(StorageError) {
         try table.remove(id)
         try removed.add(id)
-        try renew()
+        try reload()
     }
 
     /// Has all members look at the tables again.
-    mutating func renew() throws(StorageError) {
+    mutating func reload() throws(StorageError) {
         rows = try table.all()
         hasChanged = true
     }

@@ -18,7 +18,7 @@ struct PageLoadCost {
     mutating func turnEnded(after milliseconds: UInt64, loads: Int) {
         let count = loads - loadsBefore
         loadsBefore = loads
-        guard count >= ReplicaLimits.judgedPageLoadsMin else { return }
+        guard count >= ReplicaLimits.sampledPageLoadsMin else { return }
         let isQuick = milliseconds * ReplicaLimits.quickPageLoadsPerMillisecond <= UInt64(count)
         changesPerLoad =
             isQuick ? ReplicaLimits.changesPerQuickPageLoad : ReplicaLimits.changesPerPageLoad

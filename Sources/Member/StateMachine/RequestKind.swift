@@ -14,7 +14,7 @@ package struct RequestKind: Equatable, Sendable {
         /// The leader answers it from memory.
         static let leases = Traits(rawValue: 2)
         /// May use the places that are kept for what ends a storm, or keeps others from harm in it.
-        static let vital = Traits(rawValue: 4)
+        static let highPriority = Traits(rawValue: 4)
         /// Keys are other ones afterwards, or are told.
         static let keys = Traits(rawValue: 8)
         /// May change who the members are.
@@ -37,7 +37,7 @@ package struct RequestKind: Equatable, Sendable {
     /// Whether it goes through the log.
     package var isLogged: Bool { traits.contains(.logged) }
     /// Whether the leader answers it from memory, without an entry.
-    var isLeaseQuestion: Bool { traits.contains(.leases) }
+    var isLeaseQuery: Bool { traits.contains(.leases) }
     /// Whether it may change who the members are: such a request is a batch by itself.
     package var changesMembers: Bool { traits.contains(.members) }
     /// Whether keys are other ones afterwards, or are told.
@@ -54,7 +54,7 @@ package struct RequestKind: Equatable, Sendable {
     ///   is not worse off. Deletions: they are ordinary writes; at a used-up quota the queue is as free as ever, for
     ///   puts are refused when they are carried out, and don't wait for anything. Lists and times of leases: they only
     ///   read, and keep nothing alive.
-    package var isVital: Bool { traits.contains(.vital) }
+    package var isHighPriority: Bool { traits.contains(.highPriority) }
 }
 
 extension ReplicaRequest.Body {
@@ -64,30 +64,30 @@ extension ReplicaRequest.Body {
         case .put: RequestKind(.put, [.logged, .keys], timed: .put)
         case .deleteRange: RequestKind(.deleteRange, [.logged, .keys], timed: .deleteRange)
         case .txn: RequestKind(.txn, [.logged, .keys], timed: .txn)
-        case .compact: RequestKind(.compact, [.logged, .vital], timed: .compaction)
+        case .compact: RequestKind(.compact, [.logged, .highPriority], timed: .compaction)
         case .leaseGrant: RequestKind(.leaseGrant, .logged, timed: .leaseGrant)
         case .leaseRevoke:
-            RequestKind(.leaseRevoke, [.logged, .vital, .keys], timed: .leaseRevoke)
-        case .leaseKeepAlive: RequestKind(.leaseKeepAlive, [.leases, .vital])
+            RequestKind(.leaseRevoke, [.logged, .highPriority, .keys], timed: .leaseRevoke)
+        case .leaseKeepAlive: RequestKind(.leaseKeepAlive, [.leases, .highPriority])
         case .leaseTimeToLive(let request):
             RequestKind(.leaseTimeToLive, request.keys ? [.leases, .keys] : .leases)
         case .leaseLeases: RequestKind(.leaseLeases, [.leases, .keys])
-        case .alarm: RequestKind(.alarm, [.logged, .vital], timed: .alarm)
-        case .memberAdd: RequestKind(.memberAdd, [.logged, .vital, .members])
-        case .memberRemove: RequestKind(.memberRemove, [.logged, .vital, .members])
-        case .memberUpdate: RequestKind(.memberUpdate, [.logged, .vital, .members])
-        case .memberPromote: RequestKind(.memberPromote, [.logged, .vital, .members])
+        case .alarm: RequestKind(.alarm, [.logged, .highPriority], timed: .alarm)
+        case .memberAdd: RequestKind(.memberAdd, [.logged, .highPriority, .members])
+        case .memberRemove: RequestKind(.memberRemove, [.logged, .highPriority, .members])
+        case .memberUpdate: RequestKind(.memberUpdate, [.logged, .highPriority, .members])
+        case .memberPromote: RequestKind(.memberPromote, [.logged, .highPriority, .members])
         case .publishMember, .memberReplace, .declareMembers:
-            RequestKind(nil, [.logged, .vital, .members])
+            RequestKind(nil, [.logged, .highPriority, .members])
         case .auth(.login): RequestKind(.authenticate, .logged)
-        case .auth(let command): RequestKind(command.method, [.logged, .vital])
-        case .format: RequestKind(.format, [.logged, .vital])
+        case .auth(let command): RequestKind(command.method, [.logged, .highPriority])
+        case .format: RequestKind(.format, [.logged, .highPriority])
         case .archive(let request):
             RequestKind(request.action.isInternal ? nil : .archive, .logged)
         case .v2: RequestKind(nil, .logged)
-        case .moveLeader: RequestKind(.moveLeader, .vital)
-        case .defragment: RequestKind(.defragment, .vital)
-        case .loginUsed, .readIndex, .subscribe: RequestKind(nil, .vital)
+        case .moveLeader: RequestKind(.moveLeader, .highPriority)
+        case .defragment: RequestKind(.defragment, .highPriority)
+        case .loginUsed, .readIndex, .subscribe: RequestKind(nil, .highPriority)
         }
     }
 

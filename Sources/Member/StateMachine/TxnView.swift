@@ -20,7 +20,7 @@ package struct TxnView {
     /// The compacted revision; -1 if never compacted (C2).
     let compacted: Int64
     /// Called again and again as the transaction reads, for a leader of which the others have to hear meanwhile.
-    let showLife: () -> Void
+    let sendHeartbeats: () -> Void
     /// The maximum size of the response.
     let responseBytesMax: Int
     /// Where `reader.work` stands when the transaction has read all that it may.
@@ -29,28 +29,28 @@ package struct TxnView {
 
     package init(
         reader: KeyReader, revision: Int64, compacted: Int64,
-        responseBytesMax: Int = RangeLimits.wholeAnswerBytesMax,
-        allowance: ProcessorAllowance = ProcessorAllowance(), showLife: @escaping () -> Void = {}
+        responseBytesMax: Int = RangeLimits.unsplitResponseBytesMax,
+        allowance: ProcessorAllowance = ProcessorAllowance(), sendHeartbeats: @escaping () -> Void = {}
     ) {
         self.allowance = allowance
         self.responseBytesMax = responseBytesMax
         self.reader = reader
         self.revision = revision
         self.compacted = compacted
-        self.showLife = showLife
+        self.sendHeartbeats = sendHeartbeats
         workMax = reader.work + RangeLimits.txnWorkMax
     }
 
     /// Refuses a transaction that would read on after it has kept everybody else waiting for too long.
     package func admitRange() throws(RequestFailure) {
-        showLife()
+        sendHeartbeats()
         guard reader.work <= workMax else { throw .refused(.requestTooLarge) }
         try allowance.admitOperation()
     }
 
     /// Whether a pass over keys may go on; where not, `admitRange` refuses the transaction.
-    private func mayGoOn() -> Bool {
-        showLife()
+    private func mayContinue() -> Bool {
+        sendHeartbeats()
         allowance.readClock()
         return reader.work <= workMax && !allowance.isSpent
     }
@@ -77,7 +77,7 @@ package struct TxnView {
                 reader: reader, bounds: bounds, at: nil, values: wantsValue ? .full : .none)
             defer { cursor.close() }
             var hasKeys = false
-            while try cursor.next(while: mayGoOn) {
+            while try cursor.next(while: mayContinue) {
                 hasKeys = true
                 let passes = try cursor.withValue { compare.passes(cursor.record, value: $0) }
                 guard passes else { return (true, false) }
@@ -153,18 +153,18 @@ package struct TxnView {
             switch operation {
             case .range(let request):
                 guard request.revision <= revision else { throw .refused(.futureRevision) }
-                var isThere = request.revision == 0 || request.revision >= compacted
+                var isAvailable = request.revision == 0 || request.revision >= compacted
                 #if SIMULATION
-                    if ServerBug.txnReadsCompacted.isPlanted { isThere = true }
+                    if ServerBug.txnReadsCompacted.isPlanted { isAvailable = true }
                 #endif
-                guard isThere else { throw .refused(.compacted) }
+                guard isAvailable else { throw .refused(.compacted) }
                 guard lists.hasPut, !lists.hasDeleted else { break }
                 try admitRange()
                 lists.bytes += try listBytes(request)
                 // It would be read once more.
                 try admitRange()
                 guard lists.bytes <= responseBytesMax else {
-                    throw .refused(.answerTooLarge)
+                    throw .refused(.responseTooLarge)
                 }
             case .txn(let inner):
                 guard let innerPath = nested.next() else {
@@ -195,7 +195,7 @@ package struct TxnView {
             var rows = 0
             let rowsMax = request.limit > 0 ? Int(request.limit) : .max
             while rows < rowsMax, bytes <= responseBytesMax,
-                try cursor.next(while: mayGoOn)
+                try cursor.next(while: mayContinue)
             {
                 rows += 1
                 bytes += cursor.key.count + cursor.valueCount
@@ -210,23 +210,23 @@ extension Compare {
     fileprivate func passes(_ record: KeyRecord, value: UnsafeRawBufferPointer) -> Bool {
         switch target {
         case .version:
-            if case .version(let given) = operand { return judge(record.version, given) }
-            return judge(record.version, 0)
+            if case .version(let given) = operand { return evaluate(record.version, given) }
+            return evaluate(record.version, 0)
         case .create:
             if case .createRevision(let given) = operand {
-                return judge(record.createRevision, given)
+                return evaluate(record.createRevision, given)
             }
-            return judge(record.createRevision, 0)
+            return evaluate(record.createRevision, 0)
         case .mod:
-            if case .modRevision(let given) = operand { return judge(record.revision.main, given) }
-            return judge(record.revision.main, 0)
+            if case .modRevision(let given) = operand { return evaluate(record.revision.main, given) }
+            return evaluate(record.revision.main, 0)
         case .lease:
-            if case .lease(let given) = operand { return judge(record.lease, given) }
-            return judge(record.lease, 0)
+            if case .lease(let given) = operand { return evaluate(record.lease, given) }
+            return evaluate(record.lease, 0)
         case .value:
-            guard case .value(let given) = operand else { return judge(value.count, 0) }
-            return judge(given.withUnsafeBytes { Bytes.order(value, $0) }, 0)
-        default: return judge(0, 0)
+            guard case .value(let given) = operand else { return evaluate(value.count, 0) }
+            return evaluate(given.withUnsafeBytes { Bytes.order(value, $0) }, 0)
+        default: return evaluate(0, 0)
         }
     }
 
@@ -236,7 +236,7 @@ extension Compare {
             value: UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
-    private func judge<Value: Comparable>(_ stored: Value, _ given: Value) -> Bool {
+    private func evaluate<Value: Comparable>(_ stored: Value, _ given: Value) -> Bool {
         #if SIMULATION
             if ServerBug.compareOff.isPlanted, result == .greater { return stored >= given }
         #endif

@@ -70,9 +70,9 @@ package final class Histogram: Sendable {
     }
 
     private func record(_ value: UInt64) {
-        var place = 0
-        while place < limits.count, value > limits[place] { place += 1 }
-        counts[place].wrappingAdd(1, ordering: .relaxed)
+        var index = 0
+        while index < limits.count, value > limits[index] { index += 1 }
+        counts[index].wrappingAdd(1, ordering: .relaxed)
         sum.wrappingAdd(value, ordering: .relaxed)
     }
 
@@ -81,8 +81,8 @@ package final class Histogram: Sendable {
         var total: UInt64 = 0
         var cumulative: [UInt64] = []
         cumulative.reserveCapacity(limits.count + 1)
-        for place in 0...limits.count {
-            total += counts[place].load(ordering: .relaxed)
+        for index in 0...limits.count {
+            total += counts[index].load(ordering: .relaxed)
             cumulative.append(total)
         }
         return Snapshot(

@@ -7,30 +7,30 @@ internal import Storage
 /// The bounds of what gathers between two checkpoints.
 package struct CheckpointPace {
     /// The time between two looks.
-    let lookMilliseconds: UInt64
+    let checkMilliseconds: UInt64
     /// Page versions in memory; nil for what the budget allows.
     private let overlayBytesMax: Int?
     private let memory: MemoryBudget
     /// Log that only a checkpoint lets go; entries that change no page take none of the memory above.
     let logBytesMax: Int
     /// The same where there is little space left.
-    private static let scarceLogBytesMax = 16 << 20
+    private static let lowSpaceLogBytesMax = 16 << 20
     /// Changed pages that may stay in memory after a burst of writes has ended.
     private static let idleBytesMax = 16 << 20
     /// Looks after which one is written if there is anything to write at all.
-    let looksMax: Int
+    let checksMax: Int
     /// Log for which checkpoints that are held for a snapshot go on.
     let heldLogBytesMax: Int
 
     package init(
-        lookMilliseconds: UInt64 = 1000, memory: MemoryBudget = MemoryBudget(),
+        checkMilliseconds: UInt64 = 1000, memory: MemoryBudget = MemoryBudget(),
         overlayBytesMax: Int? = nil,
-        logBytesMax: Int = 128 << 20, looksMax: Int = 300, heldLogBytesMax: Int = 1 << 30
+        logBytesMax: Int = 128 << 20, checksMax: Int = 300, heldLogBytesMax: Int = 1 << 30
     ) {
-        self.lookMilliseconds = lookMilliseconds
+        self.checkMilliseconds = checkMilliseconds
         (self.memory, self.overlayBytesMax) = (memory, overlayBytesMax)
         self.logBytesMax = logBytesMax
-        self.looksMax = looksMax
+        self.checksMax = checksMax
         self.heldLogBytesMax = heldLogBytesMax
     }
 
@@ -59,15 +59,15 @@ package struct CheckpointPace {
     /// - Parameters:
     ///   - trend: the looks since the last checkpoint, to which this one is added.
     ///   - space: what is known of the disk.
-    func look(
+    func check(
         at pages: PageStore, _ log: LogStore, trend: inout LoadTrend, space: CheckpointSpace
     ) -> Bool {
         let logBytes = log.bytes(after: pages.checkpointState.index)
         let dirtyBytes = pages.dirtyBytes
-        trend.look(total: logBytes + dirtyBytes)
-        if logBytes > (space.isShort ? logBytesMax : heldLogBytesMax) { pages.resumeCheckpoints() }
-        let logMax = space.isScarce ? min(logBytesMax, Self.scarceLogBytesMax) : logBytesMax
-        return space.isShort || trend.looks >= looksMax || logBytes > logMax
+        trend.sample(total: logBytes + dirtyBytes)
+        if logBytes > (space.isFull ? logBytesMax : heldLogBytesMax) { pages.resumeCheckpoints() }
+        let logMax = space.isLow ? min(logBytesMax, Self.lowSpaceLogBytesMax) : logBytesMax
+        return space.isFull || trend.sampleCount >= checksMax || logBytes > logMax
             || pages.overlayBytes > overlayBytesMax(of: pages)
             || trend.hasBurstEnded && dirtyBytes > Self.idleBytesMax
     }

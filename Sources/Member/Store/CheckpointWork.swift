@@ -9,13 +9,13 @@ package import Storage
 /// What the work of checkpoints has to say beside what the replica is told.
 package enum CheckpointReport {
     /// It looks at file, disk and memory, as it does each second.
-    case looking
+    case checking
     case written(index: UInt64, pageCount: Int)
     case failed(StorageError)
     /// A page of the file had changed; memory had it, and it was written anew.
-    case mended(page: UInt32)
+    case repaired(page: UInt32)
     /// The same, but somebody else has to help.
-    case damaged(page: UInt32)
+    case corrupt(page: UInt32)
     /// The file could not be looked at.
     case unreadable(StorageError)
 }
@@ -46,7 +46,7 @@ package final class CheckpointWork: @unchecked Sendable {
         /// The work is about to end.
         var isEnding = false
         /// A new node begins in this process once it has.
-        var startsAnew = false
+        var restarts = false
     }
 
     private let pages: PageStore
@@ -58,11 +58,11 @@ package final class CheckpointWork: @unchecked Sendable {
     private var running: Checkpoint?
     private var intent = LogTicket(0)
     /// Whether the intent of `running` is saved.
-    private var isAnnounced = false
+    private var isIntentDurable = false
     /// When a log without space is no longer waited for; nil until somebody looks at the clock for that.
-    private var patienceEnds: Tick?
+    private var intentDeadline: Tick?
     /// When the next look is due; nil until the work of the one before is done.
-    private var nextLook: Tick?
+    private var nextCheck: Tick?
     /// The writes since the last checkpoint.
     private var trend = LoadTrend()
     /// The page that the next scrub begins with.
@@ -72,54 +72,54 @@ package final class CheckpointWork: @unchecked Sendable {
     /// The file has some pages of a checkpoint and lacks others.
     package private(set) var isWritingFile = false
     /// A checkpoint was given up, after which the store takes none.
-    private var hasGivenUp = false
-    private let tell: (ReplicaNotification) -> Void
+    private var isAbandoned = false
+    private let notify: (ReplicaNotification) -> Void
     private let report: (CheckpointReport) -> Void
 
     /// Looks in which all pages are scrubbed once: six hours.
-    private static let looksPerScrub = 6 * 3600
+    private static let checksPerScrub = 6 * 3600
     private static let pagesPerStep = 256
 
     /// - Parameters:
     ///   - retainedBytes: about as much of the log stays behind the checkpoint, for members that lag.
     ///   - scrubbedPagesMin: how many pages of the file each look reads at least.
-    ///   - tell: told where the log begins, and of an error after which the store can't go on.
+    ///   - notify: told where the log begins, and of an error after which the store can't go on.
     package init(
         pages: PageStore, log: LogStore, pace: CheckpointPace = CheckpointPace(),
         retainedBytes: Int, scrubbedPagesMin: Int = 4,
-        tell: @escaping (ReplicaNotification) -> Void,
+        notify: @escaping (ReplicaNotification) -> Void,
         report: @escaping (CheckpointReport) -> Void
     ) {
         (self.pages, self.log, self.pace) = (pages, log, pace)
         self.scrubbedPagesMin = scrubbedPagesMin
         shared = Shared(space: CheckpointSpace(retainedBytes: retainedBytes))
-        (self.tell, self.report) = (tell, report)
+        (self.notify, self.report) = (notify, report)
     }
 
     // MARK: what other threads say
 
     /// Heeds what the replica reports.
-    package func heed(_ event: ReplicaEvent) {
+    package func handle(_ event: ReplicaEvent) {
         switch event {
         // They free the log's space: one is written at every look while it is short.
-        case .diskFull(let isFull): hurry(isFull)
+        case .diskFull(let isFull): setDiskFull(isFull)
         // An only member needs no log behind checkpoints.
-        case .membersChanged(let rows, _): onSpace { $0.isAlone = rows.count == 1 }
+        case .membersChanged(let rows, _): withSpace { $0.isSingleNode = rows.count == 1 }
         default: break
         }
     }
 
     /// Keeps log for the archive; nil ends that.
-    package func hold(_ hold: LogHold?) { onSpace { $0.hold = hold } }
+    package func hold(_ hold: LogHold?) { withSpace { $0.hold = hold } }
 
-    func hurry(_ isHurried: Bool) { onSpace { $0.hurry(isHurried) } }
+    func setDiskFull(_ isFull: Bool) { withSpace { $0.setFull(isFull) } }
 
     /// The log will save no more.
-    func logFailed() { sharing { $0.hasLogFailed = true } }
+    func logFailed() { withShared { $0.hasLogFailed = true } }
 
     /// Whether the log has just saved what the work waits for.
     var isAwaited: Bool {
-        let (awaited, pinnedBytes) = sharing { ($0.awaited, $0.pinnedBytes) }
+        let (awaited, pinnedBytes) = withShared { ($0.awaited, $0.pinnedBytes) }
         return switch awaited {
         case .nothing: false
         // Pages change with entries: this is soon enough to look, and costs nothing while there are none.
@@ -130,23 +130,23 @@ package final class CheckpointWork: @unchecked Sendable {
 
     /// The work has to end; its last checkpoint is tried in any case.
     ///
-    /// - Parameter startsAnew: whether a new node follows, for which clients wait: what a snapshot is about to replace
+    /// - Parameter restarts: whether a new node follows, for which clients wait: what a snapshot is about to replace
     ///   is not written before.
-    package func end(startsAnew: Bool) {
-        sharing { shared in
-            (shared.isEnding, shared.startsAnew) = (true, startsAnew)
+    package func end(restarts: Bool) {
+        withShared { shared in
+            (shared.isEnding, shared.restarts) = (true, restarts)
             shared.space.endPause()
         }
     }
 
-    private func sharing<Result>(_ body: (inout Shared) -> Result) -> Result {
+    private func withShared<Result>(_ body: (inout Shared) -> Result) -> Result {
         monitor.lock()
         defer { monitor.unlock() }
         return body(&shared)
     }
 
-    private func onSpace<Result>(_ body: (inout CheckpointSpace) -> Result) -> Result {
-        sharing { body(&$0.space) }
+    private func withSpace<Result>(_ body: (inout CheckpointSpace) -> Result) -> Result {
+        withShared { body(&$0.space) }
     }
 
     // MARK: what comes after what
@@ -166,22 +166,22 @@ package final class CheckpointWork: @unchecked Sendable {
     /// - Parameter count: how many pages it writes at most.
     package func proceed(now: Tick, pages count: Int = CheckpointWork.pagesPerStep) -> Next {
         guard running == nil else { return proceedWithCheckpoint(now: now, pages: count) }
-        if sharing({ $0.isEnding }) {
+        if withShared({ $0.isEnding }) {
             // The file can then be opened by itself.
-            guard !hasTriedLast, !hasGivenUp else { return .ended }
+            guard !hasTriedLast, !isAbandoned else { return .ended }
             hasTriedLast = true
             begin()
-        } else if let due = nextLook {
+        } else if let due = nextCheck {
             if now >= due {
-                nextLook = nil
-                if look() { begin() }
+                nextCheck = nil
+                if check() { begin() }
             } else if isAwaited {
                 begin()
             } else {
                 return .wait(until: due)
             }
         } else {
-            nextLook = now.advanced(milliseconds: pace.lookMilliseconds)
+            nextCheck = now.advanced(milliseconds: pace.checkMilliseconds)
         }
         return .proceed
     }
@@ -190,7 +190,7 @@ package final class CheckpointWork: @unchecked Sendable {
         if isIntentSaved {
             write(pages: count)
         } else if mayIntentBeSaved(now: now) {
-            return .wait(until: now.advanced(milliseconds: pace.lookMilliseconds))
+            return .wait(until: now.advanced(milliseconds: pace.checkMilliseconds))
         } else {
             // Nothing of it was written.
             finish(.nothing)
@@ -200,10 +200,10 @@ package final class CheckpointWork: @unchecked Sendable {
 
     /// Whether the log may save the intent yet.
     private func mayIntentBeSaved(now: Tick) -> Bool {
-        let (hasLogFailed, isEnding) = sharing { ($0.hasLogFailed, $0.isEnding) }
+        let (hasLogFailed, isEnding) = withShared { ($0.hasLogFailed, $0.isEnding) }
         guard !hasLogFailed else { return false }
-        let end = patienceEnds ?? now.advanced(milliseconds: pace.lookMilliseconds)
-        patienceEnds = end
+        let end = intentDeadline ?? now.advanced(milliseconds: pace.checkMilliseconds)
+        intentDeadline = end
         // Nobody has a full log try again once the replica has stopped.
         guard isEnding, log.space.isFull else { return true }
         return now < end
@@ -212,21 +212,21 @@ package final class CheckpointWork: @unchecked Sendable {
     // MARK: each second
 
     /// Looks at the file, the disk and what has gathered; true if a checkpoint is due.
-    private func look() -> Bool {
-        report(.looking)
+    private func check() -> Bool {
+        report(.checking)
         scrub()
-        lookAtSpace()
-        return pace.look(at: pages, log, trend: &trend, space: onSpace { $0 })
+        checkSpace()
+        return pace.check(at: pages, log, trend: &trend, space: withSpace { $0 })
     }
 
     /// Looks at some pages of the file each time, all of them within some hours.
     func scrub() {
         let count = max(
-            scrubbedPagesMin, Int(pages.checkpointState.pageCount) / Self.looksPerScrub)
+            scrubbedPagesMin, Int(pages.checkpointState.pageCount) / Self.checksPerScrub)
         do throws(StorageError) {
             let result = try pages.scrub(from: scrubPage, count: count)
             scrubPage = result.nextPage ?? 1
-            mend(result.badPages)
+            repair(result.corruptPages)
         } catch {
             report(.unreadable(error))
             scrubPage = 1
@@ -234,24 +234,24 @@ package final class CheckpointWork: @unchecked Sendable {
     }
 
     /// Rewrites those bad pages of the file that memory still has as they were; the replica is told of the others.
-    func mend(_ badPages: [UInt32]) {
-        for page in badPages { mend(page) }
+    func repair(_ badPages: [UInt32]) {
+        for page in badPages { repair(page) }
     }
 
-    private func mend(_ page: UInt32) {
+    private func repair(_ page: UInt32) {
         do throws(StorageError) {
-            if try pages.mendFromMemory(page) { return report(.mended(page: page)) }
+            if try pages.repairFromMemory(page) { return report(.repaired(page: page)) }
         } catch {
             note(error)
         }
-        report(.damaged(page: page))
-        tell(.damaged(.corruptPage(page: page, reason: "its bytes in the file have changed")))
+        report(.corrupt(page: page))
+        notify(.corrupt(.corruptPage(page: page, reason: "its bytes in the file have changed")))
     }
 
     /// Gives up log that is kept for members that lag before the disk is full.
-    func lookAtSpace() {
+    func checkSpace() {
         do throws(StorageError) {
-            guard try CheckpointSpace.look(at: pages, log, access: onSpace) else { return }
+            guard try CheckpointSpace.check(at: pages, log, access: withSpace) else { return }
             releaseLog(through: pages.checkpointState.index)
         } catch {
             note(error)
@@ -264,25 +264,25 @@ package final class CheckpointWork: @unchecked Sendable {
     func begin() {
         precondition(running == nil, "a checkpoint runs already")
         // This one may find no space: what the last one has made superfluous goes before.
-        if onSpace({ $0.isShort }) { releaseLog(through: pages.checkpointState.index) }
+        if withSpace({ $0.isFull }) { releaseLog(through: pages.checkpointState.index) }
         do throws(StorageError) {
-            running = try announced()
+            running = try beginWithIntent()
         } catch {
             note(error)
         }
         // The log may have saved the intent by now: whoever works looks at that before he waits.
-        sharing { $0.awaited = running == nil ? .nothing : .intent }
+        withShared { $0.awaited = running == nil ? .nothing : .intent }
     }
 
     /// A checkpoint whose intent is on its way; nil if there is nothing to write, or no space for it.
-    private func announced() throws(StorageError) -> Checkpoint? {
+    private func beginWithIntent() throws(StorageError) -> Checkpoint? {
         guard let begun = try pages.beginCheckpoint() else {
             trend = LoadTrend()
             return nil
         }
-        guard !isInVain(begun), try mayFindSpace(begun) else { return nil }
+        guard !isSuperseded(begun), try mayFindSpace(begun) else { return nil }
         intent = try log.append(checkpointIntent: begun.intent)
-        (isAnnounced, patienceEnds) = (false, nil)
+        (isIntentDurable, intentDeadline) = (false, nil)
         return begun
     }
 
@@ -299,14 +299,14 @@ package final class CheckpointWork: @unchecked Sendable {
     /// No checkpoint runs any more.
     private func finish(_ awaited: Awaited) {
         running = nil
-        sharing { $0.awaited = awaited }
+        withShared { $0.awaited = awaited }
     }
 
     /// Writes so many pages of the checkpoint whose intent is saved.
     func write(pages count: Int) {
         guard let running else { preconditionFailure("no checkpoint runs") }
-        if !isAnnounced {
-            (isAnnounced, isWritingFile) = (true, true)
+        if !isIntentDurable {
+            (isIntentDurable, isWritingFile) = (true, true)
             running.intentIsDurable()
             #if SIMULATION
                 if ServerBug.logReleasedAtIntent.isPlanted {
@@ -314,9 +314,9 @@ package final class CheckpointWork: @unchecked Sendable {
                 }
             #endif
         }
-        guard !isInVain(running) else {
+        guard !isSuperseded(running) else {
             // It is as a crash to the next start.
-            hasGivenUp = true
+            isAbandoned = true
             return finish(.nothing)
         }
         do throws(StorageError) {
@@ -327,9 +327,9 @@ package final class CheckpointWork: @unchecked Sendable {
         }
         isWritingFile = false
         trend = LoadTrend()
-        onSpace { $0.succeeded() }
+        withSpace { $0.succeeded() }
         let pinnedBytes = pages.overlayBytes - pages.dirtyBytes
-        sharing { $0.pinnedBytes = pinnedBytes }
+        withShared { $0.pinnedBytes = pinnedBytes }
         releaseLog(through: running.target.index)
         report(.written(index: running.target.index, pageCount: running.pageCount))
         finish(.pages)
@@ -341,32 +341,32 @@ package final class CheckpointWork: @unchecked Sendable {
     /// Whether a new node is about to install a snapshot over all that a checkpoint writes.
     ///
     /// Without one it is written: a page that has gone bad in the file may be whole in memory alone.
-    private func isInVain(_ checkpoint: Checkpoint) -> Bool {
-        sharing { $0.startsAnew } && pages.hasSnapshotReady(through: checkpoint.target.index)
+    private func isSuperseded(_ checkpoint: Checkpoint) -> Bool {
+        withShared { $0.restarts } && pages.hasSnapshotReady(through: checkpoint.target.index)
     }
 
     /// Whether to try, after a checkpoint that found no space; the disk is asked without the monitor.
     private func mayFindSpace(_ checkpoint: Checkpoint) throws(StorageError) -> Bool {
-        guard onSpace({ $0.isDoubtful }) else { return true }
-        let hasRoom = try checkpoint.hasRoom()
-        return onSpace { $0.mayTry(hasRoom: hasRoom) }
+        guard withSpace({ $0.lastAttemptLackedSpace }) else { return true }
+        let hasFreeSpace = try checkpoint.hasSpace()
+        return withSpace { $0.mayTry(hasFreeSpace: hasFreeSpace) }
     }
 
     /// Gives log back that the database file has, but for what is kept for members that lag.
     private func releaseLog(through index: UInt64) {
-        let space = onSpace { $0 }
+        let space = withSpace { $0 }
         space.release(log, through: index)
-        tell(.logReleased(before: log.firstIndex))
+        notify(.logReleased(before: log.firstIndex))
     }
 
     // What there was no room for is tried again, and so is what a damaged page was in the way of; any other failure
     // of the database file is final.
     private func note(_ error: StorageError, hasIntent: Bool = false) {
         report(.failed(error))
-        onSpace { $0.failed(error, hasIntent: hasIntent) }
+        withSpace { $0.failed(error, hasIntent: hasIntent) }
         switch error {
-        case .corruptPage: tell(.damaged(error))
-        default: if !error.isPassing { tell(.logFailed(error)) }
+        case .corruptPage: notify(.corrupt(error))
+        default: if !error.isTransient { notify(.logFailed(error)) }
         }
     }
 }

@@ -5,22 +5,22 @@
 /// Follows the bytes that accumulate between two checkpoints.
 struct LoadTrend {
     /// Looks since the last checkpoint.
-    private(set) var looks = 0
+    private(set) var sampleCount = 0
     private var bytes = 0
-    private var quietLooks = 0
+    private var quietSamples = 0
 
     /// A look is quiet if it finds less than this fraction of the mean growth, so a steady load never is.
     private static let quietDivisor = 8
-    private static let quietLooksMin = 3
+    private static let quietSamplesMin = 3
 
     /// Whether the last looks found far fewer writes than those before them.
-    var hasBurstEnded: Bool { quietLooks >= Self.quietLooksMin }
+    var hasBurstEnded: Bool { quietSamples >= Self.quietSamplesMin }
 
     /// - Parameter total: the bytes of log and of changed pages since the last checkpoint.
-    mutating func look(total: Int) {
-        looks += 1
-        let isQuiet = (total - bytes) * Self.quietDivisor * looks < total
-        quietLooks = isQuiet ? quietLooks + 1 : 0
+    mutating func sample(total: Int) {
+        sampleCount += 1
+        let isQuiet = (total - bytes) * Self.quietDivisor * sampleCount < total
+        quietSamples = isQuiet ? quietSamples + 1 : 0
         bytes = total
     }
 }

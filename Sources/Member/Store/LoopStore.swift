@@ -43,7 +43,7 @@ package final class LoopReader {
     /// Reads one key that exists now, in a transaction of its own; nil if it does not.
     ///
     /// One statement is a transaction by itself: this is what the commonest request costs.
-    func live<Result>(
+    func readLiveKey<Result>(
         _ key: UnsafeRawBufferPointer,
         _ body: (StoreView, KeyRecord, UnsafeRawBufferPointer) -> Result
     ) throws(StorageError) -> Result? {
@@ -53,7 +53,7 @@ package final class LoopReader {
     /// Reads by one statement, which is a transaction by itself.
     ///
     /// - Parameter body: may ask what it sees while the statement is at a row.
-    func once<Result>(
+    func readSingleStatement<Result>(
         _ body: (KeyReader, _ view: () -> StoreView) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         try body(keys) { pinnedView }
@@ -68,14 +68,14 @@ package final class LoopReader {
     ///
     /// At rest it costs no memory but that of pages that change.
     ///
-    /// - Parameter rest: ends the statements that `body` leaves under way; before it there may be none.
-    package func readRested<Result>(
-        _ body: (KeyReader) throws(StorageError) -> Result, rest: () -> Void = {}
+    /// - Parameter suspend: ends the statements that `body` leaves under way; before it there may be none.
+    package func readResumable<Result>(
+        _ body: (KeyReader) throws(StorageError) -> Result, suspend: () -> Void = {}
     ) throws(StorageError) -> Result {
-        pages.wake()
+        pages.resume()
         defer {
-            rest()
-            pages.rest()
+            suspend()
+            pages.suspend()
         }
         return try body(keys)
     }
@@ -104,7 +104,7 @@ package final class LoopStore {
     private let reportError: (StorageError) -> Void
     private(set) var idle: [LoopReader] = []
     /// Readers that long reads have now.
-    private var lentCount = 0
+    private var checkedOutCount = 0
 
     package init(pages: PageStore, report: @escaping (StorageError) -> Void) {
         self.pages = pages
@@ -126,18 +126,18 @@ package final class LoopStore {
     }
 
     /// Reads one key that exists now; nil if it does not.
-    package func live<Result>(
+    package func readLiveKey<Result>(
         _ key: UnsafeRawBufferPointer,
         _ body: (StoreView, KeyRecord, UnsafeRawBufferPointer) -> Result
     ) throws(StorageError) -> Result? {
-        try withReader { (reader) throws(StorageError) in try reader.live(key, body) }
+        try withReader { (reader) throws(StorageError) in try reader.readLiveKey(key, body) }
     }
 
     /// Reads by one statement, without the cost of a transaction around it.
-    package func once<Result>(
+    package func readSingleStatement<Result>(
         _ body: (KeyReader, _ view: () -> StoreView) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        try withReader { (reader) throws(StorageError) in try reader.once(body) }
+        try withReader { (reader) throws(StorageError) in try reader.readSingleStatement(body) }
     }
 
     @inline(__always)
@@ -177,20 +177,20 @@ package final class LoopStore {
     /// Takes a reader with an open transaction for a long read; nil if too many are out.
     package func checkOut() throws(StorageError) -> LoopReader? {
         // Idle readers do not count: short reads between two steps of long ones make more of them.
-        guard lentCount < longReadsMax else { return nil }
+        guard checkedOutCount < longReadsMax else { return nil }
         let reader = try takeReader()
         do throws(StorageError) {
             try reader.open()
         } catch {
             throw reader.explain(error)
         }
-        lentCount += 1
+        checkedOutCount += 1
         return reader
     }
 
     /// Ends a long read's transaction and takes the reader back.
     package func checkIn(_ reader: LoopReader) {
-        lentCount -= 1
+        checkedOutCount -= 1
         do throws(StorageError) {
             try reader.close()
             keep(reader)

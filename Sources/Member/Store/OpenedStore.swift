@@ -15,7 +15,7 @@ package struct OpenedStore {
     /// A write that a crash interrupted, and that was cut off the log.
     package let tornTail: TornTail?
     /// Why old log entries that the database has were given up.
-    package let logDamage: StorageError?
+    package let logCorruption: StorageError?
     /// What became of a snapshot that an earlier process had fetched.
     package let installed: SnapshotInstallation
     /// What tells this cluster from another that the same flags began; 0 if there is nothing yet, or it can't be read.
@@ -41,13 +41,13 @@ package struct OpenedStore {
         let found: RecoveredLog
         var logOptions = LogOptions(
             salt: seed, segmentBytes: segmentBytes, queueBytesMax: ReplicaLimits.logQueueBytesMax,
-            freeBytesKept: SpaceGuard.reserveBytes)
+            freeBytesKept: DiskSpaceMonitor.reserveBytes)
         logOptions.recordsLastSegment = recordsLastSegment
         (log, found) = try LogStore.open(
             disk: disk, directory: directory.logPath, options: logOptions,
-            settled: try PageStore.storedIndex(disk: disk, directory: directory.path))
+            checkpointed: try PageStore.storedIndex(disk: disk, directory: directory.path))
         tornTail = found.tornTail
-        logDamage = found.damage
+        logCorruption = found.corruption
         installed = try SnapshotStaging.installIfComplete(
             disk: disk, directory: directory.path, log: log)
         recovered = log.contents
@@ -103,7 +103,7 @@ package struct OpenedStore {
     }
 
     /// Whether the log has changes, committed or not, that the database file lacks.
-    package var hasNewsInLog: Bool {
+    package var hasChangesInLog: Bool {
         pages.committedState.databaseHash != pages.checkpointState.databaseHash
             || entries.contains { $0.kind != .noop }
     }
@@ -118,7 +118,7 @@ package struct OpenedStore {
     }
 
     /// Applies entries again; a damaged database ends that early, for the running member fetches a good copy, or
-    /// ends where there is none (`Replica.applyUnlessDamaged`).
+    /// ends where there is none (`Replica.applyUnlessCorrupt`).
     ///
     /// - Returns: whether it came to the end; the parts of an unfinished batch there are left to the running member.
     private static func redo(
@@ -179,7 +179,7 @@ package struct OpenedStore {
     ) throws(StorageError) -> RaftNode {
         try checkCluster(settings.identity)
         // Else the first checkpoint would fail on it, minutes after each start.
-        try pages.renewUnreadableSlot()
+        try pages.rewriteUnreadableSlot()
         let own = MemberID(settings.identity.memberID)
         var restored = Restored(membership: try membership(settings.initialMembers))
         let vote = recovered.hardState.vote

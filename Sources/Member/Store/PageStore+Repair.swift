@@ -7,7 +7,7 @@ extension PageStore {
     /// Writes a bad page anew if memory still has it as it was; false if somebody else has to help.
     ///
     /// - Throws: as `repair`. A write or a sync that failed ends the node, as in a checkpoint.
-    func mendFromMemory(_ page: UInt32) throws(StorageError) -> Bool {
+    func repairFromMemory(_ page: UInt32) throws(StorageError) -> Bool {
         guard let copy = ownCopy(of: page) else { return false }
         try repair([copy])
         return true

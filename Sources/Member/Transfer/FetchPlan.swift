@@ -26,7 +26,7 @@ package struct FetchPlan {
     }
 
     /// What a transfer must not rely on, for all that is known of the own database.
-    package func doubting(_ damage: Corruption?) -> Corruption? { trust.doubting(damage) }
+    package func untrustedPages(_ corruption: Corruption?) -> Corruption? { trust.untrustedPages(corruption) }
 
     /// A transfer ended without a snapshot to install.
     ///

@@ -13,20 +13,20 @@ extension PageRepair {
     ///
     /// - Returns: those that are still bad.
     /// - Throws: as `finish`. A write or a sync that failed ends the node, as in a checkpoint.
-    func mend(
-        _ bad: [UInt32], with log: LogStore, tell: (ReplicaNotification) -> Void
+    func repair(
+        _ bad: [UInt32], with log: LogStore, notify: (ReplicaNotification) -> Void
     ) throws(StorageError) -> [UInt32] {
         replay(log)
-        let whole: Set<UInt32>
+        let repaired: Set<UInt32>
         do throws(StorageError) {
-            whole = Set(try finish())
+            repaired = Set(try finish())
         } catch {
-            if case .disk = error, !error.isPassing { tell(.logFailed(error)) }
+            if case .disk = error, !error.isTransient { notify(.logFailed(error)) }
             throw error
         }
-        let left = bad.filter { !whole.contains($0) }
-        tell(.mended(whole, left: left))
-        return left
+        let remaining = bad.filter { !repaired.contains($0) }
+        notify(.repaired(repaired, remaining: remaining))
+        return remaining
     }
 
     /// Lays over older copies what the log says has changed since.

@@ -7,10 +7,10 @@ extension SnapshotFetchRequest {
     /// Nil if a frame is no such question.
     package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {
-        case .pagesWanted:
+        case .pagesRequest:
             guard let request = PageRequest(decoding: bytes) else { return nil }
             self = .pages(request)
-        case .snapshotHave:
+        case .snapshotBaseline:
             guard let have = SnapshotBaseline(decoding: bytes) else { return nil }
             self = .state(have)
         default: return nil
@@ -19,13 +19,13 @@ extension SnapshotFetchRequest {
 
     package var frame: (kind: PeerFrame, bytes: [UInt8]) {
         switch self {
-        case .pages(let request): (.pagesWanted, request.encoded())
-        case .state(let have): (.snapshotHave, have.encoded())
+        case .pages(let request): (.pagesRequest, request.encoded())
+        case .state(let have): (.snapshotBaseline, have.encoded())
         }
     }
 }
 
-extension TransferPiece {
+extension TransferChunk {
     /// Nil if a frame is no part of an answer.
     package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
         switch kind {

@@ -8,7 +8,7 @@ internal import Storage
 /// Remembers over the attempts of one process what the file is worth.
 struct SnapshotTrust {
     private var failures = 0
-    private var isGone = false
+    private var isDistrusted = false
 
     /// Attempts that end because the file seems to be newer, until it is not believed.
     private static let failuresMax = 3
@@ -16,16 +16,16 @@ struct SnapshotTrust {
     /// An attempt failed.
     mutating func failed(_ error: StorageError) {
         switch error {
-        case .corrupt, .corruptPage: isGone = true
+        case .corrupt, .corruptPage: isDistrusted = true
         case .busy:
             failures += 1
-            if failures == Self.failuresMax { isGone = true }
+            if failures == Self.failuresMax { isDistrusted = true }
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .disk, .incompatible,
-            .unfinished, .occupied, .apart, .sqlite, .twoHistories:
+            .unfinished, .occupied, .logDirectoryMismatch, .sqlite, .logDivergence:
             break
         }
     }
 
     /// What the next attempt must not rely on.
-    func doubting(_ damage: Corruption?) -> Corruption? { isGone ? .everything : damage }
+    func untrustedPages(_ corruption: Corruption?) -> Corruption? { isDistrusted ? .everything : corruption }
 }

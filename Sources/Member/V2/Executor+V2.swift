@@ -8,10 +8,10 @@ extension Executor {
     /// Carries out a command; one that the tree refuses has an answer too, which names the reason.
     ///
     /// The member that was asked may not know yet that calls are checked.
-    func run(_ command: V2Command, by authority: Authority) throws(RequestFailure) -> [UInt8] {
+    func run(_ command: V2Command, by principal: Principal) throws(RequestFailure) -> [UInt8] {
         if command.action != .expire, !command.isRegistration {
             if auth.isEnabled {
-                try refusing { () throws(EtcdError) in try auth.checkRoot(authority.caller) }
+                try refusing { () throws(EtcdError) in try auth.checkRoot(principal.caller) }
             } else if let refusal = try storing({ () throws(StorageError) in
                 try v2.refusal(of: command)
             }) {

@@ -11,7 +11,7 @@ package enum V2Account: Hashable, Sendable {
     case roles
     case role(String)
     /// Whether requests are checked.
-    case checks
+    case authEnabled
 
     /// Reads where the tree has it; nil for a place where it has nothing.
     package init?(_ path: V2Path) {
@@ -21,7 +21,7 @@ package enum V2Account: Hashable, Sendable {
         case ("users", 2): self = .user(names[1])
         case ("roles", 1): self = .roles
         case ("roles", 2): self = .role(names[1])
-        case ("enabled", 1): self = .checks
+        case ("enabled", 1): self = .authEnabled
         default: return nil
         }
     }
@@ -34,7 +34,7 @@ package enum V2Account: Hashable, Sendable {
             case .user(let name): ["users", name]
             case .roles: ["roles"]
             case .role(let name): ["roles", name]
-            case .checks: ["enabled"]
+            case .authEnabled: ["enabled"]
             }
         return V2Path(.auth, names: names.map { Array($0.utf8) })
     }
@@ -70,7 +70,7 @@ package struct V2User: Equatable {
 
     package init(json: [UInt8]) throws(JSONError) {
         var reader = JSONReader(json)
-        try reader.eachMember { (name, reader) throws(JSONError) in
+        try reader.forEachMember { (name, reader) throws(JSONError) in
             switch name.lowercased() {
             case "user": self.name = try reader.textOrNull() ?? self.name
             case "password": password = try reader.textOrNull() ?? password
@@ -142,11 +142,11 @@ package struct V2Permissions: Equatable {
     fileprivate init() {}
 
     fileprivate init(_ reader: inout JSONReader) throws(JSONError) {
-        try reader.eachMember { (name, reader) throws(JSONError) in
+        try reader.forEachMember { (name, reader) throws(JSONError) in
             guard name.lowercased() == "kv", !reader.take(word: "null") else {
                 return try reader.skipValue()
             }
-            try reader.eachMember { (name, reader) throws(JSONError) in
+            try reader.forEachMember { (name, reader) throws(JSONError) in
                 switch name.lowercased() {
                 case "read": read = try reader.textsOrNull()
                 case "write": write = try reader.textsOrNull()
@@ -205,7 +205,7 @@ package struct V2Role: Equatable {
 
     package init(json: [UInt8]) throws(JSONError) {
         var reader = JSONReader(json)
-        try reader.eachMember { (name, reader) throws(JSONError) in
+        try reader.forEachMember { (name, reader) throws(JSONError) in
             let isNull = reader.take(word: "null")
             switch name.lowercased() {
             case "grant": grant = isNull ? nil : try V2Permissions(&reader)
@@ -279,8 +279,8 @@ extension V2JSON {
     fileprivate mutating func append(texts: [String]?) {
         guard let texts else { return append("null") }
         append("[")
-        for (place, text) in texts.enumerated() {
-            if place > 0 { append(",") }
+        for (index, text) in texts.enumerated() {
+            if index > 0 { append(",") }
             append(text: Array(text.utf8))
         }
         append("]")

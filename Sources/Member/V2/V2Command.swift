@@ -33,7 +33,7 @@ package struct V2Command: WireMessage, Hashable {
     /// Whether only the time to live changes, without a word to watches.
     package var isRefresh = false
     /// Whether the answer leaves the nodes out.
-    package var isTerse = false
+    package var omitsNodes = false
     /// The time since 1970 where it was asked, in nanoseconds: clients see when keys end by it.
     package var time: Int64 = 0
     /// What of users and roles is changed, by the JSON in `value`; nil for a change of keys.
@@ -45,7 +45,7 @@ package struct V2Command: WireMessage, Hashable {
     /// Whether the path was asked for with a slash at its end, which permissions tell apart.
     package var endsWithSlash = false
     /// Whether its client has shown the token of a discovery service; what that is good for is in V2Token.swift.
-    package var isByToken = false
+    package var hasDiscoveryToken = false
     /// How many entries, hidden ones included, the parent directory may have afterwards; 0 for any number.
     ///
     /// The leader checks this when it executes the command, so the limit holds under concurrent requests.
@@ -96,7 +96,7 @@ package struct V2Command: WireMessage, Hashable {
                 try reader.message(field, into: &found)
                 login = found
             case 17: endsWithSlash = try reader.bool(field)
-            case 18: isByToken = try reader.bool(field)
+            case 18: hasDiscoveryToken = try reader.bool(field)
             case 19: entriesMax = try reader.uint64(field)
             case 14:
                 let number = try reader.uint64(field)
@@ -117,7 +117,7 @@ package struct V2Command: WireMessage, Hashable {
             case 9: previousExists = try reader.uint64(field) == 2
             case 10: timeToLive = try reader.uint64(field)
             case 11: isRefresh = try reader.bool(field)
-            case 12: isTerse = try reader.bool(field)
+            case 12: omitsNodes = try reader.bool(field)
             case 13: time = try reader.int64(field)
             default: try reader.skip(field)
             }
@@ -136,12 +136,12 @@ package struct V2Command: WireMessage, Hashable {
         if let previousExists { writer.uint64(9, previousExists ? 2 : 1) }
         if let timeToLive { writer.uint64(10, timeToLive, keepsDefault: true) }
         writer.bool(11, isRefresh)
-        writer.bool(12, isTerse)
+        writer.bool(12, omitsNodes)
         writer.int64(13, time)
         if let account { writer.bytes(15, Bytes(account.path.text)) }
         if let login { writer.message(16, login) }
         writer.bool(17, endsWithSlash)
-        writer.bool(18, isByToken)
+        writer.bool(18, hasDiscoveryToken)
         writer.uint64(19, entriesMax)
     }
 }
@@ -177,7 +177,7 @@ package struct V2Login: WireMessage, Hashable {
 }
 
 /// What became of a command.
-package struct V2Answer: WireMessage, Hashable {
+package struct V2Response: WireMessage, Hashable {
     /// The tree's index afterwards.
     package var index: Int64 = 0
     /// The event, or what caused the error.

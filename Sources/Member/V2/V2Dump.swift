@@ -42,18 +42,18 @@ package struct V2Dump {
                     parent: 0, name: [], directory: V2Path.Root.keys.rawValue, createdIndex: 0,
                     modifiedIndex: 0), path: [], &json)
         }
-        while let place = open.indices.last, json.bytes.count < Self.partBytes {
-            if open[place].next.isEmpty, try tables.exist() {
-                open[place].next = try tables.children(
-                    of: open[place].node.directory, after: open[place].last ?? [],
+        while let index = open.indices.last, json.bytes.count < Self.partBytes {
+            if open[index].next.isEmpty, try tables.exist() {
+                open[index].next = try tables.children(
+                    of: open[index].node.directory, after: open[index].last ?? [],
                     limit: V2Limits.rowsPerRead)[...]
             }
-            if let child = open[place].next.popFirst() {
-                write(child, in: place, &json)
+            if let child = open[index].next.popFirst() {
+                write(child, in: index, &json)
                 continue
             }
-            if open[place].last != nil { json.append("]") }
-            json.close(open[place].node)
+            if open[index].last != nil { json.append("]") }
+            json.close(open[index].node)
             open.removeLast()
             if open.isEmpty { json.append("}\n") }
         }
@@ -63,10 +63,10 @@ package struct V2Dump {
     private static let partBytes = 1 << 20
 
     /// Writes a key, or begins a directory, whose own children come next.
-    private mutating func write(_ child: TreeNode, in place: Int, _ json: inout V2JSON) {
-        json.append(open[place].last == nil ? ",\"nodes\":[" : ",")
-        open[place].last = child.name
-        let path = open[place].path + [UInt8(ascii: "/")] + child.name
+    private mutating func write(_ child: TreeNode, in index: Int, _ json: inout V2JSON) {
+        json.append(open[index].last == nil ? ",\"nodes\":[" : ",")
+        open[index].last = child.name
+        let path = open[index].path + [UInt8(ascii: "/")] + child.name
         guard !child.isDirectory else { return begin(child, path: path, &json) }
         json.append(child, path: path, times)
         keyCount += 1

@@ -17,7 +17,7 @@ struct V2Change {
     let previousValue: [UInt8]
     let previousIndex: Int64
     let isRefresh: Bool
-    let isTerse: Bool
+    let omitsNodes: Bool
     /// The tree's own time.
     let time: Int64
     let times: V2Times
@@ -34,7 +34,7 @@ struct V2Change {
         previousValue = command.previousValue.array
         previousIndex = Int64(bitPattern: command.previousIndex)
         isRefresh = command.isRefresh && command.operation != .create
-        isTerse = command.isTerse
+        omitsNodes = command.omitsNodes
         self.time = time
         self.times = times
         self.expires = expires
@@ -68,32 +68,32 @@ struct V2Clock {
         #else
             let second: Int64 = 1_000_000_000
         #endif
-        let (length, isLong) = whole.multipliedReportingOverflow(by: second)
-        let (end, isBeyond) = (time(now) + written.offset).addingReportingOverflow(length)
-        return isLong || isBeyond || end > V2Limits.endMax ? 0 : end - written.offset
+        let (length, lengthOverflows) = whole.multipliedReportingOverflow(by: second)
+        let (end, endOverflows) = (time(now) + written.offset).addingReportingOverflow(length)
+        return lengthOverflows || endOverflows || end > V2Limits.expiryMax ? 0 : end - written.offset
     }
 
     /// Goes on from what is written down, without a leader's clock.
     mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
 
     /// Goes on from the clock of the writer before this one, whose last batch is void.
-    mutating func goOn(from former: V2Clock) { base = former.base }
+    mutating func resume(from former: V2Clock) { base = former.base }
 
     /// Goes on from the time that was written down last, and writes it down again if that is long ago.
     ///
-    /// - Parameter asked: the time since 1970 by the clock of the member that was asked.
+    /// - Parameter requestTime: the time since 1970 by the clock of the member that was asked.
     mutating func begin(
-        _ tables: TreeTables, asked: Int64, now: Tick
+        _ tables: TreeTables, requestTime: Int64, now: Tick
     ) throws(StorageError) {
         if !hasBegun {
             hasBegun = true
             written = try tables.state()
             written.time = max(written.time, time(now))
             // Nothing ends by it: it may as well be the right one.
-            if try tables.firstExpiring() == nil { written.time = max(written.time, asked) }
+            if try tables.firstExpiring() == nil { written.time = max(written.time, requestTime) }
             base = (written.time, now)
             // This clock counts whole milliseconds: nobody is to see more seconds left than were asked for.
-            written.offset = asked - written.time - 1_000_000
+            written.offset = requestTime - written.time - 1_000_000
             return try tables.set(written)
         }
         let time = time(now)
@@ -124,7 +124,7 @@ extension V2Tree {
             bytes += node.value.count
             guard let path = try path(of: node) else {
                 // Its directory has ended, and it with that.
-                try end(node)
+                try unlink(node)
                 noteChange()
                 continue
             }
@@ -141,23 +141,23 @@ extension V2Tree {
                 throw failure
             }
         }
-        try clearEnded()
+        try clearExpiredDirectories()
     }
 
     /// Takes a node out of its place; what lies in a directory is cleared later, for it may be much.
-    func end(_ node: TreeNode) throws(StorageError) {
+    func unlink(_ node: TreeNode) throws(StorageError) {
         try tables.remove(node)
         guard node.isDirectory else { return }
         try tables.set(
             TreeNode(
-                parent: V2Limits.endedDirectories, name: Array(String(node.directory).utf8),
+                parent: V2Limits.expiredDirectories, name: Array(String(node.directory).utf8),
                 directory: node.directory, createdIndex: 0, modifiedIndex: 0))
     }
 
     /// Clears directories that have ended, as far as goes into one batch.
-    private func clearEnded() throws(StorageError) {
+    private func clearExpiredDirectories() throws(StorageError) {
         var budget = V2Limits.removalsPerExpiryMax
-        while let node = try tables.children(of: V2Limits.endedDirectories, limit: 1).first {
+        while let node = try tables.children(of: V2Limits.expiredDirectories, limit: 1).first {
             guard try empty(node.directory, budget: &budget) else { return }
             try tables.remove(node)
         }
@@ -167,9 +167,9 @@ extension V2Tree {
     private func path(of node: TreeNode) throws(StorageError) -> V2Path? {
         var names = [node.name]
         var directory = node.parent
-        while let place = try tables.place(ofDirectory: directory) {
-            names.append(place.name)
-            directory = place.parent
+        while let location = try tables.location(ofDirectory: directory) {
+            names.append(location.name)
+            directory = location.parent
         }
         return V2Path.Root(rawValue: directory).map { V2Path($0, names: names.reversed()) }
     }

@@ -43,11 +43,11 @@ struct V2JSON {
     mutating func append(text: [UInt8]) {
         bytes.append(UInt8(ascii: "\""))
         text.withUnsafeBufferPointer { text in
-            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Self.escapedAtOnce) { room in
+            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Self.escapedAtOnce) { buffer in
                 var rest = text[...]
                 while !rest.isEmpty {
-                    let count = Self.escape(&rest, into: room)
-                    bytes.append(contentsOf: UnsafeBufferPointer(rebasing: room[..<count]))
+                    let count = Self.escape(&rest, into: buffer)
+                    bytes.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[..<count]))
                 }
             }
         }
@@ -57,9 +57,9 @@ struct V2JSON {
     /// The size of a text once it is escaped.
     static func escapedCount(_ text: [UInt8]) -> Int {
         text.withUnsafeBufferPointer { text in
-            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: escapedAtOnce) { room in
+            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: escapedAtOnce) { buffer in
                 var (rest, count) = (text[...], 0)
-                while !rest.isEmpty { count += escape(&rest, into: room) }
+                while !rest.isEmpty { count += escape(&rest, into: buffer) }
                 return count
             }
         }
@@ -72,23 +72,23 @@ struct V2JSON {
     /// Escapes as much of a text as there is room for, and returns how many bytes that took.
     private static func escape(
         _ text: inout Slice<UnsafeBufferPointer<UInt8>>,
-        into room: UnsafeMutableBufferPointer<UInt8>
+        into buffer: UnsafeMutableBufferPointer<UInt8>
     ) -> Int {
         var count = 0
         func put(_ letters: StaticString) {
-            for place in 0..<letters.utf8CodeUnitCount {
-                room[count + place] = letters.utf8Start[place]
+            for position in 0..<letters.utf8CodeUnitCount {
+                buffer[count + position] = letters.utf8Start[position]
             }
             count += letters.utf8CodeUnitCount
         }
-        var place = text.startIndex
-        while place < text.endIndex, count <= room.count - escapeBytesMax {
-            let byte = text[place]
+        var position = text.startIndex
+        while position < text.endIndex, count <= buffer.count - escapeBytesMax {
+            let byte = text[position]
             var length = 1
             switch byte {
             case UInt8(ascii: "\""), UInt8(ascii: "\\"):
-                room[count] = UInt8(ascii: "\\")
-                room[count + 1] = byte
+                buffer[count] = UInt8(ascii: "\\")
+                buffer[count + 1] = byte
                 count += 2
             case 0x08: put("\\b")
             case 0x09: put("\\t")
@@ -97,29 +97,29 @@ struct V2JSON {
             case 0x0d: put("\\r")
             case 0..<0x20, UInt8(ascii: "<"), UInt8(ascii: ">"), UInt8(ascii: "&"):
                 put("\\u00")
-                room[count] = UInt8(ascii: "0") + byte >> 4
-                room[count + 1] = digits.utf8Start[Int(byte & 15)]
+                buffer[count] = UInt8(ascii: "0") + byte >> 4
+                buffer[count + 1] = digits.utf8Start[Int(byte & 15)]
                 count += 2
             case 0x20..<0x80:
-                room[count] = byte
+                buffer[count] = byte
                 count += 1
             default:
-                length = characterLength(text[place...])
+                length = characterLength(text[position...])
                 // Clients may send any bytes.
                 if length == 0 { put("\\ufffd") }
-                let isLineEnd = length == 3 && byte == 0xe2 && text[place + 1] == 0x80
-                if isLineEnd, text[place + 2] == 0xa8 {
+                let isLineEnd = length == 3 && byte == 0xe2 && text[position + 1] == 0x80
+                if isLineEnd, text[position + 2] == 0xa8 {
                     put("\\u2028")
-                } else if isLineEnd, text[place + 2] == 0xa9 {
+                } else if isLineEnd, text[position + 2] == 0xa9 {
                     put("\\u2029")
                 } else {
-                    for offset in 0..<length { room[count + offset] = text[place + offset] }
+                    for offset in 0..<length { buffer[count + offset] = text[position + offset] }
                     count += length
                 }
             }
-            place += max(1, length)
+            position += max(1, length)
         }
-        text = text[place...]
+        text = text[position...]
         return count
     }
 

@@ -11,7 +11,7 @@ package enum V2Limits {
     /// Rows that are read in one go.
     static let rowsPerRead = 256
     /// The greatest list; beyond, it is refused: it is built in one go while all else waits.
-    package static let answerBytesMax = 64 << 20
+    package static let responseBytesMax = 64 << 20
     /// Nodes that one expiry removes; what is left of a directory that has ended goes in the next batches.
     static let removalsPerExpiryMax = 1000
     /// Keys whose time is over that go in one batch.
@@ -23,9 +23,9 @@ package enum V2Limits {
     package static let timeLagMax: Int64 = 5_000_000_000
     /// The latest end that a node may have, in nanoseconds since 1970, some decades before the last that can be told:
     /// ends move on by the time without a leader.
-    package static let endMax = Int64.max - (1 << 60)
+    package static let expiryMax = Int64.max - (1 << 60)
     /// Where expired directories lie, until they are cleared: no path leads there.
-    static let endedDirectories: Int64 = 0
+    static let expiredDirectories: Int64 = 0
     /// The number of the first directory that is no root.
     package static let firstDirectory: Int64 = 16
     /// The index of a tree that nobody has changed: a new etcd of one member has made three changes by itself.

@@ -25,15 +25,15 @@ func storingV2<Result>(
 }
 
 /// Makes a refusal the answer.
-package func answeringV2(
-    _ body: () throws(V2Failure) -> V2Answer
-) throws(StorageError) -> V2Answer {
+package func respondingV2(
+    _ body: () throws(V2Failure) -> V2Response
+) throws(StorageError) -> V2Response {
     do throws(V2Failure) {
         return try body()
     } catch {
         switch error {
-        case .refused(let refusal): return V2Answer(refusal)
-        case .account(let refusal): return V2Answer(refusal)
+        case .refused(let refusal): return V2Response(refusal)
+        case .account(let refusal): return V2Response(refusal)
         case .store(let failure): throw failure
         }
     }
@@ -46,7 +46,7 @@ package struct V2Reader {
     /// The maximum size of a list.
     let listBytesMax: Int
 
-    package init(_ tables: TreeTables, listBytesMax: Int = V2Limits.answerBytesMax) {
+    package init(_ tables: TreeTables, listBytesMax: Int = V2Limits.responseBytesMax) {
         self.listBytesMax = listBytesMax
 
         self.tables = tables
@@ -66,7 +66,7 @@ package struct V2Reader {
 
     /// The node of a path.
     package func node(at path: V2Path) throws(V2Failure) -> TreeNode {
-        if let node = try storingV2({ () throws(StorageError) in try found(at: path) }) {
+        if let node = try storingV2({ () throws(StorageError) in try lookUp(at: path) }) {
             return node
         }
         var node = TreeNode(
@@ -89,8 +89,8 @@ package struct V2Reader {
     }
 
     /// What lies at a path, by one question; nil if nothing does, or that takes more of them.
-    private func found(at path: V2Path) throws(StorageError) -> TreeNode? {
-        guard 1...TreeTables.longestWalk ~= path.names.count, try tables.exist() else { return nil }
+    private func lookUp(at path: V2Path) throws(StorageError) -> TreeNode? {
+        guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else { return nil }
         return try tables.node(at: path.names, below: path.root.rawValue)
     }
 
@@ -98,23 +98,23 @@ package struct V2Reader {
     /// missing, is a directory or has an end, or where requests are checked.
     ///
     /// - Parameter isCurrent: asked about the state that is read.
-    package func plainAnswer(
+    package func plainResponse(
         at path: V2Path, _ isCurrent: () -> Bool
-    ) throws(StorageError) -> V2Answer? {
-        guard 1...TreeTables.longestWalk ~= path.names.count, try tables.exist() else { return nil }
-        let checks = Self.checksPlace
+    ) throws(StorageError) -> V2Response? {
+        guard 1...TreeTables.walkDepthMax ~= path.names.count, try tables.exist() else { return nil }
+        let authFlag = Self.authFlagLocation
         var isKnown = false
-        let found = try tables.glance(
-            at: path.names, below: path.root.rawValue, andIn: checks.parent, named: checks.name
+        let found = try tables.lookup(
+            at: path.names, below: path.root.rawValue, andIn: authFlag.parent, named: authFlag.name
         ) { isKnown = isCurrent() }
         guard let found, isKnown, !found.node.isDirectory, found.node.expires == 0,
-            found.other != Self.isOn
+            found.other != Self.enabledValue
         else { return nil }
         var json = V2JSON()
         json.append("{\"action\":\"get\",\"node\":")
         json.append(found.node, path: path.text, V2Times(offset: 0, now: 0))
         json.append("}\n")
-        return V2Answer(index: found.index, body: json.bytes, isCreated: false)
+        return V2Response(index: found.index, body: json.bytes, isCreated: false)
     }
 
     /// A refusal at the current index.
@@ -124,8 +124,8 @@ package struct V2Reader {
     }
 
     /// The index, as the answer to a request that wants no more.
-    package func indexAnswer() throws(V2Failure) -> V2Answer {
-        V2Answer(
+    package func indexResponse() throws(V2Failure) -> V2Response {
+        V2Response(
             index: try storingV2 { () throws(StorageError) in try index() }, body: [],
             isCreated: false)
     }
@@ -133,13 +133,13 @@ package struct V2Reader {
     /// The answer to a client that reads a path.
     ///
     /// - Parameter now: nanoseconds since 1970.
-    package func answer(
+    package func response(
         at path: V2Path, isRecursive: Bool, now: Int64
-    ) throws(V2Failure) -> V2Answer {
+    ) throws(V2Failure) -> V2Response {
         let times = try storingV2 { () throws(StorageError) in try self.times(now: now) }
-        var answer = try indexAnswer()
-        answer.body = Bytes(try event(at: path, isRecursive: isRecursive, times))
-        return answer
+        var response = try indexResponse()
+        response.body = Bytes(try event(at: path, isRecursive: isRecursive, times))
+        return response
     }
 
     /// What a client gets that reads a path: a key, or a directory with what lies in it.
@@ -174,11 +174,11 @@ package struct V2Reader {
             for node in rows where !V2Path.isHidden(node.name) {
                 json.append(count == 0 ? ",\"nodes\":[" : ",")
                 count += 1
-                let place = path + [UInt8(ascii: "/")] + node.name
-                json.open(node, path: place, times)
+                let childPath = path + [UInt8(ascii: "/")] + node.name
+                json.open(node, path: childPath, times)
                 if node.isDirectory, depth > 1 {
                     try appendChildren(
-                        of: node.directory, path: place, depth: depth - 1, to: &json, times)
+                        of: node.directory, path: childPath, depth: depth - 1, to: &json, times)
                 }
                 json.close(node)
                 guard json.bytes.count <= listBytesMax else {
@@ -233,11 +233,11 @@ package struct V2Reader {
     }
 
     /// The time that was written down last, and when the first node ends by it; nil if none does.
-    package func firstEnd() throws(StorageError) -> (written: Int64, end: Int64)? {
+    package func firstExpiry() throws(StorageError) -> (written: Int64, end: Int64)? {
         guard try tables.exist() else { return nil }
         let written = try tables.state().time
         // What lies in directories that have ended is due at once.
-        if try !tables.children(of: V2Limits.endedDirectories, limit: 1).isEmpty {
+        if try !tables.children(of: V2Limits.expiredDirectories, limit: 1).isEmpty {
             return (written, written)
         }
         return try tables.firstExpiring().map { (written, $0.expires) }

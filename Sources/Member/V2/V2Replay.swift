@@ -24,10 +24,10 @@ extension V2Tree {
     ) throws(StorageError) -> Int {
         // etcd takes an early end for none where it makes a node: a long time to live overflows there.
         let makesNode = command.operation == .set || command.operation == .create
-        let hasNoEnd = expires > V2Limits.endMax || makesNode && expires < Self.earliestEnd
+        let neverExpires = expires > V2Limits.expiryMax || makesNode && expires < Self.earliestExpiry
         let change = V2Change(
             command, V2Path(command.root, command.path.array), time: time,
-            times: V2Times(offset: 0, now: time), expires: hasNoEnd ? 0 : expires)
+            times: V2Times(offset: 0, now: time), expires: neverExpires ? 0 : expires)
         do throws(V2Failure) {
             if command.operation == .update, !change.path.names.isEmpty {
                 let node = try reader.node(at: change.path)
@@ -42,8 +42,8 @@ extension V2Tree {
             }
             var byteCount = 0
             repeat {
-                byteCount += try carryOut(command, change).body.count
-            } while try isLeft(command, by: time)
+                byteCount += try execute(command, change).body.count
+            } while try hasMoreToExpire(command, by: time)
             return byteCount
         } catch {
             guard case .store(let failure) = error else { return 0 }
@@ -62,7 +62,7 @@ extension V2Tree {
     }
 
     /// 2000-01-01, in nanoseconds since 1970.
-    private static let earliestEnd: Int64 = 946_684_800_000_000_000
+    private static let earliestExpiry: Int64 = 946_684_800_000_000_000
 
     /// Counts the directory that etcd makes before its first user; here it is always there.
     private func makeAccounts(_ command: V2Command) throws(V2Failure) {
@@ -75,7 +75,7 @@ extension V2Tree {
     }
 
     /// Whether an expiry has left something to the next one.
-    private func isLeft(_ command: V2Command, by time: Int64) throws(V2Failure) -> Bool {
+    private func hasMoreToExpire(_ command: V2Command, by time: Int64) throws(V2Failure) -> Bool {
         guard command.action == .expire else { return false }
         return try storingV2 { () throws(StorageError) in
             try tables.firstExpiring().map { $0.expires <= time } ?? false

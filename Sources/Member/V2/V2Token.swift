@@ -53,7 +53,7 @@ package struct V2Token: Hashable, Sendable {
     }
 
     /// Whether it is all that a reader needs.
-    package func opens(_ need: V2Need) -> Bool {
+    package func grants(_ need: V2AccessRequirement) -> Bool {
         guard case .keys(let path, let isWriting, _) = need, !isWriting else { return false }
         return V2Path(.keys, path).names.starts(with: self.path.names)
     }
@@ -63,7 +63,7 @@ extension V2Command {
     /// Whether it adds a member for somebody who knows the token: that needs no user.
     var isRegistration: Bool {
         let names = V2Path(root, path.array).names
-        guard isByToken, root == .keys, action == .put, operation == .create, !isDirectory,
+        guard hasDiscoveryToken, root == .keys, action == .put, operation == .create, !isDirectory,
             timeToLive == nil, names.count == V2Token.registry.names.count + 2,
             let token = V2Token(names[names.count - 2]), let id = names.last
         else { return false }

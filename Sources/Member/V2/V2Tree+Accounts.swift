@@ -9,10 +9,10 @@ extension V2Tree {
     /// Carries out a change of users, roles, or whether requests are checked.
     func change(
         _ account: V2Account, _ command: V2Command, now: Tick
-    ) throws(V2Failure) -> V2Answer {
+    ) throws(V2Failure) -> V2Response {
         let isRemoval = command.action == .delete
         switch account {
-        case .checks: return try setChecks(!isRemoval, now: now)
+        case .authEnabled: return try setAuthEnabled(!isRemoval, now: now)
         case .user(let name):
             if isRemoval { return try removeUser(name, now: now) }
             return try put(try Self.read(command, V2User.init), now: now)
@@ -35,7 +35,7 @@ extension V2Tree {
 
     // MARK: whether requests are checked
 
-    private func setChecks(_ isOn: Bool, now: Tick) throws(V2Failure) -> V2Answer {
+    private func setAuthEnabled(_ isOn: Bool, now: Tick) throws(V2Failure) -> V2Response {
         guard try reader.checksUsers() != isOn else {
             throw .account(V2AccountRefusal(409, "auth: already \(isOn ? "enabled" : "disabled")"))
         }
@@ -49,20 +49,20 @@ extension V2Tree {
                 _ = try write(.role(guest.name), guest.json, isNew: true, now: now)
             }
         }
-        return try write(.checks, Array("\(isOn)".utf8), isNew: false, now: now)
+        return try write(.authEnabled, Array("\(isOn)".utf8), isNew: false, now: now)
     }
 
     // MARK: users
 
-    private func put(_ asked: V2User, now: Tick) throws(V2Failure) -> V2Answer {
-        let former = try reader.user(asked.name)
+    private func put(_ requested: V2User, now: Tick) throws(V2Failure) -> V2Response {
+        let former = try reader.user(requested.name)
         // With roles it is meant to be new.
-        guard asked.isUpdate || former != nil && (asked.roles ?? []).isEmpty else {
-            return try create(asked, isThere: former != nil, now: now)
+        guard requested.isUpdate || former != nil && (requested.roles ?? []).isEmpty else {
+            return try create(requested, exists: former != nil, now: now)
         }
-        guard let former else { throw .account(.noUser(asked.name)) }
+        guard let former else { throw .account(.noUser(requested.name)) }
         let user = try Self.changing { () throws(V2AccountRefusal) in
-            try former.changed(by: asked)
+            try former.changed(by: requested)
         }
         guard user != former else {
             throw .account(
@@ -74,9 +74,9 @@ extension V2Tree {
     }
 
     private func create(
-        _ asked: V2User, isThere: Bool, now: Tick
-    ) throws(V2Failure) -> V2Answer {
-        var user = asked
+        _ requested: V2User, exists: Bool, now: Tick
+    ) throws(V2Failure) -> V2Response {
+        var user = requested
         (user.grant, user.revoke) = (nil, nil)
         if user.name == V2User.root, user.roles?.contains(V2User.root) != true {
             user.roles = (user.roles ?? []) + [V2User.root]
@@ -86,17 +86,17 @@ extension V2Tree {
                 V2AccountRefusal(
                     400, "auth: Cannot create user \(user.name) with an empty password"))
         }
-        guard !isThere else {
+        guard !exists else {
             throw .account(V2AccountRefusal(409, "auth: User \(user.name) already exists."))
         }
-        var answer = try write(.user(user.name), user.json, isNew: true, now: now).showing(user)
-        answer.isCreated = (asked.roles ?? []).isEmpty
-        return answer
+        var response = try write(.user(user.name), user.json, isNew: true, now: now).showing(user)
+        response.isCreated = (requested.roles ?? []).isEmpty
+        return response
     }
 
-    private func removeUser(_ name: String, now: Tick) throws(V2Failure) -> V2Answer {
-        let isChecked = try reader.checksUsers()
-        guard name != V2User.root || !isChecked else {
+    private func removeUser(_ name: String, now: Tick) throws(V2Failure) -> V2Response {
+        let isAuthOn = try reader.checksUsers()
+        guard name != V2User.root || !isAuthOn else {
             throw .account(
                 V2AccountRefusal(403, "auth: Cannot delete root user while auth is enabled."))
         }
@@ -108,33 +108,33 @@ extension V2Tree {
 
     // MARK: roles
 
-    private func put(_ asked: V2Role, now: Tick) throws(V2Failure) -> V2Answer {
-        try Self.refuseRoot(asked.name)
-        let former = try reader.role(asked.name)
-        guard asked.isUpdate else {
+    private func put(_ requested: V2Role, now: Tick) throws(V2Failure) -> V2Response {
+        try Self.refuseRoot(requested.name)
+        let former = try reader.role(requested.name)
+        guard requested.isUpdate else {
             guard former == nil else {
-                throw .account(V2AccountRefusal(409, "auth: Role \(asked.name) already exists."))
+                throw .account(V2AccountRefusal(409, "auth: Role \(requested.name) already exists."))
             }
-            var answer = try write(.role(asked.name), asked.json, isNew: true, now: now)
-            answer.body = Bytes(asked.json + [UInt8(ascii: "\n")])
-            answer.isCreated = true
-            return answer
+            var response = try write(.role(requested.name), requested.json, isNew: true, now: now)
+            response.body = Bytes(requested.json + [UInt8(ascii: "\n")])
+            response.isCreated = true
+            return response
         }
-        guard let former else { throw .account(.noRole(asked.name)) }
+        guard let former else { throw .account(.noRole(requested.name)) }
         let role = try Self.changing { () throws(V2AccountRefusal) in
-            try former.changed(by: asked)
+            try former.changed(by: requested)
         }
         guard role != former else {
             throw .account(
                 V2AccountRefusal(
                     400, "auth: Role not updated. Use grant/revoke to update the role."))
         }
-        var answer = try write(.role(role.name), role.json, isNew: false, now: now)
-        answer.body = Bytes(role.json + [UInt8(ascii: "\n")])
-        return answer
+        var response = try write(.role(role.name), role.json, isNew: false, now: now)
+        response.body = Bytes(role.json + [UInt8(ascii: "\n")])
+        return response
     }
 
-    private func removeRole(_ name: String, now: Tick) throws(V2Failure) -> V2Answer {
+    private func removeRole(_ name: String, now: Tick) throws(V2Failure) -> V2Response {
         try Self.refuseRoot(name)
         guard try reader.role(name) != nil else {
             throw .account(V2AccountRefusal(404, "auth: Role \(name) doesn't exist."))
@@ -162,8 +162,8 @@ extension V2Tree {
     /// Stores a text in the tree of accounts, whose directories the first change makes; the answer shows nothing of it.
     private func write(
         _ account: V2Account, _ text: [UInt8], isNew: Bool, now: Tick
-    ) throws(V2Failure) -> V2Answer {
-        for account in [V2Account.users, .roles, .checks] {
+    ) throws(V2Failure) -> V2Response {
+        for account in [V2Account.users, .roles, .authEnabled] {
             do throws(V2Failure) {
                 _ = try reader.node(at: account.path)
             } catch .refused(let error) where error.code == .keyNotFound {
@@ -173,34 +173,34 @@ extension V2Tree {
                 }
                 var command = V2Command(.put, account.path)
                 command.previousExists = false
-                command.isDirectory = account != .checks
+                command.isDirectory = account != .authEnabled
                 command.value = "false"
-                _ = try carryOut(command, account.path, now: now)
+                _ = try execute(command, account.path, now: now)
             }
         }
         var command = V2Command(.put, account.path)
         command.previousExists = !isNew
         command.value = Bytes(text)
-        return try carryOut(command, account.path, now: now).emptied
+        return try execute(command, account.path, now: now).emptied
     }
 
-    private func remove(_ account: V2Account, now: Tick) throws(V2Failure) -> V2Answer {
-        try carryOut(V2Command(.delete, account.path), account.path, now: now).emptied
+    private func remove(_ account: V2Account, now: Tick) throws(V2Failure) -> V2Response {
+        try execute(V2Command(.delete, account.path), account.path, now: now).emptied
     }
 }
 
-extension V2Answer {
-    fileprivate var emptied: V2Answer {
-        var answer = self
-        (answer.body, answer.isCreated) = (Bytes(), false)
-        return answer
+extension V2Response {
+    fileprivate var emptied: V2Response {
+        var response = self
+        (response.body, response.isCreated) = (Bytes(), false)
+        return response
     }
 
     /// The same with a user to show, but for its password.
-    fileprivate func showing(_ user: V2User) -> V2Answer {
-        var (answer, shown) = (self, user)
+    fileprivate func showing(_ user: V2User) -> V2Response {
+        var (response, shown) = (self, user)
         shown.password = ""
-        answer.body = Bytes(shown.json + [UInt8(ascii: "\n")])
-        return answer
+        response.body = Bytes(shown.json + [UInt8(ascii: "\n")])
+        return response
     }
 }

@@ -34,37 +34,37 @@ package final class V2Tree {
     /// Carries out a command, or tells why it is refused; then nothing was written.
     ///
     /// - Parameter now: by the leader's clock.
-    package func run(_ command: V2Command, now: Tick) throws(StorageError) -> V2Answer {
+    package func run(_ command: V2Command, now: Tick) throws(StorageError) -> V2Response {
         if try !tables.exist() {
             guard command.action == .put || command.action == .post else {
-                return try answer(to: command, now: now)
+                return try respond(to: command, now: now)
             }
             try tables.create(
                 TreeState(firstIndex: V2Limits.firstIndex, time: command.time, offset: 0))
         }
-        try clock.begin(tables, asked: command.time, now: now)
-        return try answer(to: command, now: now)
+        try clock.begin(tables, requestTime: command.time, now: now)
+        return try respond(to: command, now: now)
     }
 
     /// Why its client may not have a command carried out, by the users of API v2; nil if it may.
-    func refusal(of command: V2Command) throws(StorageError) -> V2Answer? {
-        let answer = try answeringV2 { () throws(V2Failure) in
+    func refusal(of command: V2Command) throws(StorageError) -> V2Response? {
+        let response = try respondingV2 { () throws(V2Failure) in
             let checks = if let checksUsers { checksUsers } else { try reader.checksUsers() }
             checksUsers = checks
-            if checks { try reader.check(V2Need(of: command), command.login) }
+            if checks { try reader.check(V2AccessRequirement(of: command), command.login) }
             return .empty
         }
-        return answer == .empty ? nil : answer
+        return response == .empty ? nil : response
     }
 
     /// Whether requests are checked against the users of API v2.
     func isAuthEnabled() throws(StorageError) -> Bool {
         // Only then is an anonymous caller refused the role "root".
-        let answer = try answeringV2 { () throws(V2Failure) in
+        let response = try respondingV2 { () throws(V2Failure) in
             try reader.check(.root, nil)
             return .empty
         }
-        return answer != .empty
+        return response != .empty
     }
 
     /// Refuses a command whose directory is as full as the command allows.
@@ -85,19 +85,19 @@ package final class V2Tree {
         guard count < limit else { throw .account(.directoryFull) }
     }
 
-    private func answer(to command: V2Command, now: Tick) throws(StorageError) -> V2Answer {
-        try answeringV2 { () throws(V2Failure) in
+    private func respond(to command: V2Command, now: Tick) throws(StorageError) -> V2Response {
+        try respondingV2 { () throws(V2Failure) in
             if command.entriesMax > 0 { try checkEntries(for: command) }
             if let account = command.account { return try change(account, command, now: now) }
-            return try carryOut(command, V2Path(command.root, command.path.array), now: now)
+            return try execute(command, V2Path(command.root, command.path.array), now: now)
         }
     }
 
     /// Changes one node, in either tree.
-    func carryOut(
+    func execute(
         _ command: V2Command, _ path: V2Path, now: Tick
-    ) throws(V2Failure) -> V2Answer {
-        try carryOut(
+    ) throws(V2Failure) -> V2Response {
+        try execute(
             command,
             V2Change(
                 command, path, time: clock.time(now), times: clock.times(now),
@@ -105,7 +105,7 @@ package final class V2Tree {
     }
 
     /// Carries out a command whose times are known.
-    func carryOut(_ command: V2Command, _ change: V2Change) throws(V2Failure) -> V2Answer {
+    func execute(_ command: V2Command, _ change: V2Change) throws(V2Failure) -> V2Response {
         guard change.path.names.count < V2Limits.depthMax else {
             throw try reader.refusal(
                 .invalidField, Array("a path has at most \(V2Limits.depthMax) names".utf8))
@@ -119,7 +119,7 @@ package final class V2Tree {
         case .compareAndDelete: return try compareAndDelete(change)
         case .expire:
             try storingV2 { () throws(StorageError) in try expire(at: change.time, change.times) }
-            return V2Answer(index: try index(), body: [], isCreated: false)
+            return V2Response(index: try index(), body: [], isCreated: false)
         }
     }
 
@@ -136,9 +136,9 @@ package final class V2Tree {
     func conclude(
         _ change: V2Change, _ operation: V2Command.Operation, _ node: TreeNode, path: [UInt8],
         former: TreeNode?, isRemoval: Bool = false
-    ) throws(V2Failure) -> V2Answer {
+    ) throws(V2Failure) -> V2Response {
         let name = operation.rawValue
-        let isTold = change.root == .keys
+        let isWatchable = change.root == .keys
         var json = V2JSON()
         json.append("{\"action\":\"\(name)\",\"node\":")
         json.append(node, path: path, showsContent: !isRemoval, change.times)
@@ -148,20 +148,20 @@ package final class V2Tree {
         }
         json.append("}\n")
         lastIndex = node.modifiedIndex
-        if !isTold { checksUsers = nil }
+        if !isWatchable { checksUsers = nil }
         noteChange()
         try storingV2 { () throws(StorageError) in
             try keep(
                 TreeEvent(
-                    index: node.modifiedIndex, path: isTold ? path : [],
-                    isRefresh: change.isRefresh || !isTold,
+                    index: node.modifiedIndex, path: isWatchable ? path : [],
+                    isRefresh: change.isRefresh || !isWatchable,
                     removesDirectory: isRemoval && node.isDirectory,
-                    body: isTold ? json.bytes : []))
+                    body: isWatchable ? json.bytes : []))
         }
-        let isTerse = change.isTerse && !isRemoval
-        return V2Answer(
+        let omitsNodes = change.omitsNodes && !isRemoval
+        return V2Response(
             index: node.modifiedIndex,
-            body: isTerse ? Array("{\"action\":\"\(name)\"}\n".utf8) : json.bytes,
+            body: omitsNodes ? Array("{\"action\":\"\(name)\"}\n".utf8) : json.bytes,
             isCreated: operation == .create || operation == .set && former == nil)
     }
 
@@ -183,7 +183,7 @@ package final class V2Tree {
 
     // MARK: writing
 
-    private func set(_ change: V2Change) throws(V2Failure) -> V2Answer {
+    private func set(_ change: V2Change) throws(V2Failure) -> V2Response {
         var former: TreeNode?
         do throws(V2Failure) {
             former = try reader.node(at: change.path)
@@ -193,11 +193,11 @@ package final class V2Tree {
         try refuseRoot(change.path)
         if let former, former.isDirectory { throw try reader.refusal(.notAFile, change.path.text) }
         let value = change.isRefresh ? former?.value ?? [] : change.value
-        let node = try place(change.path, value, change, former: former)
+        let node = try insertNode(change.path, value, change, former: former)
         return try conclude(change, .set, node, path: change.path.text, former: former)
     }
 
-    private func create(_ change: V2Change, inOrder: Bool) throws(V2Failure) -> V2Answer {
+    private func create(_ change: V2Change, inOrder: Bool) throws(V2Failure) -> V2Response {
         var path = change.path
         if inOrder {
             // Names of one length sort by their number.
@@ -210,7 +210,7 @@ package final class V2Tree {
             _ = try reader.node(at: path)
             throw try reader.refusal(.keyExists, path.text)
         } catch .refused(let error) where error.code == .keyNotFound {
-            let node = try place(path, change.value, change)
+            let node = try insertNode(path, change.value, change)
             return try conclude(change, .create, node, path: path.text, former: nil)
         }
     }
@@ -218,7 +218,7 @@ package final class V2Tree {
     /// Puts a new node in its place, with the directories on the way; no key may be in the way of them.
     ///
     /// - Parameter former: what is there now.
-    private func place(
+    private func insertNode(
         _ path: V2Path, _ value: [UInt8], _ change: V2Change, former: TreeNode? = nil
     ) throws(V2Failure) -> TreeNode {
         let index = try index() + 1
@@ -259,7 +259,7 @@ package final class V2Tree {
     /// Changes a key, or the time that a directory has.
     ///
     /// etcd 3.5 fails on directories, against its own documentation; up to 3.4 it did this.
-    private func update(_ change: V2Change) throws(V2Failure) -> V2Answer {
+    private func update(_ change: V2Change) throws(V2Failure) -> V2Response {
         try refuseRoot(change.path)
         let former = try reader.node(at: change.path)
         guard !former.isDirectory || change.value.isEmpty else {
@@ -268,14 +268,14 @@ package final class V2Tree {
         return try rewrite(former, change, .update)
     }
 
-    private func compareAndSwap(_ change: V2Change) throws(V2Failure) -> V2Answer {
+    private func compareAndSwap(_ change: V2Change) throws(V2Failure) -> V2Response {
         try refuseRoot(change.path)
         return try rewrite(try matchingKey(change), change, .compareAndSwap)
     }
 
     private func rewrite(
         _ former: TreeNode, _ change: V2Change, _ operation: V2Command.Operation
-    ) throws(V2Failure) -> V2Answer {
+    ) throws(V2Failure) -> V2Response {
         var node = former
         if !change.isRefresh, !node.isDirectory { node.value = change.value }
         node.modifiedIndex = try index() + 1
@@ -300,7 +300,7 @@ package final class V2Tree {
 
     // MARK: removing
 
-    private func delete(_ change: V2Change) throws(V2Failure) -> V2Answer {
+    private func delete(_ change: V2Change) throws(V2Failure) -> V2Response {
         try refuseRoot(change.path)
         let former = try reader.node(at: change.path)
         if former.isDirectory {
@@ -319,7 +319,7 @@ package final class V2Tree {
         return try remove(former, change, .delete)
     }
 
-    private func compareAndDelete(_ change: V2Change) throws(V2Failure) -> V2Answer {
+    private func compareAndDelete(_ change: V2Change) throws(V2Failure) -> V2Response {
         try remove(try matchingKey(change), change, .compareAndDelete)
     }
 
@@ -343,11 +343,11 @@ package final class V2Tree {
 
     func remove(
         _ former: TreeNode, _ change: V2Change, _ operation: V2Command.Operation
-    ) throws(V2Failure) -> V2Answer {
+    ) throws(V2Failure) -> V2Response {
         var node = former
         node.modifiedIndex = try index() + 1
         try storingV2 { () throws(StorageError) in
-            if operation == .expire { return try end(former) }
+            if operation == .expire { return try unlink(former) }
             var budget = Int.max
             if former.isDirectory { _ = try empty(former.directory, budget: &budget) }
             try tables.remove(former)

@@ -6,7 +6,7 @@ internal import Etcd
 internal import Storage
 
 /// What a request needs of its client.
-package enum V2Need: Hashable, Sendable {
+package enum V2AccessRequirement: Hashable, Sendable {
     /// The role "root".
     case root
     /// Keys below /v2/keys.
@@ -39,29 +39,29 @@ extension V2Reader {
         // Every request asks: one row, and nothing made for it.
         try storingV2 { () throws(StorageError) in
             guard try tables.exist() else { return false }
-            let place = Self.checksPlace
-            return try tables.node(in: place.parent, named: place.name)?.value == Self.isOn
+            let location = Self.authFlagLocation
+            return try tables.node(in: location.parent, named: location.name)?.value == Self.enabledValue
         }
     }
 
     /// Where it is written down, and what stands there then.
-    static let checksPlace = (
-        parent: V2Path.Root.auth.rawValue, name: V2Account.checks.path.names[0]
+    static let authFlagLocation = (
+        parent: V2Path.Root.auth.rawValue, name: V2Account.authEnabled.path.names[0]
     )
-    static let isOn = Array("true".utf8)
+    static let enabledValue = Array("true".utf8)
 
     /// Refuses whoever may not have what it needs, if requests are checked.
     ///
     /// - Parameter login: nil for whoever has not said to be anybody.
-    package func check(_ need: V2Need, _ login: V2Login?) throws(V2Failure) {
-        guard try !allows(need, login) else { return }
-        throw need == .root ? .account(.credentials) : .refused(.credentials)
+    package func check(_ requirement: V2AccessRequirement, _ login: V2Login?) throws(V2Failure) {
+        guard try !allows(requirement, login) else { return }
+        throw requirement == .root ? .account(.credentials) : .refused(.credentials)
     }
 
-    private func allows(_ need: V2Need, _ login: V2Login?) throws(V2Failure) -> Bool {
+    private func allows(_ requirement: V2AccessRequirement, _ login: V2Login?) throws(V2Failure) -> Bool {
         guard try checksUsers() else { return true }
         guard let login else {
-            guard case .keys(let path, let isWriting, _) = need,
+            guard case .keys(let path, let isWriting, _) = requirement,
                 let guest = try role(V2Role.guest)
             else { return false }
             // Also with all that lies below, as in etcd.
@@ -73,7 +73,7 @@ extension V2Reader {
         else { return false }
         for name in user.roles ?? [] {
             if name == V2User.root { return true }
-            guard case .keys(let path, let isWriting, let isRecursive) = need else { continue }
+            guard case .keys(let path, let isWriting, let isRecursive) = requirement else { continue }
             if let role = try role(name),
                 role.allows(path, isWriting: isWriting, isRecursive: isRecursive)
             {
@@ -136,10 +136,10 @@ extension V2Reader {
     // MARK: answers
 
     /// What a client gets that asks about users, roles or whether requests are checked.
-    package func answer(about account: V2Account) throws(V2Failure) -> V2Answer {
+    package func response(about account: V2Account) throws(V2Failure) -> V2Response {
         var json: [UInt8]
         switch account {
-        case .checks: json = Array("{\"enabled\":\(try checksUsers())}".utf8)
+        case .authEnabled: json = Array("{\"enabled\":\(try checksUsers())}".utf8)
         case .roles:
             var roles: [V2Role] = [V2Role(name: V2User.root, .everything)]
             var byteCount = 0
@@ -171,9 +171,9 @@ extension V2Reader {
             json = try shown(user, needsRoles: true, &roles)
         }
         json.append(UInt8(ascii: "\n"))
-        var answer = try indexAnswer()
-        answer.body = Bytes(json)
-        return answer
+        var response = try indexResponse()
+        response.body = Bytes(json)
+        return response
     }
 
     fileprivate func checkList(bytes: Int) throws(V2Failure) {

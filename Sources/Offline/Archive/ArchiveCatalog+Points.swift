@@ -58,7 +58,7 @@ extension ArchiveCatalog {
         case .time, nil:
             target = ArchiveTarget(chain: newest, revision: newest.end?.revision ?? 0, second: .max)
         }
-        try checkRivals(of: target.chain)
+        try checkConcurrentChains(of: target.chain)
         if target.chain.name == newest.name, target.second != nil,
             target.revision == newest.end?.revision
         {
@@ -66,7 +66,7 @@ extension ArchiveCatalog {
         }
         target.warnings += warnings(of: target, in: lineage)
         if named == nil, target.chain.name.timeline == timeline {
-            target.warnings += omissions(of: timeline) + unrelatedWarnings(for: target)
+            target.warnings += omissionWarnings(of: timeline) + unrelatedWarnings(for: target)
         }
         return target
     }
@@ -75,14 +75,14 @@ extension ArchiveCatalog {
         _ revision: Int64, in lineage: [Candidate], orElse branches: [ArchiveChain]
     ) throws(OfflineError) -> ArchiveTarget {
         let timeline = lineage[0].chain.name.timeline
-        func has(_ chain: ArchiveChain) -> Bool {
+        func covers(_ chain: ArchiveChain) -> Bool {
             let last = ownRevision(of: chain, on: timeline) ?? chain.end?.revision ?? 0
             return chain.bases[0].end.revision <= revision && revision <= last
         }
-        let others = branches.filter(has)
-        let own = lineage.first { has($0.chain) && revision <= $0.revisionMax }?.chain
+        let others = branches.filter(covers)
+        let own = lineage.first { covers($0.chain) && revision <= $0.revisionMax }?.chain
         guard let chain = own ?? others.first else {
-            throw outside(
+            throw outOfRangeError(
                 "revision \(revision)", branches.isEmpty ? lineage.map(\.chain) : branches)
         }
         guard own != nil || others.allSatisfy({ $0.name.timeline == chain.name.timeline }) else {
@@ -119,22 +119,22 @@ extension ArchiveCatalog {
                 if ArchiveBug.endStandsForLaterTimes.isPlanted { isKnown = true }
             #endif
             guard !isKnown else { return target }
-            let ending =
+            let lastChangeText =
                 "the last change in \(store.location) was made at \(CivilTime.text(chain.latestSecond))"
             // Release b88ff637 never confirms the end of a chain.
             guard latest == nil,
-                try readingArchive({ () throws(ArchiveError) in
+                try withArchiveErrors({ () throws(ArchiveError) in
                     try chain.isOfOlderRelease(in: store)
                 })
             else {
                 throw .refused(
-                    "\(ending), and the cluster may have made others before \(CivilTime.text(second)). For the newest "
+                    "\(lastChangeText), and the cluster may have made others before \(CivilTime.text(second)). For the newest "
                         + "archived state, name revision \(revision)")
             }
-            target.warnings.append("\(ending). If the cluster had later ones, they are missing")
+            target.warnings.append("\(lastChangeText). If the cluster had later ones, they are missing")
             return target
         }
-        throw outside(CivilTime.text(second), candidates)
+        throw outOfRangeError(CivilTime.text(second), candidates)
     }
 
     /// The last revision of a chain that is not another writer's, as a timeline sees it; nil for all.
@@ -159,14 +159,14 @@ extension ArchiveCatalog {
     /// - Parameter now: the reader's clock, which is a witness too.
     package func lookUp(_ second: Int64, in chain: ArchiveChain, now: Int64? = nil)
         throws(OfflineError)
-        -> ArchiveChain.Moment?
+        -> ArchiveChain.TimeLookupResult?
     {
         var jumps = chain.clockJumps.including(
             ClockJump(label: chain.end?.second ?? 0, aheadOf: now))
-        for later in chains + baseless where later.name != chain.name && !chain.supersedes(later) {
+        for later in chains + chainsWithoutBase where later.name != chain.name && !chain.supersedes(later) {
             jumps += later.clockJumps.filter { !jumps.contains($0) }
         }
-        return try readingArchive { [jumps] () throws(ArchiveError) in
+        return try withArchiveErrors { [jumps] () throws(ArchiveError) in
             try chain.lookUp(second, jumps: jumps, in: store)
         }
     }
@@ -190,7 +190,7 @@ extension ArchiveCatalog {
         guard let end = chain.end else { return }
         let remedy =
             "To use the archive's last state, pass --timeline=\(chain.name.timeline.idText) --to=\(end.revision)"
-        for other in baseless where !chain.supersedes(other) {
+        for other in chainsWithoutBase where !chain.supersedes(other) {
             guard let later = other.end else { continue }
             let isOwn = other.name.timeline == chain.name.timeline
             let isLater = (other.latestSecond, later.revision) > (chain.latestSecond, end.revision)
@@ -254,17 +254,17 @@ extension ArchiveCatalog {
             guard let end = chain.end else { return nil }
             let own = ownRevision(of: chain, on: timeline)
             guard own.map({ $0 < end.revision }) ?? isDiscarded(chain) else { return nil }
-            let ending =
+            let endedText =
                 "ended at \(CivilTime.text(chain.latestSecond)), when another copy of the data took over"
             if chain.name == target.chain.name {
                 guard own == nil else { return nil }
                 return
-                    "revision \(revision) comes from a history that \(ending). The cluster may have used the number "
+                    "revision \(revision) comes from a history that \(endedText). The cluster may have used the number "
                     + "again"
             }
             guard target.chain.supersedes(chain), revision <= end.revision else { return nil }
             return
-                "another history reaches revision \(end.revision), and \(ending). If that copy was started by "
+                "another history reaches revision \(end.revision), and \(endedText). If that copy was started by "
                 + "mistake, use --timeline=\(chain.name.text)"
         }
     }
@@ -272,7 +272,7 @@ extension ArchiveCatalog {
     /// Says which changes of its ancestors a timeline lacks.
     ///
     /// An idle cluster writes nothing, so the archive cannot tell a test restore beside it from its successor.
-    private func omissions(of timeline: UInt64) -> [String] {
+    private func omissionWarnings(of timeline: UInt64) -> [String] {
         chains.lineage(of: timeline).dropFirst().compactMap { id, revision in
             let last = ownChains(of: id).first?.end?.revision ?? 0
             guard last > revision else { return nil }
@@ -297,13 +297,13 @@ extension ArchiveCatalog {
 
     /// The highest revision that clients of a timeline or of its relatives are known to have seen.
     func highestRevision(around timeline: UInt64) -> Int64 {
-        let archived = (chains + baseless).filter {
+        let archived = (chains + chainsWithoutBase).filter {
             $0.bases.isEmpty || chains.areRelated($0.name.timeline, timeline)
         }
         return archived.compactMap(\.end?.revision).max() ?? 0
     }
 
-    private func outside(_ point: String, _ chains: [ArchiveChain]) -> OfflineError {
+    private func outOfRangeError(_ point: String, _ chains: [ArchiveChain]) -> OfflineError {
         let backups = scheduled.last.map {
             "\n  scheduled backups up to revision \($0.revision): \($0.path)"
         }

@@ -43,7 +43,7 @@ extension ArchiveCatalog {
         guard let newest = heads.first else {
             throw .refused("\(store.location) has no complete base")
         }
-        guard heads.contains(where: { $0 != newest }) || !chains.strangers(to: newest).isEmpty
+        guard heads.contains(where: { $0 != newest }) || !chains.unrelatedChains(to: newest).isEmpty
         else { return newest }
         let areRelated = timelines.allSatisfy { chains.areRelated($0, newest) }
         let kind =
@@ -67,9 +67,9 @@ extension ArchiveCatalog {
     }
 
     /// Refuses a chain if another of its timeline was written at the same time, and neither has been replaced.
-    package func checkRivals(of chain: ArchiveChain) throws(OfflineError) {
+    package func checkConcurrentChains(of chain: ArchiveChain) throws(OfflineError) {
         let own = ownChains(of: chain.name.timeline)
-        let names = own.rivals(of: chain).map(\.name.text)
+        let names = own.conflictingChains(of: chain).map(\.name.text)
         guard !names.isEmpty, own.heads.contains(where: { $0.name == chain.name }) else { return }
         throw .refused(
             "the chains \(chain.name.text) and \(names.joined(separator: " and ")) of \(store.location) were written "

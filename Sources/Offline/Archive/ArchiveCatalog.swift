@@ -7,7 +7,7 @@ package import Member
 internal import Storage
 
 /// Runs a piece of the archive for a command.
-package func readingArchive<Result>(
+package func withArchiveErrors<Result>(
     _ body: () throws(ArchiveError) -> Result
 ) throws(OfflineError) -> Result {
     do throws(ArchiveError) { return try body() } catch { throw .refused("\(error)") }
@@ -30,7 +30,7 @@ package struct ScheduledBackup: Equatable {
         guard InputFile.isFile(path) else { return nil }
         do throws(OfflineError) {
             let image = try MartletImage(try SnapshotFile(path: path).file)
-            return try reading(path) { () throws(StorageError) in
+            return try withFileErrors(path) { () throws(StorageError) in
                 try StoreTimeline(storedOn: image.connection)?.parent
             }
         } catch {
@@ -45,7 +45,7 @@ package struct ArchiveCatalog {
     /// Those that have a base, newest first.
     package internal(set) var chains: [ArchiveChain]
     /// Those whose first base is missing, or not complete.
-    let baseless: [ArchiveChain]
+    let chainsWithoutBase: [ArchiveChain]
     /// Oldest first.
     package let scheduled: [ScheduledBackup]
 
@@ -54,9 +54,9 @@ package struct ArchiveCatalog {
     {
         self.store = store
         self.scheduled = scheduled.sorted { ($0.second, $0.revision) < ($1.second, $1.revision) }
-        let all = try readingArchive { () throws(ArchiveError) in try ArchiveChain.list(in: store) }
+        let all = try withArchiveErrors { () throws(ArchiveError) in try ArchiveChain.list(in: store) }
         chains = all.filter { !$0.bases.isEmpty }.newestFirst
-        baseless = all.filter { $0.bases.isEmpty }
+        chainsWithoutBase = all.filter { $0.bases.isEmpty }
     }
 
     /// Lists the archive again, beside the same scheduled backups.

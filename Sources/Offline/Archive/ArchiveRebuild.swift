@@ -22,14 +22,14 @@ package final class ArchiveRebuild {
     /// Whether its progress is not shown.
     var isQuiet = false
 
-    /// - Parameter place: beside which the file lies, unless TMPDIR names another directory.
-    package init(from store: any ArchiveStore, beside place: String) throws(OfflineError) {
-        let (descriptor, name) = try ScratchFile.create(for: store.location, beside: place)
+    /// - Parameter siblingPath: beside which the file lies, unless TMPDIR names another directory.
+    package init(from store: any ArchiveStore, beside siblingPath: String) throws(OfflineError) {
+        let (descriptor, name) = try ScratchFile.create(for: store.location, beside: siblingPath)
         defer { unlink(name) }
         (self.store, self.descriptor) = (store, descriptor)
-        file = try reading(name) { () throws(DiskError) in try PosixDisk().open(name, create: false)
+        file = try withFileErrors(name) { () throws(DiskError) in try PosixDisk().open(name, create: false)
         }
-        connection = try storing(in: place) { () throws(StorageError) in
+        connection = try withStorageErrors(in: siblingPath) { () throws(StorageError) in
             let connection = try Connection(path: name)
             try connection.execute(
                 """
@@ -44,11 +44,11 @@ package final class ArchiveRebuild {
 
     /// Rebuilds a state exactly.
     package func run(to target: ArchiveTarget) throws(OfflineError) -> PastDatabase {
-        try replaying(target.chain, from: target.revision, before: target.second) {
+        try withReplay(target.chain, from: target.revision, before: target.second) {
             (replay) throws(ArchiveError) in
-            let began = replay.revision
+            let startRevision = replay.revision
             let progress = Progress(
-                "replaying the log", total: UInt64(target.revision - began), isQuiet: isQuiet)
+                "replaying the log", total: UInt64(target.revision - startRevision), isQuiet: isQuiet)
             var leases: [LeaseRow] = []
             while replay.revision < target.revision {
                 guard let next = try replay.peek() else {
@@ -59,7 +59,7 @@ package final class ArchiveRebuild {
                     leases = try leasesBeforeCut(replay, next, at: target.revision)
                 }
                 try replay.applyNext()
-                progress.update(UInt64(clamping: replay.revision - began))
+                progress.update(UInt64(clamping: replay.revision - startRevision))
             }
             while let second = target.second, replay.revision == target.revision,
                 let next = try replay.peek(), next.header.revision == target.revision,
@@ -75,7 +75,7 @@ package final class ArchiveRebuild {
     }
 
     private func leasesBeforeCut(
-        _ replay: ArchiveReplay, _ next: ArchiveReplay.Next, at revision: Int64
+        _ replay: ArchiveReplay, _ next: ArchiveReplay.PendingBatch, at revision: Int64
     ) throws(ArchiveError) -> [LeaseRow] {
         guard next.header.compactedRevision <= revision else {
             throw .unavailable(
@@ -91,7 +91,7 @@ package final class ArchiveRebuild {
     private func cut(to revision: Int64, leases: [LeaseRow]) throws(ArchiveError) {
         try archiving { () throws(StorageError) in
             try connection.execute("BEGIN IMMEDIATE")
-            try HistoryCut(connection: connection).run(to: revision, leases: leases)
+            try HistoryTruncation(connection: connection).run(to: revision, leases: leases)
             try connection.execute("COMMIT")
         }
     }
@@ -103,20 +103,20 @@ package final class ArchiveRebuild {
         _ chain: ArchiveChain, after start: Int64, through end: Int64,
         _ visit: (KeyReader, Int64) throws(StorageError) -> Void
     ) throws(OfflineError) {
-        try replaying(chain, from: start, before: nil) { (replay) throws(ArchiveError) in
-            var shown = start
-            func show() throws(ArchiveError) {
+        try withReplay(chain, from: start, before: nil) { (replay) throws(ArchiveError) in
+            var visitedRevision = start
+            func visitCurrent() throws(ArchiveError) {
                 try refresh(replay)
-                shown = min(replay.revision, end)
+                visitedRevision = min(replay.revision, end)
                 try archiving { () throws(StorageError) in
-                    try visit(KeyReader(connection: connection), shown)
+                    try visit(KeyReader(connection: connection), visitedRevision)
                 }
             }
             while replay.revision < end, let next = try replay.peek() {
-                if next.header.compactedRevision > shown, replay.revision > shown { try show() }
+                if next.header.compactedRevision > visitedRevision, replay.revision > visitedRevision { try visitCurrent() }
                 try replay.applyNext()
             }
-            try show()
+            try visitCurrent()
         }
     }
 
@@ -128,14 +128,14 @@ package final class ArchiveRebuild {
     ) throws(OfflineError) -> (lastRevision: Int64?, fault: String?) {
         var replay: ArchiveReplay?
         do throws(ArchiveError) {
-            let begun = try load(base, of: chain)
-            replay = begun
-            while !(next.map(begun.hasPassed) ?? false), try begun.peek() != nil {
-                try begun.applyNext()
+            let loaded = try load(base, of: chain)
+            replay = loaded
+            while !(next.map(loaded.hasPassed) ?? false), try loaded.peek() != nil {
+                try loaded.applyNext()
             }
-            try refresh(begun)
+            try refresh(loaded)
         } catch {
-            guard error.isOfFile else { throw failure(error, after: nil) }
+            guard error.isFileError else { throw failure(error, after: nil) }
             return (replay?.verifiedRevision, "\(error)")
         }
         if next == nil { try verifyDatabase() }
@@ -153,7 +153,7 @@ package final class ArchiveRebuild {
     }
 
     /// Runs `body` on the newest base at or before a revision; an older one stands in for one that is bad.
-    private func replaying(
+    private func withReplay(
         _ chain: ArchiveChain, from revision: Int64, before second: Int64?,
         _ body: (ArchiveReplay) throws(ArchiveError) -> Void
     ) throws(OfflineError) {
@@ -163,11 +163,11 @@ package final class ArchiveRebuild {
         while let base = bases.popLast() {
             var replay: ArchiveReplay?
             do throws(ArchiveError) {
-                let begun = try load(base, of: chain)
-                replay = begun
-                return try body(begun)
+                let loaded = try load(base, of: chain)
+                replay = loaded
+                return try body(loaded)
             } catch {
-                guard error.isOfFile, replay == nil, !bases.isEmpty else {
+                guard error.isFileError, replay == nil, !bases.isEmpty else {
                     throw failure(error, after: replay?.verifiedRevision)
                 }
                 Console.warn("martlet: \(error); using an older base")
@@ -198,7 +198,7 @@ package final class ArchiveRebuild {
         if case .storage(.disk(let cause)) = error {
             return .refused("\(cause). Set TMPDIR to a directory with space for the whole database")
         }
-        guard error.isOfFile else { return .refused("\(error)") }
+        guard error.isFileError else { return .refused("\(error)") }
         let point =
             revision.map { "The last point before it that can be restored is revision \($0)" }
             ?? "Nothing can be restored from this base"

@@ -18,11 +18,11 @@ package enum CivilTime {
 
     /// "2026-01-02 14:03:00 +01:00", which `parse` reads again.
     package static func text(_ second: Int64) -> String {
-        let parts = local(second)
+        let parts = localComponents(second)
         let minutes = abs(parts.tm_gmtoff) / 60
-        let zone = "\(parts.tm_gmtoff < 0 ? "-" : "+")\(two(minutes / 60)):\(two(minutes % 60))"
-        let date = "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
-        let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map(two).joined(separator: ":")
+        let zone = "\(parts.tm_gmtoff < 0 ? "-" : "+")\(twoDigits(minutes / 60)):\(twoDigits(minutes % 60))"
+        let date = "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
+        let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map(twoDigits).joined(separator: ":")
         return "\(date) \(time) \(parts.tm_gmtoff == 0 ? "UTC" : zone)"
     }
 
@@ -30,15 +30,15 @@ package enum CivilTime {
     package static func timestamp(_ second: Int64) -> String {
         var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
         gmtime_r(&time, &parts)
-        let date = "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
-        return "\(date)T\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))Z"
+        let date = "\(parts.tm_year + 1900)-\(twoDigits(parts.tm_mon + 1))-\(twoDigits(parts.tm_mday))"
+        return "\(date)T\(twoDigits(parts.tm_hour)):\(twoDigits(parts.tm_min)):\(twoDigits(parts.tm_sec))Z"
     }
 
-    private static func two(_ number: some BinaryInteger) -> String {
+    private static func twoDigits(_ number: some BinaryInteger) -> String {
         number < 10 ? "0\(number)" : "\(number)"
     }
 
-    private static func local(_ second: Int64) -> tm {
+    private static func localComponents(_ second: Int64) -> tm {
         var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
         tzset()
         localtime_r(&time, &parts)
@@ -79,12 +79,12 @@ package enum CivilTime {
         -> Int64
     {
         let today = (now + (offset ?? localOffset(at: now))) / daySeconds * daySeconds
-        var shown = today + daySeconds + timeOfDay
+        var wallTime = today + daySeconds + timeOfDay
         var next = Int64.max
-        while case let first = shown - (offset ?? localOffsets(around: shown)[0]), first > now + 1 {
-            (next, shown) = (first, shown - daySeconds)
+        while case let first = wallTime - (offset ?? localOffsets(around: wallTime)[0]), first > now + 1 {
+            (next, wallTime) = (first, wallTime - daySeconds)
         }
-        let found = try moment(showing: shown, offset: offset)
+        let found = try moment(showing: wallTime, offset: offset)
         guard next - now > nearFutureSeconds else {
             throw Ambiguity(
                 reason:
@@ -95,10 +95,10 @@ package enum CivilTime {
     }
 
     /// The moment at which the clock showed a date and time, which are given as if they were UTC.
-    private static func moment(showing shown: Int64, offset: Int64?) throws(Ambiguity) -> Int64 {
-        if let offset { return shown - offset }
-        let moments = localOffsets(around: shown).map { shown - $0 }.filter {
-            $0 + localOffset(at: $0) == shown
+    private static func moment(showing wallTime: Int64, offset: Int64?) throws(Ambiguity) -> Int64 {
+        if let offset { return wallTime - offset }
+        let moments = localOffsets(around: wallTime).map { wallTime - $0 }.filter {
+            $0 + localOffset(at: $0) == wallTime
         }
         guard let first = moments.first else {
             throw Ambiguity(
@@ -115,7 +115,7 @@ package enum CivilTime {
         return first
     }
 
-    private static func localOffset(at second: Int64) -> Int64 { Int64(local(second).tm_gmtoff) }
+    private static func localOffset(at second: Int64) -> Int64 { Int64(localComponents(second).tm_gmtoff) }
 
     /// The offsets that the local zone has within a day of a moment, the largest first.
     private static func localOffsets(around second: Int64) -> [Int64] {

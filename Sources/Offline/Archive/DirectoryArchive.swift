@@ -49,7 +49,7 @@ package final class DirectoryArchive: ArchiveStore {
         do throws(OfflineError) {
             // The directory may be read-only, which `Disk` does not allow.
             return try InputFile.contents(of: name, bytesMax: Self.fileBytesMax)
-        } catch .damaged(_, let reason) {
+        } catch .corrupt(_, let reason) {
             throw .corrupt(file: name, reason: reason)
         } catch {
             throw .unavailable("\(error)")
@@ -109,7 +109,7 @@ package final class DirectoryArchive: ArchiveStore {
                 let file = try disk.open(unfinished, create: true)
                 try file.write(bytes, at: 0)
                 try file.sync()
-                file.forgetCached()
+                file.dropCache()
                 try disk.rename(unfinished, to: name)
                 try disk.syncDirectory(folder)
             }

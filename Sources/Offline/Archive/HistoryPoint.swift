@@ -18,7 +18,7 @@ package struct HistoryPoint: Equatable, Sendable {
     /// The clock of this machine when a time was read.
     private(set) var now: Int64?
 
-    package static let forms =
+    package static let acceptedFormats =
         "a revision, or a time such as 14:03, \"10m ago\" or 2026-01-02T14:03:00Z"
 
     package init(revision: Int64) { (kind, text) = (.revision(revision), "\(revision)") }
@@ -29,8 +29,8 @@ package struct HistoryPoint: Equatable, Sendable {
         try self.init(flags.text(flag), flag: flag, now: WallClock.secondsSince1970)
     }
 
-    init(_ typed: String, flag: String, now: Int64) throws(OfflineError) {
-        text = typed.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    init(_ input: String, flag: String, now: Int64) throws(OfflineError) {
+        text = input.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         if let revision = Int64(text), (1..<1 << 42).contains(revision) {
             kind = .revision(revision)
             return
@@ -43,7 +43,7 @@ package struct HistoryPoint: Equatable, Sendable {
             throw .usage("--\(flag): \"\(text)\" \(error.reason)")
         }
         guard let second = parsed, second > 0 else {
-            throw .usage("--\(flag): \"\(text)\" is not valid: expected \(Self.forms)")
+            throw .usage("--\(flag): \"\(text)\" is not valid: expected \(Self.acceptedFormats)")
         }
         guard second <= now + 1 else {
             throw .usage(

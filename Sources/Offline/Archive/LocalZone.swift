@@ -23,7 +23,7 @@ enum LocalZone {
             name.hasPrefix("/")
             ? name : "\(folder.isEmpty ? "/usr/share/zoneinfo" : folder)/\(name)"
         let isUTC = namesOfUTC.contains(name.hasPrefix("Etc/") ? String(name.dropFirst(4)) : name)
-        return isUTC || isZoneFile(path) || isRule(name)
+        return isUTC || isZoneFile(path) || isPOSIXRule(name)
             ? nil : "the time zone TZ=\(setting) is not installed"
     }
 
@@ -38,7 +38,7 @@ enum LocalZone {
     /// Whether it is a complete POSIX rule, such as JST-9 or CET-1CEST,M3.5.0,M10.5.0/3.
     ///
     /// For daylight saving time without dates, the C library would assume those of the United States.
-    static func isRule(_ text: String) -> Bool {
+    static func isPOSIXRule(_ text: String) -> Bool {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         var rest = parts[0]
         guard takeName(&rest), takeOffset(&rest) else { return false }

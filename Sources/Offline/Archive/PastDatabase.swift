@@ -18,7 +18,7 @@ package final class PastDatabase {
     init(_ connection: Connection, name: String, owner: AnyObject) throws(OfflineError) {
         let reader = KeyReader(connection: connection)
         (self.name, self.reader, self.owner) = (name, reader, owner)
-        (revision, compacted) = try reading(name) { () throws(StorageError) in
+        (revision, compacted) = try withFileErrors(name) { () throws(StorageError) in
             guard try Schema.exists(on: connection) else {
                 throw .incompatible(file: name, found: "no Martlet tables")
             }
@@ -42,7 +42,7 @@ package final class PastDatabase {
             let image = try MartletImage(snapshot.file)
             return try PastDatabase(image.connection, name: path, owner: image)
         }
-        let tables = try ScratchTables(for: path, beside: ScratchFile.systemPlace)
+        let tables = try ScratchTables(for: path, beside: ScratchFile.systemSiblingPath)
         try load(try EtcdStore(snapshot.file), bounds, into: tables)
         return try PastDatabase(tables.openConnection(), name: path, owner: tables)
     }
@@ -58,10 +58,10 @@ package final class PastDatabase {
             try meta.set(.revisionFloor, to: max(revision, store.compacted ?? 0))
             try meta.set(.compacted, to: store.compacted ?? 0)
         }
-        let cursor = try reading(path) { () throws(BoltError) in try store.bolt.bucket("key") }
+        let cursor = try withFileErrors(path) { () throws(BoltError) in try store.bolt.bucket("key") }
         let batches = try HistoryBatches(tables)
-        while let cursor, try reading(path, { () throws(BoltError) in try cursor.next() }) {
-            let change = try reading(path) { () throws(BoltError) in try EtcdChange(cursor) }
+        while let cursor, try withFileErrors(path, { () throws(BoltError) in try cursor.next() }) {
+            let change = try withFileErrors(path) { () throws(BoltError) in try EtcdChange(cursor) }
             switch change {
             case .put(let record, _) where !bounds.contains(record.key): continue
             case .deletion(let key, _) where !bounds.contains(key): continue
@@ -76,14 +76,14 @@ package final class PastDatabase {
 
     /// The ID of its timeline; nil for etcd's.
     package func timeline() throws(OfflineError) -> UInt64? {
-        try reading(name) { () throws(StorageError) in
+        try withFileErrors(name) { () throws(StorageError) in
             try StoreTimeline(storedOn: reader.connection)?.id
         }
     }
 
     /// When a revision was made; nil if that is not recorded.
     package func second(of revision: Int64) throws(OfflineError) -> Int64? {
-        try reading(name) { () throws(StorageError) in
+        try withFileErrors(name) { () throws(StorageError) in
             try RevisionTimes(connection: reader.connection).second(of: revision)
         }
     }
@@ -95,7 +95,7 @@ package final class PastDatabase {
         switch point.kind {
         case .revision(let number): found = number
         case .time(let second):
-            let lookup = try reading(name) { () throws(StorageError) in
+            let lookup = try withFileErrors(name) { () throws(StorageError) in
                 try RevisionTimes(connection: reader.connection).lookUp(second, now: point.now)
             }
             guard lookup != TimeLookup(revisions: 0...revision) || revision == 1 else {
@@ -122,13 +122,13 @@ package final class PastDatabase {
         in bounds: KeyBounds, at revision: Int64
     ) throws(OfflineError) -> () throws(OfflineError) -> WireKeyValue? {
         // Its own reader, because one has only one cursor at a time.
-        let cursor = try reading(name) { () throws(StorageError) in
+        let cursor = try withFileErrors(name) { () throws(StorageError) in
             try RangeCursor.make(
                 reader: KeyReader(connection: reader.connection), bounds: bounds,
                 at: revision == self.revision ? nil : revision, values: .full)
         }
         return { [self] () throws(OfflineError) in
-            try reading(name) { () throws(StorageError) -> WireKeyValue? in
+            try withFileErrors(name) { () throws(StorageError) -> WireKeyValue? in
                 guard try cursor.next() else { return nil }
                 let value = try cursor.withValue { Bytes(Array($0)) }
                 return .with {

@@ -15,9 +15,9 @@ enum DqliteChecksum {
             for _ in 0..<8 { sum = sum >> 31 == 1 ? sum << 1 ^ polynomial : sum << 1 }
             rows[byte] = sum
         }
-        for place in 256..<rows.count {
-            let shorter = rows[place - 256]
-            rows[place] = shorter << 8 ^ rows[Int(shorter >> 24)]
+        for index in 256..<rows.count {
+            let shorter = rows[index - 256]
+            rows[index] = shorter << 8 ^ rows[Int(shorter >> 24)]
         }
         return rows
     }()
@@ -29,20 +29,20 @@ enum DqliteChecksum {
                 rows[index << 8 | Int(truncatingIfNeeded: byte & 0xFF)]
             }
             var sum = sum
-            var place = 0
-            while place + 8 <= bytes.count {
+            var offset = 0
+            while offset + 8 <= bytes.count {
                 let word =
-                    UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self))
+                    UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
                     ^ UInt64(sum) << 32
                 sum =
                     row(7, word >> 56) ^ row(6, word >> 48) ^ row(5, word >> 40)
                     ^ row(4, word >> 32)
                 sum ^= row(3, word >> 24) ^ row(2, word >> 16) ^ row(1, word >> 8) ^ row(0, word)
-                place += 8
+                offset += 8
             }
-            while place < bytes.count {
-                sum = sum << 8 ^ row(0, UInt64(sum >> 24) ^ UInt64(bytes[place]))
-                place += 1
+            while offset < bytes.count {
+                sum = sum << 8 ^ row(0, UInt64(sum >> 24) ^ UInt64(bytes[offset]))
+                offset += 1
             }
             return sum
         }

@@ -27,7 +27,7 @@ final class DqliteDirectory {
     private static let lockName = "dqlite-lock"
     /// More uncommitted entries than a node's log has: a leader has one write under way at a time, and
     /// leads no longer once that takes longer than an election.
-    private static let openEntriesMax: UInt64 = 32
+    private static let uncommittedEntriesMax: UInt64 = 32
 
     /// Looks at a directory's names; nil if it is none of dqlite.
     init?(_ path: String, disk: any Disk) throws(OfflineError) {
@@ -77,23 +77,23 @@ final class DqliteDirectory {
         let newest = snapshots.first.map { ($0.index, $0.term) } ?? (0, 0)
         var outline = EtcdLogOutline.empty
         // A node that was sent a snapshot begins its log behind it.
-        try note(after: ((log.firstJoinedIndex ?? newest.0 + 1) - 1, 0), in: &outline)
+        try appendEntries(after: ((log.firstContiguousIndex ?? newest.0 + 1) - 1, 0), in: &outline)
         if outline.last < newest.0 {
             outline.append(index: newest.0, term: newest.1, checksum: nil)
-            try note(after: newest, in: &outline)
+            try appendEntries(after: newest, in: &outline)
         }
-        outline.committed = max(newest.0, outline.last - min(outline.last, Self.openEntriesMax))
+        outline.committed = max(newest.0, outline.last - min(outline.last, Self.uncommittedEntriesMax))
         return outline
     }
 
-    private func note(
+    private func appendEntries(
         after index: (UInt64, UInt64), in outline: inout EtcdLogOutline
     ) throws(OfflineError) {
         _ = try log.read(after: index) { (entry, file) throws(OfflineError) in
             var sum: UInt32 = 0
-            try file.forEachPart(
+            try file.forEachChunk(
                 from: entry.offset, upTo: entry.offset + UInt64(entry.byteCount)
-            ) { part, _ in sum = martlet_crc32c(sum, part.baseAddress, part.count) }
+            ) { chunk, _ in sum = martlet_crc32c(sum, chunk.baseAddress, chunk.count) }
             // A barrier holds whatever was in the leader's memory.
             let isBarrier = entry.type == DqliteEntry.barrier
             outline.append(index: entry.index, term: entry.term, checksum: isBarrier ? nil : sum)
@@ -103,38 +103,38 @@ final class DqliteDirectory {
     /// Makes the database of the newest snapshot and the log.
     ///
     /// - Parameters:
-    ///   - place: beside which the database lies meanwhile.
+    ///   - siblingPath: beside which the database lies meanwhile.
     ///   - revision: if it is given, the database is that in which this revision is there and not yet compacted.
-    func unpack(
-        beside place: String, through revision: Int64? = nil
+    func reconstruct(
+        beside siblingPath: String, through revision: Int64? = nil
     ) throws(OfflineError) -> State {
-        var damaged: [String] = []
+        var corruptSnapshots: [String] = []
         var oldest: Int64 = 0
         for snapshot in snapshots {
-            let database = try ScratchFile(for: path, beside: place)
+            let database = try ScratchFile(for: path, beside: siblingPath)
             do throws(OfflineError) {
-                try snapshot.unpack(into: database, beside: place)
-            } catch .damaged(let file, let reason) {
-                damaged.append("\(file): \(reason)")
+                try snapshot.decompress(into: database, beside: siblingPath)
+            } catch .corrupt(let file, let reason) {
+                corruptSnapshots.append("\(file): \(reason)")
                 continue
             }
             if let revision {
-                let state = try KineRows.revisions(in: database.file())
+                let state = try KineRows.revisions(in: database.reader())
                 oldest = state.compacted
                 guard oldest <= revision else { continue }
                 // Without closed segments the open ones follow on the newest snapshot, not on this one.
                 guard
                     state.last >= revision || snapshot.index == snapshots[0].index
-                        || log.firstJoinedIndex != nil
+                        || log.firstContiguousIndex != nil
                 else {
                     throw .refused(
                         "revision \(revision) is no longer in \(path): the log before its newest snapshot is missing"
                     )
                 }
             }
-            return try replay(on: database, snapshot, damaged, through: revision)
+            return try replay(on: database, snapshot, corruptSnapshots, through: revision)
         }
-        if let revision, oldest > revision, log.firstJoinedIndex != 1 {
+        if let revision, oldest > revision, log.firstContiguousIndex != 1 {
             throw .refused(
                 "revision \(revision) is no longer in \(path): the oldest available revision is \(oldest)"
             )
@@ -143,21 +143,21 @@ final class DqliteDirectory {
             let missing =
                 log.isEmpty
                 ? "there is no log" : "the log begins with entry \(log.firstIndex)"
-            throw .damaged(
+            throw .corrupt(
                 file: path,
-                reason: (damaged + ["\(missing), and no intact snapshot"]).joined(separator: ". "))
+                reason: (corruptSnapshots + ["\(missing), and no intact snapshot"]).joined(separator: ". "))
         }
         return try replay(
-            on: ScratchFile(for: path, beside: place), nil, damaged, through: revision)
+            on: ScratchFile(for: path, beside: siblingPath), nil, corruptSnapshots, through: revision)
     }
 
     private func replay(
-        on database: ScratchFile, _ snapshot: DqliteSnapshot?, _ damaged: [String],
+        on database: ScratchFile, _ snapshot: DqliteSnapshot?, _ corruptSnapshots: [String],
         through revision: Int64?
     ) throws(OfflineError) -> State {
         func isReached() throws(OfflineError) -> Bool {
             guard let revision else { return false }
-            return try KineRows.revisions(in: database.file()).last >= revision
+            return try KineRows.revisions(in: database.reader()).last >= revision
         }
         var isComplete = try isReached()
         let replay = DqliteReplay(on: database)
@@ -178,27 +178,27 @@ final class DqliteDirectory {
             default: break
             }
         }
-        if let newest = snapshots.first, !damaged.isEmpty {
+        if let newest = snapshots.first, !corruptSnapshots.isEmpty {
             if end.index < newest.index {
-                end.damage.losses = damaged + end.damage.losses
+                end.corruption.losses = corruptSnapshots + end.corruption.losses
             } else {
-                end.damage.remarks += damaged.map {
+                end.corruption.notes += corruptSnapshots.map {
                     "\($0). Used the state before it and replayed the log from there"
                 }
             }
         }
         // What can't be read behind the revision that was asked for is not missed.
-        if isComplete { end.damage = KineCorruption() }
-        if !isComplete, let remark = log.missingEnd(after: snapshots.first?.index ?? 0) {
-            end.damage.remarks.append("\(path): \(remark)")
+        if isComplete { end.corruption = KineCorruption() }
+        if !isComplete, let note = log.missingTailWarning(after: snapshots.first?.index ?? 0) {
+            end.corruption.notes.append("\(path): \(note)")
         }
         if members == nil, let snapshot {
             do throws(OfflineError) {
                 members = try snapshot.members()
             } catch {
-                end.damage.remarks.append("\(error). It only lists the old cluster's nodes")
+                end.corruption.notes.append("\(error). It only lists the old cluster's nodes")
             }
         }
-        return State(file: try database.reading(), end: end, members: members ?? [])
+        return State(file: try database.intoInputFile(), end: end, members: members ?? [])
     }
 }

@@ -20,7 +20,7 @@ struct DqliteLog {
     struct End: Equatable {
         var index: UInt64
         var term: UInt64
-        var damage = KineCorruption()
+        var corruption = KineCorruption()
     }
 
     private let closed: [Closed]
@@ -60,7 +60,7 @@ struct DqliteLog {
     var firstIndex: UInt64 { closed.first?.first ?? 1 }
 
     /// The entry from which on closed segments follow on one another without a gap; nil if there are none.
-    var firstJoinedIndex: UInt64? {
+    var firstContiguousIndex: UInt64? {
         guard var first = closed.last?.first else { return nil }
         for segment in closed.reversed() where segment.last + 1 == first { first = segment.first }
         return first
@@ -69,7 +69,7 @@ struct DqliteLog {
     /// What speaks for a missing end, of which the entries themselves tell nothing.
     ///
     /// A server that is killed leaves the segment that it writes and two that it has prepared; each snapshot ends one.
-    func missingEnd(after snapshot: UInt64) -> String? {
+    func missingTailWarning(after snapshot: UInt64) -> String? {
         if open.isEmpty {
             guard snapshot > 0, (closed.last?.last ?? 0) <= snapshot else { return nil }
             return
@@ -89,10 +89,10 @@ struct DqliteLog {
     ) throws(OfflineError) -> End {
         var end = End(index: snapshot.index, term: snapshot.term)
         var next = snapshot.index + 1
-        for (place, segment) in closed.enumerated() where segment.last > snapshot.index {
-            let isFirst = place == 0 || closed[place - 1].last <= snapshot.index
+        for (position, segment) in closed.enumerated() where segment.last > snapshot.index {
+            let isFirst = position == 0 || closed[position - 1].last <= snapshot.index
             guard segment.first == next || isFirst && segment.first < next else {
-                end.damage.losses.append(
+                end.corruption.losses.append(
                     segment.first > next
                         ? "entries \(next) to \(segment.first - 1) are missing before \(segment.path)"
                         : "\(segment.path) overlaps the previous segment")
@@ -106,16 +106,16 @@ struct DqliteLog {
                 case .batch(let batch) where (batch.last?.index ?? 0) <= segment.last:
                     entries = batch
                 case .batch:
-                    end.damage.losses.append("\(segment.path) has entries after \(segment.last)")
+                    end.corruption.losses.append("\(segment.path) has entries after \(segment.last)")
                     return end
                 case .end:
-                    end.damage.losses.append("\(segment.path) ends before entry \(next)")
+                    end.corruption.losses.append("\(segment.path) ends before entry \(next)")
                     return end
                 case .broken(let reason):
-                    end.damage.losses.append("\(segment.path), entry \(next): \(reason)")
+                    end.corruption.losses.append("\(segment.path), entry \(next): \(reason)")
                     return end
                 }
-                try pass(entries, of: file, snapshot.index, &end, body)
+                try deliver(entries, of: file, snapshot.index, &end, body)
                 next += UInt64(entries.count)
             }
         }
@@ -131,29 +131,29 @@ struct DqliteLog {
     ) throws(OfflineError) {
         var next = first
         var torn: String?
-        for (place, segment) in open.enumerated() {
+        for (position, segment) in open.enumerated() {
             let file = try DqliteSegment(segment.path)
             reading: while true {
                 switch try file.next(next, after: snapshot) {
                 case .batch(let entries):
-                    if place > 0, open[place - 1].number + 1 != segment.number {
+                    if position > 0, open[position - 1].number + 1 != segment.number {
                         torn = torn ?? "the open segment before \(segment.path) is missing"
                     }
                     if let torn {
-                        end.damage.losses.append("\(torn); entries from \(next) on are lost")
+                        end.corruption.losses.append("\(torn); entries from \(next) on are lost")
                         return
                     }
-                    try pass(entries, of: file, snapshot, &end, body)
+                    try deliver(entries, of: file, snapshot, &end, body)
                     next += UInt64(entries.count)
-                case .end where file.offset < file.file.byteCount || !file.isCut: break reading
+                case .end where file.offset < file.file.byteCount || !file.isTruncated: break reading
                 case .end:
-                    end.damage.losses.append("\(segment.path) is truncated after entry \(next - 1)")
+                    end.corruption.losses.append("\(segment.path) is truncated after entry \(next - 1)")
                     return
                 case .broken(let reason):
                     torn = torn ?? "\(segment.path), entry \(next): \(reason)"
-                    let isInside = try file.hasBatchBehind()
-                    if isInside || file.isCut {
-                        end.damage.losses.append(
+                    let hasLaterBatch = try file.hasLaterBatch()
+                    if hasLaterBatch || file.isTruncated {
+                        end.corruption.losses.append(
                             "\(torn ?? reason); entries from \(next) on are lost")
                         return
                     }
@@ -162,14 +162,14 @@ struct DqliteLog {
             }
         }
         if let torn {
-            end.damage.remarks.append("\(torn). It is skipped, as the server would skip it")
+            end.corruption.notes.append("\(torn). It is skipped, as the server would skip it")
         }
         if next > first, next <= snapshot {
-            end.damage.losses.append("the log ends with entry \(next - 1), before the snapshot")
+            end.corruption.losses.append("the log ends with entry \(next - 1), before the snapshot")
         }
     }
 
-    private func pass(
+    private func deliver(
         _ entries: [DqliteEntry], of segment: DqliteSegment, _ snapshot: UInt64, _ end: inout End,
         _ body: (DqliteEntry, InputFile) throws(OfflineError) -> Void
     ) throws(OfflineError) {

@@ -9,28 +9,28 @@ struct DqliteNodes {
     /// The node that would win an election: whose last entry has the greatest term and index.
     let newest: DqliteDirectory
     /// What there is to say about the choice.
-    let remarks: [String]
+    let notes: [String]
 
     /// - Throws: `refused` if one of them is of another cluster, or if that can't be told.
     init(_ nodes: [DqliteDirectory]) throws(OfflineError) {
         var newest = nodes[0]
-        var remarks: [String] = []
+        var notes: [String] = []
         if nodes.count > 1 {
             var last: (term: UInt64, index: UInt64) = (0, 0)
             for node in nodes {
                 let end = try node.end()
-                remarks.append("\(node.path) ends with entry \(end.index) of term \(end.term)")
+                notes.append("\(node.path) ends with entry \(end.index) of term \(end.term)")
                 guard (end.term, end.index) > last else { continue }
                 (newest, last) = (node, (end.term, end.index))
             }
-            remarks.append("using \(newest.path)")
+            notes.append("using \(newest.path)")
             let outline = try newest.outline()
             for node in nodes where node !== newest {
                 try Self.check(node.outline().relation(to: outline), of: node, newest)
             }
         }
         self.newest = newest
-        self.remarks = remarks
+        self.notes = notes
     }
 
     private static func check(
@@ -42,7 +42,7 @@ struct DqliteNodes {
             throw .refused(
                 "\(node.path) and \(newest.path) belong to different clusters: entry \(entry) differs. Nothing was "
                     + "created. Pass only the directories of one cluster")
-        case .apart:
+        case .disjoint:
             throw .refused(
                 "cannot tell whether \(node.path) and \(newest.path) belong to one cluster: their logs have no entry "
                     + "in common. Nothing was created. Pass only the directory of the node that ran last"

@@ -21,15 +21,15 @@ final class DqliteReplay {
     private let database: ScratchFile
     /// Of a transaction that goes on: the format of 2019 and 2020 has several entries for one.
     private var pending: [Pages] = []
-    private let (head, numbers, contents) = (BoltBuffer(), BoltBuffer(), BoltBuffer())
+    private let (header, numbers, contents) = (BoltBuffer(), BoltBuffer(), BoltBuffer())
 
     private static let format: UInt8 = 1
     private static let pagesType: UInt8 = 2
     private static let undoType: UInt8 = 3
     /// Opening a database and a checkpoint: neither changes anything.
-    private static let idleTypes: Set<UInt8> = [1, 4]
-    private static let headBytesMax = 4096
-    private static let partPages: UInt64 = 64
+    private static let noOpTypes: Set<UInt8> = [1, 4]
+    private static let headerBytesMax = 4096
+    private static let pagesPerChunk: UInt64 = 64
 
     init(on database: ScratchFile) {
         self.database = database
@@ -37,36 +37,36 @@ final class DqliteReplay {
 
     /// Carries out a command.
     func apply(_ entry: DqliteEntry, in file: InputFile) throws(OfflineError) {
-        let head = try file.part(
-            at: entry.offset, min(entry.byteCount, Self.headBytesMax), in: head)
-        guard head.count >= 8, head[0] == Self.format else { throw foreign(entry, file) }
-        switch head[1] {
+        let header = try file.chunk(
+            at: entry.offset, min(entry.byteCount, Self.headerBytesMax), in: header)
+        guard header.count >= 8, header[0] == Self.format else { throw unknownCommandError(entry, file) }
+        switch header[1] {
         case Self.pagesType:
-            guard let (pages, isCommitted) = Self.pages(entry, head, file) else {
-                throw foreign(entry, file)
+            guard let (pages, isCommitted) = Self.pages(entry, header, file) else {
+                throw unknownCommandError(entry, file)
             }
             pending.append(pages)
             guard isCommitted else { return }
             for pages in pending { try write(pages, entry) }
             pending = []
         case Self.undoType: pending = []
-        default: guard Self.idleTypes.contains(head[1]) else { throw foreign(entry, file) }
+        default: guard Self.noOpTypes.contains(header[1]) else { throw unknownCommandError(entry, file) }
         }
     }
 
-    private func foreign(_ entry: DqliteEntry, _ file: InputFile) -> OfflineError {
+    private func unknownCommandError(_ entry: DqliteEntry, _ file: InputFile) -> OfflineError {
         .refused("\(file.path): entry \(entry.index) is an unknown command")
     }
 
     private static func pages(
-        _ entry: DqliteEntry, _ head: UnsafeRawBufferPointer, _ file: InputFile
+        _ entry: DqliteEntry, _ header: UnsafeRawBufferPointer, _ file: InputFile
     ) -> (Pages, isCommitted: Bool)? {
-        guard let nameEnd = head[8...].firstIndex(of: 0) else { return nil }
+        guard let nameEnd = header[8...].firstIndex(of: 0) else { return nil }
         let fields = (nameEnd + 8) & ~7
         let numbers = fields + 24
-        guard numbers <= head.count else { return nil }
-        let count = UInt64(head.boltInteger(at: fields + 16, as: UInt32.self))
-        let size = UInt64(head.boltInteger(at: fields + 20, as: UInt16.self))
+        guard numbers <= header.count else { return nil }
+        let count = UInt64(header.boltInteger(at: fields + 16, as: UInt32.self))
+        let size = UInt64(header.boltInteger(at: fields + 20, as: UInt16.self))
         // The largest page, of 65536 bytes, does not fit in two.
         let pageBytes = size == 0 ? 65536 : size
         let contents = UInt64(numbers) + 8 * count
@@ -76,24 +76,24 @@ final class DqliteReplay {
         let pages = Pages(
             file: file, count: count, size: pageBytes, numbers: entry.offset + UInt64(numbers),
             contents: entry.offset + contents)
-        return (pages, head[fields + 12] != 0)
+        return (pages, header[fields + 12] != 0)
     }
 
     private func write(_ pages: Pages, _ entry: DqliteEntry) throws(OfflineError) {
         var done: UInt64 = 0
         while done < pages.count {
-            let count = min(Self.partPages, pages.count - done)
-            let numbers = try pages.file.part(
+            let count = min(Self.pagesPerChunk, pages.count - done)
+            let numbers = try pages.file.chunk(
                 at: pages.numbers + 8 * done, Int(8 * count), in: numbers)
-            let contents = try pages.file.part(
+            let contents = try pages.file.chunk(
                 at: pages.contents + pages.size * done, Int(pages.size * count), in: contents)
-            for place in 0..<Int(count) {
-                let number: UInt64 = numbers.boltInteger(at: 8 * place)
+            for index in 0..<Int(count) {
+                let number: UInt64 = numbers.boltInteger(at: 8 * index)
                 guard number > 0, number <= UInt32.max else {
-                    throw .damaged(
+                    throw .corrupt(
                         file: pages.file.path, reason: "entry \(entry.index) has page \(number)")
                 }
-                let page = contents[(place * Int(pages.size))..<((place + 1) * Int(pages.size))]
+                let page = contents[(index * Int(pages.size))..<((index + 1) * Int(pages.size))]
                 try database.write(
                     UnsafeRawBufferPointer(rebasing: page), at: (number - 1) * pages.size)
             }

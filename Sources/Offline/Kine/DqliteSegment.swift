@@ -36,12 +36,12 @@ final class DqliteSegment {
     let file: InputFile
     /// Where the next batch begins.
     private(set) var offset: UInt64 = 0
-    private let room = BoltBuffer()
+    private let buffer = BoltBuffer()
 
     private static let format: UInt64 = 1
     /// More than a leader ever sends at once; what claims more is no batch.
     private static let entriesMax: UInt64 = 1 << 16
-    private static let headBytes = 16
+    private static let prefixBytes = 16
     /// The head and the first entry's place in the header, and as many entries as are looked for behind damage.
     private static let searchBytes = 32
     private static let searchedEntriesMax: UInt64 = 1024
@@ -54,7 +54,7 @@ final class DqliteSegment {
     }
 
     /// Whether the end of an open segment is gone: a crash does not make one shorter.
-    var isCut: Bool { file.byteCount % Self.blockBytes != 0 }
+    var isTruncated: Bool { file.byteCount % Self.blockBytes != 0 }
 
     /// Reads the next batch and compares its checksums.
     ///
@@ -64,7 +64,7 @@ final class DqliteSegment {
     func next(_ first: UInt64, after snapshot: UInt64) throws(OfflineError) -> Part {
         if offset == 0 {
             guard file.byteCount >= 8 else { return .broken(reason: "it is truncated") }
-            let format = try file.part(at: 0, 8, in: room).boltInteger(at: 0, as: UInt64.self)
+            let format = try file.chunk(at: 0, 8, in: buffer).boltInteger(at: 0, as: UInt64.self)
             guard format == Self.format else {
                 return try isEmpty(from: 0) ? .end : .broken(reason: "it has format \(format)")
             }
@@ -80,7 +80,7 @@ final class DqliteSegment {
         guard end <= file.byteCount else {
             return .broken(reason: "the batch at offset \(offset) is truncated")
         }
-        if last.index > snapshot, try !isWhole(from: start, to: end) {
+        if last.index > snapshot, try !matchesChecksum(from: start, to: end) {
             return .broken(reason: "the batch at offset \(offset) does not match its checksum")
         }
         offset = end
@@ -88,60 +88,60 @@ final class DqliteSegment {
     }
 
     /// Compares the data of the present batch with its checksum.
-    private func isWhole(from start: UInt64, to end: UInt64) throws(OfflineError) -> Bool {
+    private func matchesChecksum(from start: UInt64, to end: UInt64) throws(OfflineError) -> Bool {
         var sum: UInt32 = 0
-        try file.forEachPart(from: start, upTo: end) { part, _ in
-            sum = DqliteChecksum.of(part, after: sum)
+        try file.forEachChunk(from: start, upTo: end) { chunk, _ in
+            sum = DqliteChecksum.of(chunk, after: sum)
         }
-        return try file.part(at: offset + 4, 4, in: room).boltInteger(at: 0) == sum
+        return try file.chunk(at: offset + 4, 4, in: buffer).boltInteger(at: 0) == sum
     }
 
     /// Whether a batch that begins behind what is broken was written whole; a crash leaves none.
-    func hasBatchBehind() throws(OfflineError) -> Bool {
+    func hasLaterBatch() throws(OfflineError) -> Bool {
         var found = false
-        let own = BoltBuffer()
-        var place = max(offset, 8) + 8
-        while !found, place + UInt64(Self.searchBytes) <= file.byteCount {
-            let count = Int(min(1 << 20, file.byteCount - place)) & ~7
-            let part = try file.part(at: place, count, in: own)
-            for start in stride(from: 0, through: part.count - Self.searchBytes, by: 8) {
+        let searchBuffer = BoltBuffer()
+        var position = max(offset, 8) + 8
+        while !found, position + UInt64(Self.searchBytes) <= file.byteCount {
+            let count = Int(min(1 << 20, file.byteCount - position)) & ~7
+            let chunk = try file.chunk(at: position, count, in: searchBuffer)
+            for start in stride(from: 0, through: chunk.count - Self.searchBytes, by: 8) {
                 // Cheap questions first: most of what lies there is pages.
-                let entries: UInt64 = part.boltInteger(at: start + 8)
+                let entries: UInt64 = chunk.boltInteger(at: start + 8)
                 guard (1...Self.searchedEntriesMax).contains(entries),
-                    DqliteEntry.types.contains(part[start + 24]),
-                    try batch(at: place + UInt64(start), first: 0) != nil
+                    DqliteEntry.types.contains(chunk[start + 24]),
+                    try batch(at: position + UInt64(start), first: 0) != nil
                 else { continue }
                 found = true
                 break
             }
             // The last words may begin a head that goes on in the next part.
-            place += UInt64(count - Self.searchBytes + 8)
+            position += UInt64(count - Self.searchBytes + 8)
         }
         return found
     }
 
     /// The entries of the batch whose head is at an offset; nil if there is none.
     private func batch(at offset: UInt64, first: UInt64) throws(OfflineError) -> [DqliteEntry]? {
-        guard offset + UInt64(Self.headBytes) <= file.byteCount else { return nil }
-        let head = try file.part(at: offset, Self.headBytes, in: room)
-        let (sum, count): (UInt32, UInt64) = (head.boltInteger(at: 0), head.boltInteger(at: 8))
+        guard offset + UInt64(Self.prefixBytes) <= file.byteCount else { return nil }
+        let prefix = try file.chunk(at: offset, Self.prefixBytes, in: buffer)
+        let (sum, count): (UInt32, UInt64) = (prefix.boltInteger(at: 0), prefix.boltInteger(at: 8))
         guard count > 0, count <= Self.entriesMax else { return nil }
         let headerBytes = 8 + 16 * Int(count)
         let data = offset + 8 + UInt64(headerBytes)
         guard data <= file.byteCount else { return nil }
-        let header = try file.part(at: offset + 8, headerBytes, in: room)
+        let header = try file.chunk(at: offset + 8, headerBytes, in: buffer)
         guard DqliteChecksum.of(header) == sum else { return nil }
         var entries: [DqliteEntry] = []
         entries.reserveCapacity(Int(count))
-        var place = data
+        var position = data
         for number in 0..<Int(count) {
             let at = 8 + 16 * number
             let byteCount = Int(header.boltInteger(at: at + 12, as: UInt32.self))
             entries.append(
                 DqliteEntry(
                     index: first + UInt64(number), term: header.boltInteger(at: at),
-                    type: header[at + 8], offset: place, byteCount: byteCount))
-            place += Self.padded(byteCount)
+                    type: header[at + 8], offset: position, byteCount: byteCount))
+            position += Self.padded(byteCount)
         }
         return entries
     }
@@ -151,15 +151,15 @@ final class DqliteSegment {
     /// Whether only zeroes follow.
     private func isEmpty(from start: UInt64) throws(OfflineError) -> Bool {
         var isEmpty = true
-        try file.forEachPart(from: start, upTo: file.byteCount) { part, _ in
+        try file.forEachChunk(from: start, upTo: file.byteCount) { chunk, _ in
             guard isEmpty else { return }
-            let words = part.count & ~7
-            for place in stride(from: 0, to: words, by: 8)
-            where part.loadUnaligned(fromByteOffset: place, as: UInt64.self) != 0 {
+            let words = chunk.count & ~7
+            for position in stride(from: 0, to: words, by: 8)
+            where chunk.loadUnaligned(fromByteOffset: position, as: UInt64.self) != 0 {
                 isEmpty = false
                 return
             }
-            isEmpty = part[words...].allSatisfy { $0 == 0 }
+            isEmpty = chunk[words...].allSatisfy { $0 == 0 }
         }
         return isEmpty
     }

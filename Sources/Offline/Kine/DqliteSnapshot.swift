@@ -36,10 +36,10 @@ struct DqliteSnapshot: Equatable {
     /// The nodes at that time.
     func members() throws(OfflineError) -> [DqliteMember] {
         let file = try InputFile("\(path).meta")
-        let damage = OfflineError.damaged(
+        let checksumError = OfflineError.corrupt(
             file: file.path, reason: "it does not match its checksum")
         guard (32...UInt64(DqliteMember.listBytesMax)).contains(file.byteCount) else {
-            throw damage
+            throw checksumError
         }
         let bytes = try file.bytes(at: 0, Int(file.byteCount))
         let (format, sum, length): (UInt64, UInt64, UInt64) = bytes.withUnsafeBytes {
@@ -48,18 +48,18 @@ struct DqliteSnapshot: Equatable {
         let covered = bytes[16...].withUnsafeBytes { DqliteChecksum.of($0) }
         guard format == Self.format, sum == UInt64(covered), length <= UInt64(bytes.count - 32),
             let members = DqliteMember.list(in: Array(bytes[32..<(32 + Int(length))]))
-        else { throw damage }
+        else { throw checksumError }
         return members
     }
 
     /// Unpacks the database into an empty file.
-    func unpack(into target: ScratchFile, beside place: String) throws(OfflineError) {
+    func decompress(into target: ScratchFile, beside siblingPath: String) throws(OfflineError) {
         let file = try InputFile(path)
         let content = try DqliteContent(file)
         let progress = Progress(
             "decompressing \(path)", total: file.byteCount, isQuiet: file.byteCount < 1 << 26)
         guard try content.integer() == Self.format else {
-            throw .damaged(file: path, reason: "its content has an unknown format")
+            throw .corrupt(file: path, reason: "its content has an unknown format")
         }
         let count = try content.integer()
         // A node that never had a database can have a snapshot, too.
@@ -70,18 +70,18 @@ struct DqliteSnapshot: Equatable {
         if count == 1 {
             _ = try content.name()
             let (mainBytes, logBytes) = (try content.integer(), try content.integer())
-            try content.take(mainBytes) { (part, offset) throws(OfflineError) in
+            try content.take(mainBytes) { (chunk, offset) throws(OfflineError) in
                 progress.update(content.bytesRead)
-                try target.write(part, at: offset)
+                try target.write(chunk, at: offset)
             }
-            let log = try ScratchFile(for: path, beside: place)
-            try content.take(logBytes) { (part, offset) throws(OfflineError) in
+            let log = try ScratchFile(for: path, beside: siblingPath)
+            try content.take(logBytes) { (chunk, offset) throws(OfflineError) in
                 progress.update(content.bytesRead)
-                try log.write(part, at: offset)
+                try log.write(chunk, at: offset)
             }
-            if let log = try SQLiteLog(log.reading()) {
-                guard log.damage.losses.isEmpty else {
-                    throw .damaged(file: path, reason: log.damage.losses.joined(separator: ", "))
+            if let log = try SQLiteLog(log.intoInputFile()) {
+                guard log.corruption.losses.isEmpty else {
+                    throw .corrupt(file: path, reason: log.corruption.losses.joined(separator: ", "))
                 }
                 try log.apply(to: target)
             }
@@ -96,20 +96,20 @@ private final class DqliteContent {
     private let file: InputFile
     /// Nil if the snapshot is not packed.
     private let frame: LZ4Frame?
-    private let room = BoltBuffer()
+    private let buffer = BoltBuffer()
     private var rest = UnsafeRawBufferPointer(start: nil, count: 0)
     /// Of the file.
     private(set) var bytesRead: UInt64 = 0
 
-    private static let partBytes: UInt64 = 1 << 20
+    private static let chunkBytes: UInt64 = 1 << 20
     private static let nameBytesMax = 512
 
     init(_ file: InputFile) throws(OfflineError) {
         self.file = file
         guard file.byteCount >= 16 else {
-            throw .damaged(file: file.path, reason: "it is truncated")
+            throw .corrupt(file: file.path, reason: "it is truncated")
         }
-        let magic = try file.part(at: 0, 4, in: room).boltInteger(at: 0, as: UInt32.self)
+        let magic = try file.chunk(at: 0, 4, in: buffer).boltInteger(at: 0, as: UInt32.self)
         frame = magic == LZ4Frame.magic ? try LZ4Frame(file) : nil
     }
 
@@ -117,14 +117,14 @@ private final class DqliteContent {
     private func fill() throws(OfflineError) -> Bool {
         guard rest.isEmpty else { return true }
         if let frame {
-            guard let part = try frame.next() else { return false }
-            rest = part
+            guard let chunk = try frame.next() else { return false }
+            rest = chunk
             bytesRead = frame.offset
             return true
         }
         guard bytesRead < file.byteCount else { return false }
-        let count = min(Self.partBytes, file.byteCount - bytesRead)
-        rest = try file.part(at: bytesRead, Int(count), in: room)
+        let count = min(Self.chunkBytes, file.byteCount - bytesRead)
+        rest = try file.chunk(at: bytesRead, Int(count), in: buffer)
         bytesRead += count
         return true
     }
@@ -136,18 +136,18 @@ private final class DqliteContent {
         var done: UInt64 = 0
         while done < count {
             guard try fill() else {
-                throw .damaged(file: file.path, reason: "its content ends too early")
+                throw .corrupt(file: file.path, reason: "its content ends too early")
             }
-            let part = rest.prefix(Int(min(UInt64(rest.count), count - done)))
-            try body(UnsafeRawBufferPointer(rebasing: part), done)
-            done += UInt64(part.count)
-            rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(part.count))
+            let chunk = rest.prefix(Int(min(UInt64(rest.count), count - done)))
+            try body(UnsafeRawBufferPointer(rebasing: chunk), done)
+            done += UInt64(chunk.count)
+            rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(chunk.count))
         }
     }
 
     func integer() throws(OfflineError) -> UInt64 {
         var bytes: [UInt8] = []
-        try take(8) { part, _ in bytes += part }
+        try take(8) { chunk, _ in bytes += chunk }
         return bytes.withUnsafeBytes { $0.boltInteger(at: 0) }
     }
 
@@ -155,9 +155,9 @@ private final class DqliteContent {
         var name: [UInt8] = []
         while name.last != 0 {
             guard name.count < Self.nameBytesMax else {
-                throw .damaged(file: file.path, reason: "its database has no name")
+                throw .corrupt(file: file.path, reason: "its database has no name")
             }
-            try take(8) { part, _ in name += part }
+            try take(8) { chunk, _ in name += chunk }
         }
         return name
     }
@@ -165,7 +165,7 @@ private final class DqliteContent {
     /// Reads up to the end, so that the checksum is compared.
     func finish() throws(OfflineError) {
         guard rest.isEmpty, try !fill() else {
-            throw .damaged(file: file.path, reason: "unexpected data follows its databases")
+            throw .corrupt(file: file.path, reason: "unexpected data follows its databases")
         }
     }
 }

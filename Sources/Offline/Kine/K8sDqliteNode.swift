@@ -20,36 +20,36 @@ package final class K8sDqliteNode {
     package let keyCount: Int
     package let revision: Int64
     /// What may be missing, though nothing shows that it is.
-    package let remarks: [String]
+    package let notes: [String]
     /// What the cluster is from now on; known once the caller has decided it.
     package var cluster: (members: [MemberRow], identity: Identity)?
     private let source: KineSource
 
     /// Reads the whole directory; nil if dqlite has written nothing there.
     ///
-    /// - Parameter place: beside which its database lies meanwhile.
-    package init?(_ path: String, beside place: String, disk: any Disk) throws(OfflineError) {
+    /// - Parameter siblingPath: beside which its database lies meanwhile.
+    package init?(_ path: String, beside siblingPath: String, disk: any Disk) throws(OfflineError) {
         guard let directory = try DqliteDirectory(path, disk: disk) else { return nil }
-        guard let source = try KineSource.open([path], beside: place, disk: disk) else {
+        guard let source = try KineSource.open([path], beside: siblingPath, disk: disk) else {
             return nil
         }
         let summary = source.summary
-        guard summary.damage.losses.isEmpty || summary.members.count < 2 else {
+        guard summary.corruption.losses.isEmpty || summary.members.count < 2 else {
             throw .refused(
-                "\(path) is corrupt: \(summary.damage.losses.joined(separator: ". ")). Start Martlet on the other "
+                "\(path) is corrupt: \(summary.corruption.losses.joined(separator: ". ")). Start Martlet on the other "
                     + "nodes. Once they are serving, keep only cluster.crt and cluster.key here, and write init.yaml"
             )
         }
-        guard summary.damage.losses.isEmpty else {
+        guard summary.corruption.losses.isEmpty else {
             throw .refused(
-                "\(path) is corrupt: \(summary.damage.losses.joined(separator: ". ")). To import what is readable, "
-                    + "run: martlet import \(path) --data-dir=\(place) --accept-loss")
+                "\(path) is corrupt: \(summary.corruption.losses.joined(separator: ". ")). To import what is readable, "
+                    + "run: martlet import \(path) --data-dir=\(siblingPath) --accept-loss")
         }
         outline = try directory.outline()
         peers = summary.members.map {
             Peer(id: $0.id, address: $0.address, isVoter: $0.role == DqliteMember.voter)
         }
-        (keyCount, revision, remarks) = (summary.keyCount, summary.revision, summary.remarks)
+        (keyCount, revision, notes) = (summary.keyCount, summary.revision, summary.notes)
         self.source = source
     }
 
@@ -64,10 +64,10 @@ package final class K8sDqliteNode {
     /// Makes the tables of a new store, with all that the node had.
     func copy(into builder: StoreBuilder) throws(OfflineError) {
         guard let cluster else { preconditionFailure("a cluster without members") }
-        let new = NewCluster(members: cluster.members, identity: cluster.identity)
+        let newCluster = NewCluster(members: cluster.members, identity: cluster.identity)
         _ = try KineImporter(source.content, into: builder, keepsHistory: false).run()
-        try builder.write { (connection) throws(StorageError) in try new.write(on: connection) }
-        let losses = source.content.damage.losses
+        try builder.write { (connection) throws(StorageError) in try newCluster.write(on: connection) }
+        let losses = source.content.corruption.losses
         guard losses.isEmpty else {
             throw .refused(losses.joined(separator: ". "))
         }

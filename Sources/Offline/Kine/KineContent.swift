@@ -28,11 +28,11 @@ protocol KineContent: AnyObject {
     /// Bytes of the keys and values of now.
     var liveBytes: UInt64 { get }
     /// What can't be read, as far as it has come to light.
-    var damage: KineCorruption { get }
+    var corruption: KineCorruption { get }
     /// Passes the keys as they are now, in the order of their last changes.
     func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
     /// Passes every change that is left, in order.
     func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
     /// How many keys have each time to live, in seconds.
-    func timesToLive() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)]
+    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)]
 }

@@ -4,12 +4,12 @@
 /// The corruption that a reader found in a source.
 struct KineCorruption: Equatable {
     /// Problems that lose nothing that the source's own server would have recovered.
-    var remarks: [String] = []
+    var notes: [String] = []
     /// Data is missing: continuing requires `--accept-loss`.
     var losses: [String] = []
 
     mutating func add(_ other: KineCorruption) {
-        remarks += other.remarks
+        notes += other.notes
         losses += other.losses
     }
 }

@@ -9,15 +9,15 @@ final class KineDatabase {
     let rows: KineRows
     /// The number by which the server knows the age of its tables: 0 is kine's, or of k8s-dqlite before 1.1.
     let schema: Int64
-    private(set) var damage: KineCorruption
+    private(set) var corruption: KineCorruption
     /// Its files, with their marks before anything was read.
-    private let files: [(file: InputFile, mark: [Int])]
+    private let files: [(file: InputFile, stamp: [Int])]
 
     /// Opens the files of a stopped server; nil if the database has no such table.
     convenience init?(
         _ path: String, through revision: Int64?, disk: any Disk
     ) throws(OfflineError) {
-        func neighbour(_ suffix: String) throws(OfflineError) -> InputFile? {
+        func sibling(_ suffix: String) throws(OfflineError) -> InputFile? {
             guard try InputFile.exists(path + suffix, disk) else { return nil }
             return try InputFile(path + suffix)
         }
@@ -25,16 +25,16 @@ final class KineDatabase {
         guard !file.isOpenForWriting else {
             throw .refused("\(path) is in use: stop its server first")
         }
-        if let journal = try neighbour("-journal"), journal.byteCount > 0 {
+        if let journal = try sibling("-journal"), journal.byteCount > 0 {
             throw .refused(
                 "\(journal.path) has an unfinished transaction: start its server once and stop it"
             )
         }
-        let index = try neighbour("-shm")
+        let index = try sibling("-shm")
         var log: SQLiteLog?
         var loss: String?
         do throws(OfflineError) {
-            log = try neighbour("-wal").flatMap { (file) throws(OfflineError) in
+            log = try sibling("-wal").flatMap { (file) throws(OfflineError) in
                 try SQLiteLog(file, index: index)
             }
             if log == nil, let frames = try index.flatMap(SQLiteLog.frames(indexedBy:)),
@@ -42,7 +42,7 @@ final class KineDatabase {
             {
                 loss = "\(path)-wal is gone, but had \(frames.count) frames"
             }
-        } catch .damaged(let file, let reason) {
+        } catch .corrupt(let file, let reason) {
             loss = "\(file): \(reason)"
         }
         guard file.byteCount > 0 || log != nil else {
@@ -51,10 +51,10 @@ final class KineDatabase {
             )
         }
         try self.init(file, log: log, through: revision)
-        if let loss { damage.losses.append(loss) }
+        if let loss { corruption.losses.append(loss) }
         // A server that was stopped well leaves none, and neither does somebody who copies one file of two.
-        if loss == nil, log == nil, try file.bytes(at: 18, 1) == [2], try neighbour("-wal") == nil {
-            damage.remarks.append(
+        if loss == nil, log == nil, try file.bytes(at: 18, 1) == [2], try sibling("-wal") == nil {
+            corruption.notes.append(
                 "\(path)-wal is missing: if the server left one, it holds the newest changes")
         }
     }
@@ -64,21 +64,21 @@ final class KineDatabase {
     ///
     /// - Parameter revision: as of which the keys are wanted; nil for the last.
     init?(_ file: InputFile, log: SQLiteLog?, through revision: Int64?) throws(OfflineError) {
-        files = [file, log?.file].compactMap { $0.map { ($0, $0.changeMark) } }
+        files = [file, log?.file].compactMap { $0.map { ($0, $0.changeStamp) } }
         let layers = try LayeredDatabase(file, log: log)
         let connection = try layers.connection()
-        damage = log?.damage ?? KineCorruption()
+        corruption = log?.corruption ?? KineCorruption()
         do throws(StorageError) {
-            guard try KineRows.areIn(connection) else { return nil }
+            guard try KineRows.hasTable(connection) else { return nil }
             schema = try connection.integer("PRAGMA user_version") ?? 0
         } catch {
-            throw .damaged(file: file.path, reason: "\(error)")
+            throw .corrupt(file: file.path, reason: "\(error)")
         }
         if let fault = try Self.fault(of: connection, file) {
-            damage.losses.append("\(file.path): \(fault)")
+            corruption.losses.append("\(file.path): \(fault)")
         }
         rows = try KineRows(layers, through: revision)
-        damage.add(rows.damage)
+        corruption.add(rows.corruption)
     }
 
     /// What SQLite finds wrong with a database first; nil if all is well.
@@ -92,11 +92,11 @@ final class KineDatabase {
         let check = connection.statement("PRAGMA integrity_check(1)")
         do throws(StorageError) {
             _ = try check.step()
-            let answer = check.text(0)
-            return answer == "ok" ? nil : String(answer.map { $0.isNewline ? " " : $0 })
+            let result = check.text(0)
+            return result == "ok" ? nil : String(result.map { $0.isNewline ? " " : $0 })
         } catch {
-            guard LayeredDatabase.isOfPages(error) else {
-                throw .damaged(file: file.path, reason: "\(error)")
+            guard LayeredDatabase.isPageCorruption(error) else {
+                throw .corrupt(file: file.path, reason: "\(error)")
             }
             return "\(error)"
         }
@@ -104,7 +104,7 @@ final class KineDatabase {
 
     /// Makes sure that no server was started on the files: SQLite's locks keep none out.
     func checkUnchanged() throws(OfflineError) {
-        for (file, mark) in files where file.changeMark != mark || file.isOpenForWriting {
+        for (file, stamp) in files where file.changeStamp != stamp || file.isOpenForWriting {
             throw .refused(
                 "\(file.path) was modified while it was being read: stop its server first")
         }

@@ -13,7 +13,7 @@ final class KineImporter {
     private let tables: any TableTarget
     private let keepsHistory: Bool
     /// Of all that the source gave.
-    private var given = HistoryDigest()
+    private var sourceDigest = HistoryDigest()
 
     /// - Parameter keepsHistory: whether all changes that the source still has are taken, not only the keys of now.
     init(_ content: any KineContent, into tables: any TableTarget, keepsHistory: Bool) {
@@ -29,21 +29,21 @@ final class KineImporter {
             try FormatTable(connection: connection).beginCluster()
         }
         try copy()
-        try compare()
-        let times = try content.timesToLive()
-        if let odd = times.first(where: { $0.seconds > Executor.leaseTTLMax }) {
+        try verifyWritten()
+        let leaseGroups = try content.keyCountsByTTL()
+        if let tooLong = leaseGroups.first(where: { $0.seconds > Executor.leaseTTLMax }) {
             throw .refused(
-                "\(odd.keyCount) keys have a lease of \(odd.seconds) seconds, which is too long")
+                "\(tooLong.keyCount) keys have a lease of \(tooLong.seconds) seconds, which is too long")
         }
         try tables.write { (connection) throws(StorageError) in
             let leases = LeaseTable(connection: connection)
             // The old servers had one lease for all keys with the same time, and that as its id.
-            for (seconds, _) in times {
+            for (seconds, _) in leaseGroups {
                 try leases.set(LeaseRow(id: seconds, timeToLive: seconds, remaining: seconds))
             }
             try writeRevisions(on: connection)
         }
-        return UInt64(given.value)
+        return UInt64(sourceDigest.value)
     }
 
     private func copy() throws(OfflineError) {
@@ -54,7 +54,7 @@ final class KineImporter {
             try batches.write(row.value.count) { (writer) throws(StorageError) in
                 try writer.add(row)
             }
-            self.given.add(row.key, row.value, row.record)
+            self.sourceDigest.add(row.key, row.value, row.record)
             progress.update(
                 UInt64(self.keepsHistory ? row.revision : Int64(batches.count)),
                 "\(batches.count) changes")
@@ -70,9 +70,9 @@ final class KineImporter {
     }
 
     /// Reads all that was written, and compares it with what the source gave.
-    private func compare() throws(OfflineError) {
+    private func verifyWritten() throws(OfflineError) {
         var written = HistoryDigest()
-        try storing(in: tables.path) { () throws(StorageError) in
+        try withStorageErrors(in: tables.path) { () throws(StorageError) in
             let reader = KeyReader(connection: try tables.openConnection())
             let changes = try ChangeCursor(reader: reader, from: PackedRevision(main: 0))
             defer { changes.close() }
@@ -80,7 +80,7 @@ final class KineImporter {
                 written.add(changes.key, try changes.value(), changes.record)
             }
         }
-        guard written == given else {
+        guard written == sourceDigest else {
             throw .refused(
                 "the new store does not match the source: this host's memory or disk may be faulty"
             )

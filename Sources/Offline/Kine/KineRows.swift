@@ -19,20 +19,20 @@ final class KineRows: KineContent {
     private(set) var keyCount = 0
     /// Bytes of the keys and values of now.
     private(set) var liveBytes: UInt64 = 0
-    private(set) var damage = KineCorruption()
+    private(set) var corruption = KineCorruption()
 
     /// The source, for messages.
     private let path: String
     private let source: LayeredDatabase
     /// What is known of each key, in a database without a name, which goes with the connection.
     private let keys: Connection
-    private let note: Statement
+    private let upsertKey: Statement
     /// Later rows are left out.
     private let limit: Int64?
     /// Rows that can't be read: all between two revisions.
     private var gaps: [Range<Int64>] = []
     /// Rows that no server writes, and the first of them.
-    private var oddRows: (count: Int, first: Int64) = (0, 0)
+    private var invalidRows: (count: Int, first: Int64) = (0, 0)
 
     private static let compactionKey = Array("compact_rev_key".utf8)
     /// The greatest revision that can be kept.
@@ -52,7 +52,7 @@ final class KineRows: KineContent {
         """
 
     /// Whether a database has the table, in the order of its ids: to sort it would take memory.
-    static func areIn(_ connection: Connection) throws(StorageError) -> Bool {
+    static func hasTable(_ connection: Connection) throws(StorageError) -> Bool {
         try connection.integer(
             """
             SELECT 1 FROM pragma_table_info('kine') \
@@ -69,14 +69,14 @@ final class KineRows: KineContent {
         let connection = try database.connection()
         defer { withExtendedLifetime(database) {} }
         do throws(StorageError) {
-            guard try areIn(connection) else { return (0, 0) }
+            guard try hasTable(connection) else { return (0, 0) }
             return (
                 try connection.integer("SELECT max(id) FROM kine") ?? 0,
                 try connection.integer(
                     "SELECT max(prev_revision) FROM kine WHERE name = 'compact_rev_key'") ?? 0
             )
         } catch {
-            throw .damaged(file: file.path, reason: "\(error)")
+            throw .corrupt(file: file.path, reason: "\(error)")
         }
     }
 
@@ -87,7 +87,7 @@ final class KineRows: KineContent {
         self.source = source
         self.limit = limit
         path = source.file.path
-        keys = try Self.sorting(path) { () throws(StorageError) in
+        keys = try Self.withKeyIndex(path) { () throws(StorageError) in
             let keys = try Connection(path: "")
             try keys.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")
             try keys.execute(
@@ -99,7 +99,7 @@ final class KineRows: KineContent {
             try keys.execute("BEGIN")
             return keys
         }
-        note = keys.statement(
+        upsertKey = keys.statement(
             """
             INSERT INTO key VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7) ON CONFLICT(name) DO UPDATE SET \
             version = CASE WHEN excluded.version = 1 OR isDeleted OR birth <> excluded.birth \
@@ -109,7 +109,7 @@ final class KineRows: KineContent {
             RETURNING version
             """)
         try scan("NULL, \(Self.valueBytes)") { _ in }
-        try Self.sorting(path) { () throws(StorageError) in
+        try Self.withKeyIndex(path) { () throws(StorageError) in
             let sums = self.keys.statement(
                 "SELECT count(*), total(length(name) + bytes) FROM key WHERE NOT isDeleted")
             _ = try sums.step()
@@ -119,14 +119,14 @@ final class KineRows: KineContent {
     }
 
     /// How many keys have each time to live, in seconds.
-    func timesToLive() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)] {
-        var times: [(seconds: Int64, keyCount: Int64)] = []
-        try Self.sorting(path) { () throws(StorageError) in
+    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)] {
+        var counts: [(seconds: Int64, keyCount: Int64)] = []
+        try Self.withKeyIndex(path) { () throws(StorageError) in
             let groups = self.keys.statement(
                 "SELECT lease, count(*) FROM key WHERE NOT isDeleted AND lease > 0 GROUP BY lease")
-            while try groups.step() { times.append((groups.integer(0), groups.integer(1))) }
+            while try groups.step() { counts.append((groups.integer(0), groups.integer(1))) }
         }
-        return times
+        return counts
     }
 
     /// Passes the keys as they are now, in the order of their last changes.
@@ -135,7 +135,7 @@ final class KineRows: KineContent {
             "SELECT id, birth, version, lease FROM key WHERE NOT isDeleted ORDER BY id")
         let content = try source.connection().statement(
             "SELECT name, \(Self.value) FROM kine WHERE id = ?1")
-        while try Self.sorting(path, { () throws(StorageError) in try order.step() }) {
+        while try Self.withKeyIndex(path, { () throws(StorageError) in try order.step() }) {
             let id = order.integer(0)
             content.bind(1, id)
             do throws(StorageError) {
@@ -143,10 +143,10 @@ final class KineRows: KineContent {
                     throw .corrupt(file: path, offset: 0, reason: "row \(id) is gone")
                 }
             } catch {
-                guard LayeredDatabase.isOfPages(error) else {
-                    throw .damaged(file: path, reason: "\(error)")
+                guard LayeredDatabase.isPageCorruption(error) else {
+                    throw .corrupt(file: path, reason: "\(error)")
                 }
-                try leaveOut(id)
+                try recordUnreadable(id)
                 continue
             }
             try body(
@@ -159,19 +159,19 @@ final class KineRows: KineContent {
     }
 
     /// Names a key whose value can't be read.
-    private func leaveOut(_ id: Int64) throws(OfflineError) {
+    private func recordUnreadable(_ id: Int64) throws(OfflineError) {
         keyCount -= 1
-        let key = try Self.sorting(path) { () throws(StorageError) in
+        let key = try Self.withKeyIndex(path) { () throws(StorageError) in
             let name = self.keys.statement("SELECT name FROM key WHERE id = ?1")
             name.bind(1, id)
             return try name.step() ? name.text(0) : ""
         }
-        damage.losses.append("\(path): the value of \(JSONText.quoted(key)) cannot be read")
+        corruption.losses.append("\(path): the value of \(JSONText.quoted(key)) cannot be read")
     }
 
     /// Passes every change that is left, in order.
     func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
-        try Self.sorting(path) { () throws(StorageError) in try self.keys.execute("DELETE FROM key")
+        try Self.withKeyIndex(path) { () throws(StorageError) in try self.keys.execute("DELETE FROM key")
         }
         try scan("\(Self.value), \(Self.valueBytes)", body)
     }
@@ -186,22 +186,22 @@ final class KineRows: KineContent {
             FROM kine NOT INDEXED WHERE id > ?1 ORDER BY id
             """)
         rows.bind(1, 0)
-        (revision, compacted, oddRows) = (0, 0, (0, 0))
-        (damage, gaps) = (KineCorruption(), [])
+        (revision, compacted, invalidRows) = (0, 0, (0, 0))
+        (corruption, gaps) = (KineCorruption(), [])
         while try next(rows) {
             let id = rows.integer(0)
             guard id > revision, id < Self.revisionMax else {
-                throw .damaged(file: path, reason: "revision \(id) follows \(revision)")
+                throw .corrupt(file: path, reason: "revision \(id) follows \(revision)")
             }
             revision = id
             if let row = try change(in: rows) { try body(row) }
         }
-        if oddRows.count > 0 {
-            damage.losses.append(
-                "\(path): \(oddRows.count) rows are invalid; the first has revision \(oddRows.first)"
+        if invalidRows.count > 0 {
+            corruption.losses.append(
+                "\(path): \(invalidRows.count) rows are invalid; the first has revision \(invalidRows.first)"
             )
         }
-        if !gaps.isEmpty { try nameLostKeys() }
+        if !gaps.isEmpty { try reportLostKeys() }
         guard let limit else { return }
         // Of a damaged source the last row that can be read may lie before the compacted revision.
         guard limit >= max(1, compacted), limit <= max(1, revision) else {
@@ -212,8 +212,8 @@ final class KineRows: KineContent {
     }
 
     /// Names the keys whose newest change is in rows that can't be read: an index has keys and revisions, too.
-    private func nameLostKeys() throws(OfflineError) {
-        let lost = try Self.sorting(path) { () throws(StorageError) in
+    private func reportLostKeys() throws(OfflineError) {
+        let lost = try Self.withKeyIndex(path) { () throws(StorageError) in
             try self.keys.execute(
                 "DROP TABLE IF EXISTS lost; CREATE TABLE lost(name BLOB PRIMARY KEY, id) WITHOUT ROWID"
             )
@@ -240,16 +240,16 @@ final class KineRows: KineContent {
                 lost.reset()
             }
         } catch {
-            damage.losses.append("\(path): cannot list all lost keys: \(error)")
+            corruption.losses.append("\(path): cannot list all lost keys: \(error)")
         }
-        try Self.sorting(path) { () throws(StorageError) in
+        try Self.withKeyIndex(path) { () throws(StorageError) in
             let names = self.keys.statement(
                 """
                 SELECT lost.name, lost.id FROM lost LEFT JOIN key USING(name) \
                 WHERE key.id IS NULL OR key.id < lost.id ORDER BY lost.id
                 """)
             while try names.step() {
-                self.damage.losses.append(
+                self.corruption.losses.append(
                     "\(self.path): the change to \(JSONText.quoted(names.text(0))) at revision \(names.integer(1)) "
                         + "is lost")
             }
@@ -262,18 +262,18 @@ final class KineRows: KineContent {
             do throws(StorageError) {
                 return try rows.step()
             } catch {
-                guard LayeredDatabase.isOfPages(error) else {
-                    throw .damaged(file: path, reason: "\(error)")
+                guard LayeredDatabase.isPageCorruption(error) else {
+                    throw .corrupt(file: path, reason: "\(error)")
                 }
-                guard damage.losses.count < Self.lossesMax else {
-                    throw .damaged(file: path, reason: "it is corrupt in too many places")
+                guard corruption.losses.count < Self.lossesMax else {
+                    throw .corrupt(file: path, reason: "it is corrupt in too many places")
                 }
-                let place = try firstReadable(after: revision)
-                let end = place.map { "revision \($0)" } ?? "the end"
-                damage.losses.append("\(path) is corrupt between revision \(revision) and \(end)")
-                gaps.append((revision + 1)..<(place ?? Self.revisionMax))
-                guard let place else { return false }
-                rows.bind(1, place - 1)
+                let nextReadable = try firstReadable(after: revision)
+                let end = nextReadable.map { "revision \($0)" } ?? "the end"
+                corruption.losses.append("\(path) is corrupt between revision \(revision) and \(end)")
+                gaps.append((revision + 1)..<(nextReadable ?? Self.revisionMax))
+                guard let nextReadable else { return false }
+                rows.bind(1, nextReadable - 1)
             }
         }
     }
@@ -283,15 +283,15 @@ final class KineRows: KineContent {
         let probe = try source.connection().statement(
             "SELECT id FROM kine NOT INDEXED WHERE id > ?1 ORDER BY id LIMIT 1")
         /// Whether what follows on a revision can be read.
-        func isReadable(_ place: Int64) throws(OfflineError) -> Bool {
+        func isReadable(_ id: Int64) throws(OfflineError) -> Bool {
             probe.reset()
-            probe.bind(1, place)
+            probe.bind(1, id)
             do throws(StorageError) {
                 _ = try probe.step()
                 return true
             } catch {
-                guard LayeredDatabase.isOfPages(error) else {
-                    throw .damaged(file: path, reason: "\(error)")
+                guard LayeredDatabase.isPageCorruption(error) else {
+                    throw .corrupt(file: path, reason: "\(error)")
                 }
                 return false
             }
@@ -320,30 +320,30 @@ final class KineRows: KineContent {
             compacted = target
         }
         if let limit, id > limit { return nil }
-        var birth = isCreated ? id : rows.integer(4)
+        var createRevision = isCreated ? id : rows.integer(4)
         let lease = rows.integer(6)
-        if key.isEmpty || lease < 0 || !isDeleted && !(1...id).contains(birth) {
-            oddRows = (oddRows.count + 1, oddRows.count == 0 ? id : oddRows.first)
+        if key.isEmpty || lease < 0 || !isDeleted && !(1...id).contains(createRevision) {
+            invalidRows = (invalidRows.count + 1, invalidRows.count == 0 ? id : invalidRows.first)
             guard !key.isEmpty else { return nil }
-            birth = id
+            createRevision = id
         }
         // Whoever made the key changed it once at least before an update.
-        let least: Int64 = isCreated ? 1 : 2
-        note.bind(1, key)
-        for (place, number) in [
-            id, birth, least, isDeleted ? 1 : 0, max(0, lease), rows.integer(8),
+        let versionMin: Int64 = isCreated ? 1 : 2
+        upsertKey.bind(1, key)
+        for (index, number) in [
+            id, createRevision, versionMin, isDeleted ? 1 : 0, max(0, lease), rows.integer(8),
         ].enumerated() {
-            note.bind(Int32(place + 2), number)
+            upsertKey.bind(Int32(index + 2), number)
         }
-        _ = try Self.sorting(path) { () throws(StorageError) in try self.note.step() }
-        defer { note.reset() }
+        _ = try Self.withKeyIndex(path) { () throws(StorageError) in try self.upsertKey.step() }
+        defer { upsertKey.reset() }
         return KineRow(
-            key: key, value: rows.bytes(7), revision: id, createRevision: birth,
-            version: note.integer(0), timeToLive: max(0, lease), isDeleted: isDeleted)
+            key: key, value: rows.bytes(7), revision: id, createRevision: createRevision,
+            version: upsertKey.integer(0), timeToLive: max(0, lease), isDeleted: isDeleted)
     }
 
     /// Works on what is known of the keys, which fails for want of room at the most.
-    private static func sorting<Result>(
+    private static func withKeyIndex<Result>(
         _ path: String, _ body: () throws(StorageError) -> Result
     ) throws(OfflineError) -> Result {
         do throws(StorageError) {

@@ -45,17 +45,17 @@ final class KineSource {
     /// - Parameters:
     ///   - paths: several are the directories of one cluster's nodes.
     ///   - revision: as of which the keys are wanted; nil for the last.
-    ///   - place: beside which a database lies while it is read, if it has to be unpacked.
+    ///   - siblingPath: beside which a database lies while it is read, if it has to be unpacked.
     static func open(
-        _ paths: [String], through revision: Int64? = nil, beside place: String, disk: any Disk
+        _ paths: [String], through revision: Int64? = nil, beside siblingPath: String, disk: any Disk
     ) throws(OfflineError) -> KineSource? {
-        let began = MonotonicClock.nanoseconds
+        let startTime = MonotonicClock.nanoseconds
         var nodes: [DqliteDirectory] = []
         for path in paths where InputFile.isDirectory(path) {
             if let node = try DqliteDirectory(path, disk: disk) { nodes.append(node) }
         }
         if nodes.count == paths.count, !nodes.isEmpty {
-            return try open(nodes, through: revision, beside: place, since: began)
+            return try open(nodes, through: revision, beside: siblingPath, since: startTime)
         }
         guard paths.count == 1 else {
             guard nodes.isEmpty else {
@@ -64,24 +64,24 @@ final class KineSource {
             }
             return nil
         }
-        try checkParts(of: paths[0])
+        try checkMainFileGiven(of: paths[0])
         let file = databasePath(paths[0])
         guard InputFile.isFile(file) else { return nil }
-        if MicroK8sBackup.recognises(try firstBlock(file)) {
-            let unpacked = try InputFile.unpacked(file)
-            unpacked.dropName()
-            let backup = try MicroK8sBackup(unpacked)
+        if MicroK8sBackup.recognizes(try firstBlock(file)) {
+            let decompressed = try InputFile.decompressed(file)
+            decompressed.unlinkTemporaryName()
+            let backup = try MicroK8sBackup(decompressed)
             return KineSource(
-                file, KineSummary("MicroK8s, dbctl backup", backup, backup.damage, since: began),
+                file, KineSummary("MicroK8s, dbctl backup", backup, backup.corruption, since: startTime),
                 backup)
         }
-        guard try LayeredDatabase.recognises(InputFile(file)),
+        guard try LayeredDatabase.recognizes(InputFile(file)),
             let database = try KineDatabase(file, through: revision, disk: disk)
         else { return nil }
         var summary = KineSummary(
             database.schema == 0 ? "kine" : "k8s-dqlite, a copy of its database", database.rows,
-            database.damage,
-            since: began)
+            database.corruption,
+            since: startTime)
         summary.schema = database.schema
         summary.hasChecksums = false
         return KineSource(file, summary, database.rows, database: database)
@@ -96,7 +96,7 @@ final class KineSource {
     private static let databaseNames = ["state.db", "k8s"]
 
     /// Makes sure that a database is not given by the files beside it alone.
-    private static func checkParts(of path: String) throws(OfflineError) {
+    private static func checkMainFileGiven(of path: String) throws(OfflineError) {
         for suffix in ["-wal", "-shm"] where path.hasSuffix(suffix) {
             let file = String(path.dropLast(suffix.count))
             guard InputFile.isFile(file) else { continue }
@@ -118,14 +118,14 @@ final class KineSource {
     }
 
     private static func open(
-        _ directories: [DqliteDirectory], through revision: Int64?, beside place: String,
-        since began: UInt64
+        _ directories: [DqliteDirectory], through revision: Int64?, beside siblingPath: String,
+        since startTime: UInt64
     ) throws(OfflineError) -> KineSource {
         let nodes = try DqliteNodes(directories)
         let newest = nodes.newest
-        let state = try newest.unpack(beside: place, through: revision)
+        let state = try newest.reconstruct(beside: siblingPath, through: revision)
         guard state.file.byteCount > 0 else {
-            let losses = state.end.damage.losses
+            let losses = state.end.corruption.losses
             throw .refused(
                 losses.isEmpty
                     ? "\(newest.path) has no database yet" : losses.joined(separator: ". "))
@@ -133,10 +133,10 @@ final class KineSource {
         guard let database = try KineDatabase(state.file, log: nil, through: revision) else {
             throw .refused("\(newest.path) has no keys: it is not a Kubernetes datastore")
         }
-        var damage = KineCorruption(remarks: nodes.remarks)
-        damage.add(state.end.damage)
-        damage.add(database.damage)
-        var summary = KineSummary("k8s-dqlite", database.rows, damage, since: began)
+        var corruption = KineCorruption(notes: nodes.notes)
+        corruption.add(state.end.corruption)
+        corruption.add(database.corruption)
+        var summary = KineSummary("k8s-dqlite", database.rows, corruption, since: startTime)
         summary.schema = database.schema
         summary.lastEntry = state.end.index
         summary.members = state.members

@@ -18,34 +18,34 @@ struct KineSummary {
     let liveBytes: UInt64
     /// Whether damage within a value would have been found.
     var hasChecksums = true
-    let damage: KineCorruption
+    let corruption: KineCorruption
     /// How long an import will take.
-    let seconds: UInt64
+    let estimatedSeconds: UInt64
 
     /// A new store takes this many keys and bytes in a second, on a slow disk.
     private static let keysPerSecond: UInt64 = 20_000
     private static let bytesPerSecond: UInt64 = 50 << 20
 
-    /// - Parameter began: when reading began: an import does that once more.
+    /// - Parameter startTime: when reading began: an import does that once more.
     init(
-        _ product: String, _ content: any KineContent, _ damage: KineCorruption, since began: UInt64
+        _ product: String, _ content: any KineContent, _ corruption: KineCorruption, since startTime: UInt64
     ) {
         self.product = product
-        self.damage = damage
+        self.corruption = corruption
         (revision, compacted) = (content.revision, content.compacted)
         (keyCount, liveBytes) = (content.keyCount, content.liveBytes)
-        let reading = (MonotonicClock.nanoseconds - began) / 1_000_000_000
-        seconds =
-            1 + reading + UInt64(keyCount) / Self.keysPerSecond + liveBytes / Self.bytesPerSecond
+        let readSeconds = (MonotonicClock.nanoseconds - startTime) / 1_000_000_000
+        estimatedSeconds =
+            1 + readSeconds + UInt64(keyCount) / Self.keysPerSecond + liveBytes / Self.bytesPerSecond
     }
 
     /// Whether k3s has such a source, and not a snap of Canonical's.
-    var isOfK3s: Bool { schema == 0 && lastEntry == nil }
+    var isK3s: Bool { schema == 0 && lastEntry == nil }
 
     /// What is worth a word, though nothing is missing.
-    var remarks: [String] {
+    var notes: [String] {
         let note = "its files have no checksums: values corrupted on disk cannot be detected"
-        return (hasChecksums ? [] : [note]) + damage.remarks
+        return (hasChecksums ? [] : [note]) + corruption.notes
     }
 
     /// The text, one fact a line.
@@ -60,9 +60,9 @@ struct KineSummary {
             revision == 0
                 ? "revision: not in the source" : "revision: \(revision), compacted: \(compacted)")
         lines.append("keys: \(keyCount), with \(liveBytes) bytes")
-        lines += remarks.map { "note: \($0)" }
-        lines += damage.losses.map { "missing: \($0)" }
-        lines.append("an import takes about \(seconds) s")
+        lines += notes.map { "note: \($0)" }
+        lines += corruption.losses.map { "missing: \($0)" }
+        lines.append("an import takes about \(estimatedSeconds) s")
         return lines
     }
 }

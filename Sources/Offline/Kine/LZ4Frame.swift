@@ -13,11 +13,11 @@ final class LZ4Frame {
     private(set) var offset: UInt64 = 0
     private let file: InputFile
     private var context: OpaquePointer?
-    private let packed = BoltBuffer()
-    private let unpacked = BoltBuffer(byteCount: 1 << 20)
+    private let compressed = BoltBuffer()
+    private let decompressed = BoltBuffer(byteCount: 1 << 20)
     private var isFinished = false
 
-    private static let partBytes: UInt64 = 64 << 10
+    private static let chunkBytes: UInt64 = 64 << 10
 
     init(_ file: InputFile) throws(OfflineError) {
         self.file = file
@@ -32,25 +32,25 @@ final class LZ4Frame {
     /// The next part of the content, valid until the next call; nil at its end, once the checksum was compared.
     func next() throws(OfflineError) -> UnsafeRawBufferPointer? {
         while !isFinished {
-            let source = try file.part(
-                at: offset, Int(min(Self.partBytes, file.byteCount - offset)), in: packed)
-            var (taken, made) = (source.count, unpacked.bytes.count)
+            let source = try file.chunk(
+                at: offset, Int(min(Self.chunkBytes, file.byteCount - offset)), in: compressed)
+            var (consumed, produced) = (source.count, decompressed.bytes.count)
             let rest = LZ4F_decompress(
-                context, unpacked.bytes.baseAddress, &made, source.baseAddress, &taken, nil)
+                context, decompressed.bytes.baseAddress, &produced, source.baseAddress, &consumed, nil)
             guard LZ4F_isError(rest) == 0 else {
-                throw damage(String(cString: LZ4F_getErrorName(rest)))
+                throw corruptionError(String(cString: LZ4F_getErrorName(rest)))
             }
-            offset += UInt64(taken)
+            offset += UInt64(consumed)
             isFinished = rest == 0
-            if made > 0 {
-                return UnsafeRawBufferPointer(start: unpacked.bytes.baseAddress, count: made)
+            if produced > 0 {
+                return UnsafeRawBufferPointer(start: decompressed.bytes.baseAddress, count: produced)
             }
-            guard taken > 0 || isFinished else { throw damage("it is truncated") }
+            guard consumed > 0 || isFinished else { throw corruptionError("it is truncated") }
         }
         return nil
     }
 
-    private func damage(_ reason: String) -> OfflineError {
-        .damaged(file: file.path, reason: "LZ4 frame, at offset \(offset): \(reason)")
+    private func corruptionError(_ reason: String) -> OfflineError {
+        .corrupt(file: file.path, reason: "LZ4 frame, at offset \(offset): \(reason)")
     }
 }

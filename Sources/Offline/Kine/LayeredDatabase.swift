@@ -15,23 +15,23 @@ final class LayeredDatabase {
     let log: SQLiteLog?
     private let pageBytes: Int
     fileprivate let byteCount: UInt64
-    private let room = BoltBuffer()
+    private let buffer = BoltBuffer()
     private var opened: Connection?
     private let name: UnsafeMutablePointer<CChar>
-    private let structure: UnsafeMutablePointer<sqlite3_vfs>
+    private let vfsPointer: UnsafeMutablePointer<sqlite3_vfs>
     private let methods: UnsafeMutablePointer<sqlite3_io_methods>
 
     private static let count = Atomic<UInt64>(0)
     private static let magic = Array("SQLite format 3\0".utf8)
-    private static let headBytes = 100
+    private static let headerBytes = 100
     /// SQLite locks bytes from here on, and never writes to their page: a log hasn't got it.
     private static let lockedByte: UInt64 = 1 << 30
     /// Values and rows above this size are refused by SQLite: a damaged length must not take all memory.
     private static let rowBytesMax: Int32 = 32 << 20
 
     /// Whether a file begins as one of SQLite, or is empty, so that its log has everything.
-    static func recognises(_ file: InputFile) throws(OfflineError) -> Bool {
-        guard file.byteCount >= UInt64(headBytes) else { return file.byteCount == 0 }
+    static func recognizes(_ file: InputFile) throws(OfflineError) -> Bool {
+        guard file.byteCount >= UInt64(headerBytes) else { return file.byteCount == 0 }
         return try file.bytes(at: 0, magic.count) == magic
     }
 
@@ -40,17 +40,17 @@ final class LayeredDatabase {
         self.file = file
         self.log = log
         var (size, pages) = (log?.pageBytes ?? 0, log?.pageCount ?? 0)
-        if file.byteCount >= UInt64(Self.headBytes) {
-            let head = try file.part(at: 0, Self.headBytes, in: room)
-            size = Int(head.bigInteger(at: 16) >> 16)
+        if file.byteCount >= UInt64(Self.headerBytes) {
+            let header = try file.chunk(at: 0, Self.headerBytes, in: buffer)
+            size = Int(header.bigEndianUInt32(at: 16) >> 16)
             // 65536 does not fit, and is written as 1.
             if size == 1 { size = 65536 }
             // The length counts if the change that wrote it was the last.
-            let isCurrent = head.bigInteger(at: 24) == head.bigInteger(at: 92)
-            if pages == 0, isCurrent { pages = head.bigInteger(at: 28) }
+            let isCurrent = header.bigEndianUInt32(at: 24) == header.bigEndianUInt32(at: 92)
+            if pages == 0, isCurrent { pages = header.bigEndianUInt32(at: 28) }
         }
         guard size >= 512, size & (size - 1) == 0, log == nil || log?.pageBytes == size else {
-            throw .damaged(file: file.path, reason: "it has pages of \(size) bytes")
+            throw .corrupt(file: file.path, reason: "it has pages of \(size) bytes")
         }
         pageBytes = size
         byteCount = pages > 0 ? UInt64(pages) * UInt64(size) : file.byteCount
@@ -59,7 +59,7 @@ final class LayeredDatabase {
         while page < UInt64(pages) {
             page += 1
             guard page == lockPage || log?.offset(ofPage: page) != nil else {
-                throw .damaged(
+                throw .corrupt(
                     file: file.path, reason: "it is truncated: page \(page) of \(pages) is missing")
             }
         }
@@ -68,16 +68,16 @@ final class LayeredDatabase {
         name = .allocate(capacity: bytes.count)
         name.initialize(from: bytes, count: bytes.count)
         methods = .allocate(capacity: 1)
-        methods.initialize(to: .reading)
-        structure = .allocate(capacity: 1)
-        structure.initialize(to: sqlite3_vfs())
-        fill(&structure.pointee)
+        methods.initialize(to: .readOnly)
+        vfsPointer = .allocate(capacity: 1)
+        vfsPointer.initialize(to: sqlite3_vfs())
+        fill(&vfsPointer.pointee)
     }
 
     deinit {
         opened = nil
-        sqlite3_vfs_unregister(structure)
-        structure.deallocate()
+        sqlite3_vfs_unregister(vfsPointer)
+        vfsPointer.deallocate()
         // The methods stay: SQLite calls one of them when the last holder of the connection lets go of it.
         name.deallocate()
     }
@@ -88,7 +88,7 @@ final class LayeredDatabase {
         do throws(StorageError) {
             // A connection makes the process's settings of SQLite, which have to come before its first use.
             _ = try Connection(path: ":memory:")
-            let code = sqlite3_vfs_register(structure, 0)
+            let code = sqlite3_vfs_register(vfsPointer, 0)
             guard code == SQLITE_OK else {
                 throw .sqlite(code: code, message: "registering \(file.path)")
             }
@@ -99,12 +99,12 @@ final class LayeredDatabase {
             opened = connection
             return connection
         } catch {
-            throw .damaged(file: file.path, reason: "\(error)")
+            throw .corrupt(file: file.path, reason: "\(error)")
         }
     }
 
     /// Whether an error is of the pages that were asked for, so that others may still be read.
-    static func isOfPages(_ error: StorageError) -> Bool {
+    static func isPageCorruption(_ error: StorageError) -> Bool {
         guard case .sqlite(let code, _) = error else { return false }
         return code & 0xFF == SQLITE_CORRUPT
     }
@@ -114,14 +114,14 @@ final class LayeredDatabase {
     {
         let page = offset / UInt64(pageBytes)
         let start = offset % UInt64(pageBytes)
-        if let place = log?.offset(ofPage: page + 1), let log {
-            try log.file.read(into: output, at: place + start)
+        if let position = log?.offset(ofPage: page + 1), let log {
+            try log.file.read(into: output, at: position + start)
         } else {
             try file.read(into: output, at: offset)
         }
         guard offset <= 19 else { return }
-        for place in 18...19 where place >= Int(offset) && place < Int(offset) + output.count {
-            output[place - Int(offset)] = 1
+        for position in 18...19 where position >= Int(offset) && position < Int(offset) + output.count {
+            output[position - Int(offset)] = 1
         }
     }
 }
@@ -142,12 +142,12 @@ private struct LayeredFile {
 
 extension sqlite3_io_methods {
     /// What SQLite may do with the file: read it.
-    fileprivate static var reading: sqlite3_io_methods {
+    fileprivate static var readOnly: sqlite3_io_methods {
         var methods = sqlite3_io_methods()
         methods.iVersion = 1
         methods.xClose = { _ in SQLITE_OK }
         methods.xRead = { file, output, count, offset in
-            LayeredFile.database(file).answer(output, Int(count), UInt64(offset))
+            LayeredFile.database(file).handleRead(output, Int(count), UInt64(offset))
         }
         methods.xWrite = { _, _, _, _ in SQLITE_READONLY }
         methods.xTruncate = { _, _ in SQLITE_READONLY }
@@ -171,7 +171,7 @@ extension sqlite3_io_methods {
 
 extension LayeredDatabase {
     /// Answers a read of SQLite; what lies behind the end is zeroes.
-    fileprivate func answer(
+    fileprivate func handleRead(
         _ output: UnsafeMutableRawPointer?, _ count: Int, _ offset: UInt64
     ) -> Int32 {
         let output = UnsafeMutableRawBufferPointer(start: output, count: count)

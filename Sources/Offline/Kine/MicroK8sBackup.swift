@@ -1,5 +1,5 @@
 // MicroK8sBackup.swift: an archive of "microk8s dbctl backup": keys and values without revisions.
-// Belongs here: the archive's form, pairing its files. Never here: unpacking (Offline/PackedFile.swift).
+// Belongs here: the archive's form, pairing its files. Never here: unpacking (Offline/InputFile+Gzip.swift).
 // Source: POSIX.1-2017 pax, ustar: per file a head of 512 bytes and its data, padded to 512. The archive, packed by
 // gzip, has a folder with files N.key and N.data, N from 0 on and in any order.
 
@@ -9,14 +9,14 @@ internal import Etcd
 /// The keys of an archive, in the order of their numbers; confined to its thread.
 final class MicroK8sBackup: KineContent {
     /// Where a file's data lies in the archive.
-    private struct Part {
+    private struct Extent {
         var offset: UInt64 = 0
         var count: UInt32 = 0
     }
 
     private struct Pair {
-        var key: Part?
-        var value: Part?
+        var key: Extent?
+        var value: Extent?
     }
 
     private let file: InputFile
@@ -24,39 +24,39 @@ final class MicroK8sBackup: KineContent {
     private var pairs: [Pair] = []
     private(set) var keyCount = 0
     private(set) var liveBytes: UInt64 = 0
-    private(set) var damage = KineCorruption()
+    private(set) var corruption = KineCorruption()
     let revision: Int64 = 0
     let compacted: Int64 = 0
 
     private static let blockBytes = 512
     /// 64 MB of memory, and more keys than the tool ever gets out of a server.
     private static let pairsMax = 2 << 20
-    private static let partBytesMax: UInt64 = 32 << 20
+    private static let entryBytesMax: UInt64 = 32 << 20
 
     /// Whether the first block of a file, once it is unpacked, is the head of an archive's entry.
-    static func recognises(_ block: [UInt8]) -> Bool {
+    static func recognizes(_ block: [UInt8]) -> Bool {
         block.count == blockBytes && block[257..<262].elementsEqual("ustar".utf8)
     }
 
     /// Reads the heads of an unpacked archive.
     init(_ file: InputFile) throws(OfflineError) {
         self.file = file
-        let room = BoltBuffer()
+        let buffer = BoltBuffer()
         var offset: UInt64 = 0
         var hasEnd = false
         while !hasEnd, offset + UInt64(Self.blockBytes) <= file.byteCount {
-            let head = try file.part(at: offset, Self.blockBytes, in: room)
+            let header = try file.chunk(at: offset, Self.blockBytes, in: buffer)
             // Blocks of zeroes are the end.
-            hasEnd = head.allSatisfy { $0 == 0 }
+            hasEnd = header.allSatisfy { $0 == 0 }
             guard !hasEnd else { break }
-            guard Self.number(in: head[148..<156]) == Self.checksum(head),
-                let byteCount = Self.number(in: head[124..<136]),
+            guard Self.number(in: header[148..<156]) == Self.checksum(header),
+                let byteCount = Self.number(in: header[124..<136]),
                 byteCount <= file.byteCount - offset - UInt64(Self.blockBytes)
-            else { throw damaged("no complete file at offset \(offset)") }
+            else { throw corruptionError("no complete file at offset \(offset)") }
             offset += UInt64(Self.blockBytes)
             // A plain file is "0", or from old tools a zero byte.
-            if head[156] == UInt8(ascii: "0") || head[156] == 0 {
-                try add(Array(head[..<100].prefix { $0 != 0 }), offset, byteCount)
+            if header[156] == UInt8(ascii: "0") || header[156] == 0 {
+                try add(Array(header[..<100].prefix { $0 != 0 }), offset, byteCount)
             }
             let padded = (byteCount + UInt64(Self.blockBytes) - 1) & ~UInt64(Self.blockBytes - 1)
             offset += padded
@@ -67,38 +67,38 @@ final class MicroK8sBackup: KineContent {
             liveBytes += UInt64(key.count) + UInt64(value.count)
         }
         guard keyCount > 0 else {
-            throw damaged(
+            throw corruptionError(
                 "it has no keys: \"microk8s dbctl backup\" leaves such a file when it fails")
         }
-        if !hasEnd { damage.losses.append("\(file.path) is truncated: it has no end marker") }
+        if !hasEnd { corruption.losses.append("\(file.path) is truncated: it has no end marker") }
         if keyCount < pairs.count {
-            damage.losses.append(
+            corruption.losses.append(
                 "\(file.path) lacks \(pairs.count - keyCount) of \(pairs.count) keys or their values"
             )
         }
     }
 
-    private func damaged(_ reason: String) -> OfflineError {
-        .damaged(file: file.path, reason: reason)
+    private func corruptionError(_ reason: String) -> OfflineError {
+        .corrupt(file: file.path, reason: reason)
     }
 
     /// Notes a file if it is one of a pair.
     private func add(_ name: [UInt8], _ offset: UInt64, _ byteCount: UInt64) throws(OfflineError) {
         let last = String(
             decoding: name.split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self)
-        let (stem, ending) = last.splitOnce(at: ".")
-        guard let number = Int(stem), number >= 0, ending == "key" || ending == "data" else {
+        let (stem, suffix) = last.splitOnce(at: ".")
+        guard let number = Int(stem), number >= 0, suffix == "key" || suffix == "data" else {
             return
         }
-        guard number < Self.pairsMax, byteCount <= Self.partBytesMax else {
-            throw damaged(
-                "the file \(number).\(ending ?? "") has \(byteCount) bytes: more than can be read")
+        guard number < Self.pairsMax, byteCount <= Self.entryBytesMax else {
+            throw corruptionError(
+                "the file \(number).\(suffix ?? "") has \(byteCount) bytes: more than can be read")
         }
         if number >= pairs.count {
             pairs.append(contentsOf: repeatElement(Pair(), count: number + 1 - pairs.count))
         }
-        let part = Part(offset: offset, count: UInt32(byteCount))
-        if ending == "key" { pairs[number].key = part } else { pairs[number].value = part }
+        let extent = Extent(offset: offset, count: UInt32(byteCount))
+        if suffix == "key" { pairs[number].key = extent } else { pairs[number].value = extent }
     }
 
     /// An octal number, with blanks or zeroes around it.
@@ -110,8 +110,8 @@ final class MicroK8sBackup: KineContent {
     }
 
     /// The sum of a head's bytes, with blanks for the sum itself.
-    private static func checksum(_ head: UnsafeRawBufferPointer) -> UInt64 {
-        head.enumerated().reduce(0) {
+    private static func checksum(_ header: UnsafeRawBufferPointer) -> UInt64 {
+        header.enumerated().reduce(0) {
             $0 + ((148..<156).contains($1.offset) ? 32 : UInt64($1.element))
         }
     }
@@ -124,8 +124,8 @@ final class MicroK8sBackup: KineContent {
             revision += 1
             try body(
                 KineRow(
-                    key: try file.part(at: key.offset, Int(key.count), in: keys),
-                    value: try file.part(at: value.offset, Int(value.count), in: values),
+                    key: try file.chunk(at: key.offset, Int(key.count), in: keys),
+                    value: try file.chunk(at: value.offset, Int(value.count), in: values),
                     revision: revision, createRevision: revision, version: 1, timeToLive: 0))
         }
     }
@@ -134,5 +134,5 @@ final class MicroK8sBackup: KineContent {
         try forEachKey(body)
     }
 
-    func timesToLive() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)] { [] }
+    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)] { [] }
 }

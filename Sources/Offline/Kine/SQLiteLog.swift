@@ -14,12 +14,12 @@ final class SQLiteLog {
     let pageBytes: Int
     /// Pages of the database after the last commit; 0 if nothing was committed.
     private(set) var pageCount: UInt32 = 0
-    private(set) var damage = KineCorruption()
+    private(set) var corruption = KineCorruption()
     /// For each page from the first one, the frame with its newest version, counted from 1; 0 if there is none.
     private var newest: [UInt32] = []
 
-    private static let headBytes = 32
-    private static let frameHeadBytes = 24
+    private static let headerBytes = 32
+    private static let frameHeaderBytes = 24
     /// With 4 KiB a page that is a database of 128 GiB, and 128 MiB of memory.
     private static let pagesMax: UInt32 = 1 << 25
 
@@ -38,26 +38,26 @@ final class SQLiteLog {
     init?(_ file: InputFile, index: InputFile? = nil) throws(OfflineError) {
         guard file.byteCount > 0 else { return nil }
         self.file = file
-        let room = BoltBuffer()
-        guard file.byteCount >= UInt64(Self.headBytes) else {
-            throw .damaged(file: file.path, reason: "it is truncated within its header")
+        let buffer = BoltBuffer()
+        guard file.byteCount >= UInt64(Self.headerBytes) else {
+            throw .corrupt(file: file.path, reason: "it is truncated within its header")
         }
-        let head = try file.part(at: 0, Self.headBytes, in: room)
-        let magic = head.bigInteger(at: 0)
+        let header = try file.chunk(at: 0, Self.headerBytes, in: buffer)
+        let magic = header.bigEndianUInt32(at: 0)
         isBigEndian = magic & 1 == 1
         var sum = SQLiteLogChecksum(isBigEndian: isBigEndian)
-        sum.update(UnsafeRawBufferPointer(rebasing: head[..<24]))
-        pageBytes = Int(head.bigInteger(at: 8))
-        guard magic | 1 == 0x377F_0683, sum.isStored(in: head, at: 24),
+        sum.update(UnsafeRawBufferPointer(rebasing: header[..<24]))
+        pageBytes = Int(header.bigEndianUInt32(at: 8))
+        guard magic | 1 == 0x377F_0683, sum.matches(in: header, at: 24),
             (512...65536).contains(pageBytes), pageBytes & (pageBytes - 1) == 0
         else {
-            throw .damaged(
+            throw .corrupt(
                 file: file.path,
                 reason: "its header is corrupt, so SQLite would ignore all of its contents")
         }
-        salt = head.loadUnaligned(fromByteOffset: 16, as: UInt64.self)
-        frameBytes = Self.frameHeadBytes + pageBytes
-        frameCount = (file.byteCount - UInt64(Self.headBytes)) / UInt64(frameBytes)
+        salt = header.loadUnaligned(fromByteOffset: 16, as: UInt64.self)
+        frameBytes = Self.frameHeaderBytes + pageBytes
+        frameCount = (file.byteCount - UInt64(Self.headerBytes)) / UInt64(frameBytes)
         guard frameCount < UInt64(UInt32.max) else {
             throw .refused("\(file.path) has \(frameCount) frames, more than can be read")
         }
@@ -72,10 +72,10 @@ final class SQLiteLog {
         indexedBy index: InputFile
     ) throws(OfflineError) -> (count: UInt32, salt: UInt64)? {
         // Two copies of: version 4, unused 4, changes 4, flags 4, frames 4, pages 4, checksum 8, salt 8, checksum 8.
-        let headBytes = 48
-        guard index.byteCount >= UInt64(2 * headBytes) else { return nil }
-        let bytes = try index.bytes(at: 0, 2 * headBytes)
-        guard bytes[..<headBytes] == bytes[headBytes...] else { return nil }
+        let headerBytes = 48
+        guard index.byteCount >= UInt64(2 * headerBytes) else { return nil }
+        let bytes = try index.bytes(at: 0, 2 * headerBytes)
+        guard bytes[..<headerBytes] == bytes[headerBytes...] else { return nil }
         return bytes.withUnsafeBytes {
             (
                 $0.loadUnaligned(fromByteOffset: 16, as: UInt32.self),
@@ -94,14 +94,14 @@ final class SQLiteLog {
             "reading \(file.path)", total: file.byteCount, isQuiet: file.byteCount < 1 << 30)
         try forEachFrame(from: 0) { (number, frame) throws(OfflineError) in
             progress.update(number * UInt64(self.frameBytes))
-            let (page, size) = (frame.bigInteger(at: 0), frame.bigInteger(at: 4))
+            let (page, size) = (frame.bigEndianUInt32(at: 0), frame.bigEndianUInt32(at: 4))
             sum.update(UnsafeRawBufferPointer(rebasing: frame[..<8]))
-            sum.update(UnsafeRawBufferPointer(rebasing: frame[Self.frameHeadBytes...]))
-            let isSummed = sum.isStored(in: frame, at: 16)
-            let isSalted = self.isOfThisLog(frame)
-            guard isSummed, isSalted, page > 0 else {
+            sum.update(UnsafeRawBufferPointer(rebasing: frame[Self.frameHeaderBytes...]))
+            let checksumMatches = sum.matches(in: frame, at: 16)
+            let saltMatches = self.hasCurrentSalt(frame)
+            guard checksumMatches, saltMatches, page > 0 else {
                 // Neither is right: what an earlier round has left there.
-                if isSummed || isSalted { broken = number }
+                if checksumMatches || saltMatches { broken = number }
                 isAtEnd = false
                 return false
             }
@@ -116,27 +116,27 @@ final class SQLiteLog {
             pending.removeAll(keepingCapacity: true)
             return true
         }
-        let end = UInt64(Self.headBytes) + frameCount * UInt64(frameBytes)
-        let isCut = isAtEnd && end < file.byteCount
+        let end = UInt64(Self.headerBytes) + frameCount * UInt64(frameBytes)
+        let isTruncated = isAtEnd && end < file.byteCount
         let commits = try commits(from: broken)
         let lost: String
         if let broken {
             lost = "\(file.path), frame \(broken + 1), does not match its checksum"
-        } else if isCut || !pending.isEmpty {
+        } else if isTruncated || !pending.isEmpty {
             lost = "\(file.path) ends within a transaction"
         } else {
             lost = "\(file.path) ends with frame \(committed)"
         }
         if let indexed, indexed > committed {
-            damage.losses.append(
+            corruption.losses.append(
                 "\(lost), but had \(indexed) complete frames: SQLite would ignore everything after frame \(committed)"
             )
-        } else if indexed == nil, isCut || commits > 1 {
+        } else if indexed == nil, isTruncated || commits > 1 {
             // Whoever copied the files left the index behind: the crash of a server does not cut that much.
-            damage.losses.append(
+            corruption.losses.append(
                 "\(lost): SQLite would ignore everything after frame \(committed)")
         } else if broken != nil || !pending.isEmpty {
-            damage.remarks.append(
+            corruption.notes.append(
                 "\(lost): the last transaction is skipped, as SQLite would skip it")
         }
     }
@@ -146,7 +146,7 @@ final class SQLiteLog {
         guard let broken else { return 0 }
         var commits = 0
         try forEachFrame(from: broken) { (_, frame) throws(OfflineError) in
-            if self.isOfThisLog(frame), frame.bigInteger(at: 4) > 0 { commits += 1 }
+            if self.hasCurrentSalt(frame), frame.bigEndianUInt32(at: 4) > 0 { commits += 1 }
             return true
         }
         return commits
@@ -163,7 +163,7 @@ final class SQLiteLog {
         }
     }
 
-    private func isOfThisLog(_ frame: UnsafeRawBufferPointer) -> Bool {
+    private func hasCurrentSalt(_ frame: UnsafeRawBufferPointer) -> Bool {
         frame.loadUnaligned(fromByteOffset: 8, as: UInt64.self) == salt
     }
 
@@ -172,16 +172,16 @@ final class SQLiteLog {
         from first: UInt64,
         _ body: (UInt64, UnsafeRawBufferPointer) throws(OfflineError) -> Bool
     ) throws(OfflineError) {
-        let room = BoltBuffer()
-        let partFrames = UInt64(max(1, (1 << 20) / frameBytes))
+        let buffer = BoltBuffer()
+        let framesPerChunk = UInt64(max(1, (1 << 20) / frameBytes))
         var number = first
         while number < frameCount {
-            let count = Int(min(partFrames, frameCount - number))
-            let part = try file.part(
-                at: UInt64(Self.headBytes) + number * UInt64(frameBytes), count * frameBytes,
-                in: room)
-            for place in 0..<count {
-                let frame = part[(place * frameBytes)..<((place + 1) * frameBytes)]
+            let count = Int(min(framesPerChunk, frameCount - number))
+            let chunk = try file.chunk(
+                at: UInt64(Self.headerBytes) + number * UInt64(frameBytes), count * frameBytes,
+                in: buffer)
+            for position in 0..<count {
+                let frame = chunk[(position * frameBytes)..<((position + 1) * frameBytes)]
                 guard try body(number, UnsafeRawBufferPointer(rebasing: frame)) else { return }
                 number += 1
             }
@@ -195,17 +195,17 @@ final class SQLiteLog {
         guard page > 0, page <= UInt64(newest.count) else { return nil }
         let frame = newest[Int(page) - 1]
         guard frame > 0 else { return nil }
-        return UInt64(Self.headBytes) + UInt64(frame - 1) * UInt64(frameBytes)
-            + UInt64(Self.frameHeadBytes)
+        return UInt64(Self.headerBytes) + UInt64(frame - 1) * UInt64(frameBytes)
+            + UInt64(Self.frameHeaderBytes)
     }
 
     /// Writes the newest version of each page over a database.
     func apply(to database: ScratchFile) throws(OfflineError) {
-        let room = BoltBuffer()
+        let buffer = BoltBuffer()
         for page in 0..<UInt64(min(newest.count, Int(pageCount))) {
             guard let offset = offset(ofPage: page + 1) else { continue }
             try database.write(
-                try file.part(at: offset, pageBytes, in: room), at: page * UInt64(pageBytes))
+                try file.chunk(at: offset, pageBytes, in: buffer), at: page * UInt64(pageBytes))
         }
     }
 }
@@ -223,8 +223,8 @@ struct SQLiteLogChecksum {
     /// Adds bytes, a multiple of eight.
     mutating func update(_ bytes: UnsafeRawBufferPointer) {
         var (first, second) = (first, second)
-        for place in stride(from: 0, to: bytes.count, by: 8) {
-            let pair = bytes.loadUnaligned(fromByteOffset: place, as: (UInt32, UInt32).self)
+        for position in stride(from: 0, to: bytes.count, by: 8) {
+            let pair = bytes.loadUnaligned(fromByteOffset: position, as: (UInt32, UInt32).self)
             first =
                 first &+ (isBigEndian ? UInt32(bigEndian: pair.0) : UInt32(littleEndian: pair.0))
                 &+ second
@@ -235,14 +235,14 @@ struct SQLiteLogChecksum {
         (self.first, self.second) = (first, second)
     }
 
-    func isStored(in bytes: UnsafeRawBufferPointer, at offset: Int) -> Bool {
-        bytes.bigInteger(at: offset) == first && bytes.bigInteger(at: offset + 4) == second
+    func matches(in bytes: UnsafeRawBufferPointer, at offset: Int) -> Bool {
+        bytes.bigEndianUInt32(at: offset) == first && bytes.bigEndianUInt32(at: offset + 4) == second
     }
 }
 
 extension UnsafeRawBufferPointer {
     /// A number as SQLite's files have them.
-    func bigInteger(at offset: Int) -> UInt32 {
+    func bigEndianUInt32(at offset: Int) -> UInt32 {
         UInt32(bigEndian: loadUnaligned(fromByteOffset: offset, as: UInt32.self))
     }
 }

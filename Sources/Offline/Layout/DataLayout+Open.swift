@@ -9,15 +9,15 @@ extension DataLayout {
     ///
     /// - Parameter inheritsFromParent: whether a data directory that is missing gets the owner of the one above it.
     package func disk(skipsSync: Bool = false, inheritsFromParent: Bool = false) -> PosixDisk {
-        var places = [folder, member, root]
-        while inheritsFromParent, let last = places.last, last != ".", last != "/" {
-            places.append(DataDirectory.parent(of: last))
+        var paths = [folder, member, root]
+        while inheritsFromParent, let last = paths.last, last != ".", last != "/" {
+            paths.append(DataDirectory.parent(of: last))
         }
-        return PosixDisk(skipsSync: skipsSync, owner: FileOwner(ofFirst: places))
+        return PosixDisk(skipsSync: skipsSync, owner: FileOwner(ofFirst: paths))
     }
 
     /// Finishes an upgrade or downgrade of the layout that was interrupted, by upgrading.
-    package func settled(on disk: PosixDisk) throws(OfflineError) -> DataLayout {
+    package func finishingInterruptedMove(on disk: PosixDisk) throws(OfflineError) -> DataLayout {
         guard marker.isMoving, !isUnmounted else { return self }
         try LayoutMove(self, on: disk).upgrade()
         return try DataLayout(root)
@@ -28,16 +28,16 @@ extension DataLayout {
     /// - Parameters:
     ///   - logFolder: where a new log is to lie; nil for the store's folder.
     ///   - upgrades: false to keep, or begin with, layout 1.
-    ///   - tell: gets what is worth a line in the log, and whether it is a warning.
+    ///   - report: gets what is worth a line in the log, and whether it is a warning.
     package func open(
         logFolder: String?, on disk: PosixDisk, upgrades: Bool = true,
-        tell: (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
+        report: (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
     ) throws(OfflineError) -> DataDirectory {
         var isOld = upgrades ? hasOldStore : !hasNewStore && !marker.isCurrent
         if isOld, upgrades {
             do throws(OfflineError) {
                 try LayoutMove(self, on: disk).upgrade()
-                tell(
+                report(
                     "moved the store to \(newFolder); run \"martlet downgrade\" before starting a release that "
                         + "looks for it in \(root)", false)
                 isOld = false
@@ -46,14 +46,14 @@ extension DataLayout {
                     try DataLayout(root).hasOldStore
                 else { throw error }
                 // A member on a full disk has to start, so that space can be reclaimed.
-                tell(
+                report(
                     "the store stays in \(root) for now, because there is no space for \(path)",
                     true)
             }
         }
         let path = isOld ? root : newFolder
         try createFolders(for: path, logFolder: logFolder, on: disk)
-        let directory = try storing(in: path) { () throws(StorageError) in
+        let directory = try withStorageErrors(in: path) { () throws(StorageError) in
             var directory = try DataDirectory(path: path, logFolder: logFolder, disk: disk)
             directory.root = root
             if try directory.identity() == nil { try directory.markNew() }
@@ -61,14 +61,14 @@ extension DataLayout {
         }
         guard !isOld else { return directory }
         do throws(DiskError) {
-            try mark(on: disk)
+            try writeMarker(on: disk)
         } catch {
-            tell("\(markerPath) or the links beside it cannot be written: \(error)", true)
+            report("\(markerPath) or the links beside it cannot be written: \(error)", true)
         }
         if Paths.status(ofFile: "\(root)/db") != nil,
             Paths.resolved("\(root)/db") != Paths.resolved("\(path)/db")
         {
-            tell("\(root)/db is not this member's database, which is \(path)/db", true)
+            report("\(root)/db is not this member's database, which is \(path)/db", true)
         }
         return directory
     }
@@ -77,7 +77,7 @@ extension DataLayout {
     func createFolders(for path: String, logFolder: String?, on disk: PosixDisk)
         throws(OfflineError)
     {
-        try onFiles(of: root) { () throws(DiskError) in
+        try withDiskErrors(of: root) { () throws(DiskError) in
             try Paths.createParents(of: root, on: disk)
             if path != root { try EtcdFiles(self, walDirectory: "").replaceMigrationNote(on: disk) }
             if try !Paths.exists(path) { try DataDirectory.make(path, disk) }
@@ -88,7 +88,7 @@ extension DataLayout {
     }
 
     /// Writes the marker and the links, and leaves alone any name that somebody else has taken.
-    func mark(on disk: PosixDisk) throws(DiskError) {
+    func writeMarker(on disk: PosixDisk) throws(DiskError) {
         let found = try LayoutMarker(reading: markerPath)
         let wanted = LayoutMarker.current(mountedIn: mountedIn)
         if found != wanted, found != .unknown, found != .identity {
@@ -120,8 +120,8 @@ extension DataLayout {
     ///   - writes: false to leave every file as it is; that works on a read-only mount too.
     ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
     func openStopped(writes: Bool, logFolder: String?) throws(OfflineError) -> DataDirectory {
-        try checkSettled()
-        let (directory, other) = try storing(in: folder) { () throws(StorageError) in
+        try checkConsistent()
+        let (directory, other) = try withStorageErrors(in: folder) { () throws(StorageError) in
             var directory = try DataDirectory(
                 path: folder, logFolder: logFolder, disk: writes ? disk() : OverlayDisk())
             directory.root = root
@@ -137,7 +137,7 @@ extension DataLayout {
     }
 
     /// Warns if etcd and Martlet both have data here, as after a rollback, and a command reads only one of them.
-    func warnOfOtherStore(reading own: String) {
+    func warnIfBothStores(reading own: String) {
         guard hasStore, InputFile.isFile("\(member)/snap/db") else { return }
         Console.warn(
             "martlet: \(root) has both etcd and Martlet data. This command reads \(own)'s, but the other may be newer: "
@@ -145,7 +145,7 @@ extension DataLayout {
     }
 
     /// Refuses a directory in which a command could see only a part of the data.
-    func checkSettled() throws(OfflineError) {
+    func checkConsistent() throws(OfflineError) {
         guard !isUnmounted else { throw .refused(text(of: .store(.unmounted), walDirectory: "")) }
         guard !marker.isMoving else {
             throw .refused(
@@ -159,34 +159,34 @@ extension DataLayout {
     ///
     /// - Throws: `occupied` unless the directory is empty but for what Martlet leaves there without a store.
     func beginStore(logFolder: String?) throws(OfflineError) -> StoreBuilder {
-        try checkSettled()
+        try checkConsistent()
         let disk = disk(inheritsFromParent: true)
         // What an older release left unfinished is finished in its layout, and upgraded by the first start.
         guard !hasOldStore else {
             return try StoreBuilder(path: root, logFolder: logFolder, disk: disk)
         }
         let etcd = EtcdFiles(self, walDirectory: "")
-        guard try onFiles(of: root, { () throws(DiskError) in try isFree(etcd) }) else {
+        guard try withDiskErrors(of: root, { () throws(DiskError) in try isUnoccupied(etcd) }) else {
             throw .store(.occupied(directory: root), directory: root)
         }
         try createFolders(for: newFolder, logFolder: logFolder, on: disk)
         let builder = try StoreBuilder(path: newFolder, logFolder: logFolder, disk: disk)
-        try onFiles(of: root) { () throws(DiskError) in
-            try etcd.putAside(on: disk)
-            try mark(on: disk)
+        try withDiskErrors(of: root) { () throws(DiskError) in
+            try etcd.moveAside(on: disk)
+            try writeMarker(on: disk)
         }
         return builder
     }
 
     /// Throws what `beginStore` would for a directory that is in use, and changes nothing.
-    func checkFree() throws(OfflineError) {
-        try checkSettled()
+    func checkUnoccupied() throws(OfflineError) {
+        try checkConsistent()
         let store = hasOldStore ? root : newFolder
-        let mayBegin = try onFiles(of: root) { () throws(DiskError) in
-            hasOldStore ? true : try isFree(EtcdFiles(self, walDirectory: ""))
+        let mayBegin = try withDiskErrors(of: root) { () throws(DiskError) in
+            hasOldStore ? true : try isUnoccupied(EtcdFiles(self, walDirectory: ""))
         }
         guard mayBegin else { throw .store(.occupied(directory: root), directory: root) }
-        try storing(in: store) { () throws(StorageError) in
+        try withStorageErrors(in: store) { () throws(StorageError) in
             guard InputFile.isDirectory(store), try !DataDirectory.isFree(store, PosixDisk()) else {
                 return
             }
@@ -194,7 +194,7 @@ extension DataLayout {
         }
     }
 
-    private func isFree(_ etcd: EtcdFiles) throws(DiskError) -> Bool {
+    private func isUnoccupied(_ etcd: EtcdFiles) throws(DiskError) -> Bool {
         guard !InputFile.isDirectory(etcd.snap), !InputFile.isFile(member) else { return false }
         if try !Paths.exists(etcd.snap) {
             let own = ["martlet", "snap.new", DataDirectory.lostAndFound]

@@ -15,32 +15,32 @@ extension DataLayout {
         etcd: EtcdFiles, logFolder: String?
     ) throws(OfflineError) -> (store: StoreFinding, etcd: EtcdFinding) {
         if isUnmounted { return (.unmounted, .none) }
-        try checkMemberIsNoFile()
+        try checkMemberIsNotFile()
         if hasOldStore, hasNewStore { return (.duplicate, .none) }
         var (store, origin) = try storeState(logFolder: logFolder)
         let isStore = store == .member || store == .superseded
         var etcdState = try etcd.state(besideStore: isStore)
         if isStore, etcdState == .complete, let origin,
-            try origin.outline.isAlike(etcd.open().outline)
+            try origin.outline.hasSameEnd(etcd.open().outline)
         {
             etcdState = .migrated
         }
         // Layout 1 did not mark the database that a migration was still building.
         if store == .identityMissing, hasOldStore {
-            let names = try onFiles(of: root) { () throws(DiskError) in
+            let names = try withDiskErrors(of: root) { () throws(DiskError) in
                 try Paths.names(in: "\(root)/log")
             }
             let isImage = etcdState == .complete && !names.contains(where: LogStore.isSegment)
             if origin != nil || isImage { store = .migrating }
         }
-        if store == .none, !hasStore { store = try traces(etcd, etcdState) }
+        if store == .none, !hasStore { store = try formerStoreFinding(etcd, etcdState) }
         return (store, etcdState)
     }
 
     private func storeState(logFolder: String?) throws(OfflineError) -> (
         StoreFinding, MigrationState?
     ) {
-        try storing(in: folder) { () throws(StorageError) in
+        try withStorageErrors(in: folder) { () throws(StorageError) in
             let directory: DataDirectory
             do throws(StorageError) {
                 directory = try DataDirectory(
@@ -52,18 +52,18 @@ extension DataLayout {
         }
     }
 
-    private func checkMemberIsNoFile() throws(OfflineError) {
+    private func checkMemberIsNotFile() throws(OfflineError) {
         guard InputFile.isFile(member),
-            try !onFiles(of: root, { () throws(DiskError) in try hasMigrationNote() })
+            try !withDiskErrors(of: root, { () throws(DiskError) in try hasMigrationNote() })
         else { return }
         throw .refused("\(member) is a file, but must be the member's directory: move it away")
     }
 
     /// What a directory without a store shows of an earlier one.
-    private func traces(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(OfflineError)
+    private func formerStoreFinding(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(OfflineError)
         -> StoreFinding
     {
-        try onFiles(of: root) { () throws(DiskError) in
+        try withDiskErrors(of: root) { () throws(DiskError) in
             let names = try Paths.names(in: newFolder)
             // A start that has not got an identity yet leaves the guard too.
             guard !names.contains("NEW") else { return .none }

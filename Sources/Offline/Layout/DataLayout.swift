@@ -27,7 +27,7 @@ package struct DataLayout {
 
     static let storeSuffix = "member/martlet"
     /// Files that show that a store was at least begun in a folder.
-    private static let evidence = ["db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED"]
+    private static let storeFileNames = ["db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED"]
 
     /// Looks at a directory, which need not exist.
     ///
@@ -35,7 +35,7 @@ package struct DataLayout {
     package init(_ path: String) throws(OfflineError) {
         let root = Self.root(of: DataDirectory.trimmed(path))
         self.root = root
-        (marker, hasOldStore, hasNewStore) = try onFiles(of: root) { () throws(DiskError) in
+        (marker, hasOldStore, hasNewStore) = try withDiskErrors(of: root) { () throws(DiskError) in
             let marker = try LayoutMarker(reading: "\(root)/identity")
             let store = "\(root)/\(Self.storeSuffix)"
             let mayBeOld = marker == .missing || marker == .unknown
@@ -63,7 +63,7 @@ package struct DataLayout {
     }
 
     private static func hasStore(_ folder: String) throws(DiskError) -> Bool {
-        for name in evidence where try Paths.exists("\(folder)/\(name)") { return true }
+        for name in storeFileNames where try Paths.exists("\(folder)/\(name)") { return true }
         let log = "\(folder)/log"
         switch try PathKind(log) {
         case .directory: return try Paths.names(in: log).contains(where: LogStore.isSegment)
@@ -99,7 +99,7 @@ package struct DataLayout {
             !InputFile.isDirectory("\(newFolder)/log"), Paths.areOnDifferentMounts(given, root),
             Paths.areOnDifferentMounts(given, member) || !InputFile.isDirectory(member)
         else { return configuration.logFolder }
-        return Configuration.wholePath(given)
+        return Configuration.absolutePath(given)
     }
 
     /// Whether `member` is on another mount than the data directory.
@@ -126,7 +126,7 @@ package struct DataLayout {
 }
 
 /// Runs file operations in a data directory, which an error then names.
-func onFiles<Result>(
+func withDiskErrors<Result>(
     of directory: String, _ body: () throws(DiskError) -> Result
 ) throws(OfflineError) -> Result {
     do throws(DiskError) {

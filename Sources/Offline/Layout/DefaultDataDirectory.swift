@@ -14,22 +14,22 @@ package enum DefaultDataDirectory {
     package static func path(
         _ configuration: Configuration, isCalledEtcd: Bool = false, isForNewStore: Bool = false
     ) throws(OfflineError) -> String {
-        let (own, etcds) = (configuration.dataDirectory, "\(configuration.name).etcd")
-        guard !configuration.isDataDirectoryGiven, try !hasData(own) else { return own }
-        guard InputFile.isDirectory(etcds) else {
-            return isCalledEtcd && !InputFile.isDirectory(own) ? etcds : own
+        let (martletDefault, etcdDefault) = (configuration.dataDirectory, "\(configuration.name).etcd")
+        guard !configuration.isDataDirectoryGiven, try !hasData(martletDefault) else { return martletDefault }
+        guard InputFile.isDirectory(etcdDefault) else {
+            return isCalledEtcd && !InputFile.isDirectory(martletDefault) ? etcdDefault : martletDefault
         }
-        let isEtcdData = InputFile.isDirectory("\(etcds)/member/snap")
-        return isForNewStore && isEtcdData ? own : etcds
+        let isEtcdData = InputFile.isDirectory("\(etcdDefault)/member/snap")
+        return isForNewStore && isEtcdData ? martletDefault : etcdDefault
     }
 
     /// A warning if both defaults hold data; nil otherwise.
     package static func warning(_ configuration: Configuration) throws(OfflineError) -> String? {
-        let (own, etcds) = (configuration.dataDirectory, "\(configuration.name).etcd")
-        guard !configuration.isDataDirectoryGiven, try hasData(own), try hasData(etcds) else {
+        let (martletDefault, etcdDefault) = (configuration.dataDirectory, "\(configuration.name).etcd")
+        guard !configuration.isDataDirectoryGiven, try hasData(martletDefault), try hasData(etcdDefault) else {
             return nil
         }
-        return "both \(own) and \(etcds) hold data, and \(own) is used: choose one with --data-dir"
+        return "both \(martletDefault) and \(etcdDefault) hold data, and \(martletDefault) is used: choose one with --data-dir"
     }
 
     private static func hasData(_ path: String) throws(OfflineError) -> Bool {

@@ -8,7 +8,7 @@ internal import Storage
 package enum DowngradeCommand {
     package static let command = Command(
         words: ["downgrade"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "downgrade",
             purpose: "prepare a data directory for 0.5.0 or older",
             summary: """
@@ -24,9 +24,9 @@ package enum DowngradeCommand {
         let root = layout.root
         // A move to a volume of its own can only be finished, not undone.
         let canResume = layout.marker == .moving(mountedIn: nil)
-        if !canResume { try layout.checkSettled() }
+        if !canResume { try layout.checkConsistent() }
         guard !layout.hasOldStore else {
-            return Console.say("\(root) already has layout 1: nothing was changed")
+            return Console.printLine("\(root) already has layout 1: nothing was changed")
         }
         guard
             ["identity", "identity.moving"].contains(where: {
@@ -52,12 +52,12 @@ package enum DowngradeCommand {
         }
         try refuseNewerFormat(in: layout)
         try LayoutMove(layout, on: layout.disk()).downgrade()
-        Console.say("\(root) has layout 1 now: start the older release with its usual flags")
+        Console.printLine("\(root) has layout 1 now: start the older release with its usual flags")
     }
 
     /// The older release would refuse such a store too, but without saying what to do.
     private static func refuseNewerFormat(in layout: DataLayout) throws(OfflineError) {
-        let state = try storing(in: layout.root) { () throws(StorageError) in
+        let state = try withStorageErrors(in: layout.root) { () throws(StorageError) in
             try PageStore.storedState(disk: PosixDisk(), directory: layout.newFolder)
         }
         guard let format = state?.header.format, format > .plain else { return }

@@ -42,7 +42,7 @@ package struct EtcdFiles {
     ///
     /// - Parameter besideStore: whether Martlet has a store here; a WAL alone is then the one that it was made of.
     func state(besideStore: Bool) throws(OfflineError) -> EtcdFinding {
-        let state = try onFiles(of: layout.root) { () throws(DiskError) in
+        let state = try withDiskErrors(of: layout.root) { () throws(DiskError) in
             try stateByNames(besideStore: besideStore)
         }
         if InputFile.isDirectory(snap), Paths.areOnDifferentMounts(snap, layout.member),
@@ -85,7 +85,7 @@ package struct EtcdFiles {
     private func directory() throws(OfflineError) -> EtcdDirectory {
         EtcdDirectory(
             database: database,
-            logFolder: try onFiles(of: layout.root) { () throws(DiskError) in try walFolder() })
+            logFolder: try withDiskErrors(of: layout.root) { () throws(DiskError) in try walFolder() })
     }
 
     /// Reads etcd's data, which has to be `complete`; etcd can't start as long as the result lives.
@@ -123,7 +123,7 @@ package struct EtcdFiles {
     ///
     /// - Returns: the command that rolls back to etcd; nil if nothing was moved now.
     @discardableResult
-    package func putAside(on disk: any Disk) throws(DiskError) -> String? {
+    package func moveAside(on disk: any Disk) throws(DiskError) -> String? {
         let hasSnap = InputFile.isDirectory(snap)
         if hasSnap {
             try disk.rename(snap, to: keptPath(try keptCount() + 1))

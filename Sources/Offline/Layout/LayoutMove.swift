@@ -37,7 +37,7 @@ struct LayoutMove {
                     + "changed. Keep copies of both, and let the member rejoin, or restore a backup"
             )
         }
-        try onFiles(of: root) { () throws(DiskError) in
+        try withDiskErrors(of: root) { () throws(DiskError) in
             let oldLock = try disk.lock("\(root)/LOCK")
             // Another process may have moved the store before this one got the lock.
             let marker = try LayoutMarker(reading: layout.markerPath)
@@ -109,12 +109,12 @@ struct LayoutMove {
 
     /// Moves the store back to DATA.
     func downgrade() throws(OfflineError) {
-        let locks = try onFiles(of: root) { () throws(DiskError) in
+        let locks = try withDiskErrors(of: root) { () throws(DiskError) in
             (try disk.lock("\(folder)/LOCK"), try disk.lock("\(root)/LOCK"))
         }
         defer { withExtendedLifetime(locks) {} }
         if !layout.marker.isMoving { try checkNamesAreFree() }
-        try onFiles(of: root) { () throws(DiskError) in
+        try withDiskErrors(of: root) { () throws(DiskError) in
             try disk.replace(
                 layout.markerPath, with: LayoutMarker.moving(mountedIn: layout.mountedIn).text)
             if try Paths.exists("\(folder)/identity") {
@@ -154,7 +154,7 @@ struct LayoutMove {
     }
 
     private func checkNamesAreFree() throws(OfflineError) {
-        let (taken, links) = try onFiles(of: root) { () throws(DiskError) in
+        let (taken, links) = try withDiskErrors(of: root) { () throws(DiskError) in
             var taken = layout.marker == .unknown ? [layout.markerPath] : []
             var links: [String] = []
             for name in try storeNames() where try !isLinkToRoot(name) {

@@ -98,7 +98,7 @@ enum Paths {
         guard symlink(target, path) == 0 else {
             throw DiskError(errno, path: path, operation: "symlink")
         }
-        disk.owner?.give(path)
+        disk.owner?.changeOwner(path)
     }
 
     /// Removes a directory if it is empty.

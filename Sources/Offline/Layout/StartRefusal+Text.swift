@@ -6,7 +6,7 @@ internal import Settings
 internal import Storage
 
 extension DataLayout {
-    private static let rejoin =
+    private static let rejoinAdvice =
         "if there are other members, start with --initial-cluster-state=existing and the member rejoins; if this is "
         + "the only one, restore a backup"
 
@@ -29,7 +29,7 @@ extension DataLayout {
     /// - Parameter walDirectory: what `--wal-dir` says; empty if it is not given.
     package func text(of refusal: StartRefusal, walDirectory: String) -> String {
         let wal = walDirectory.isEmpty ? "\(member)/wal" : walDirectory
-        let place = hasOldStore || !hasNewStore ? root : member
+        let storePath = hasOldStore || !hasNewStore ? root : member
         return switch refusal {
         case .store(.unmounted):
             "\(member) was on another volume, which is now missing: mount it. Nothing was changed. If the volume "
@@ -40,14 +40,14 @@ extension DataLayout {
             "\(BootstrapError.identityMissing(directory: hasNewStore ? newFolder : root))"
         case .store(.logMissing):
             "\(folder) has the identity of a member, but \(folder)/log has no segment, so acknowledged writes may be "
-                + "missing. Nothing was changed. Mount or put back the log. If it is lost, move \(place) away: "
-                + Self.rejoin
+                + "missing. Nothing was changed. Mount or put back the log. If it is lost, move \(storePath) away: "
+                + Self.rejoinAdvice
         case .store(.deleted):
             "\(root) belonged to a Martlet member, but its store in \(newFolder) is missing. Nothing was changed. "
-                + "Put it back. If it is lost, empty \(root): \(Self.rejoin)"
+                + "Put it back. If it is lost, empty \(root): \(Self.rejoinAdvice)"
         case .store(.migrating):
             "\(folder)/takeover records a migration, but neither the member's identity nor etcd's files are there. "
-                + "Nothing was changed. Put them back. If they are lost, move \(place) away: \(Self.rejoin)"
+                + "Nothing was changed. Put them back. If they are lost, move \(storePath) away: \(Self.rejoinAdvice)"
         case .twoStores:
             "etcd has run in \(root), or its files were restored there, and Martlet has a store there too. Nothing "
                 + "was changed. To use Martlet's data, move \(member)/snap away. To use etcd's, on every member, "
@@ -55,7 +55,7 @@ extension DataLayout {
                 + (walDirectory.isEmpty ? "" : " and \(walDirectory)/martlet-log")
         case .etcd(.databaseMissing):
             "etcd's database \(member)/snap/db is missing or empty, and its WAL in \(wal) cannot rebuild it. Nothing "
-                + "was changed. Put the database back. If it is lost, move \(member) away: \(Self.rejoin)"
+                + "was changed. Put the database back. If it is lost, move \(member) away: \(Self.rejoinAdvice)"
         case .etcd(.walMissing):
             "etcd's database is in \(member)/snap, but there is no WAL in \(wal), so acknowledged writes may be "
                 + "missing. Nothing was changed. Mount the WAL, or set --wal-dir. To start a new cluster "

@@ -24,19 +24,19 @@ struct EtcdApplier {
     let executor: Executor
 
     /// What etcd's releases have in common about a request's permission.
-    private enum Permission { case granted, denied, varying }
+    private enum Permission { case granted, denied, releaseDependent }
 
     /// Carries out one request.
     ///
     /// - Throws: `store` only.
     func apply(
-        _ body: ReplicaRequest.Body, by authority: Authority
+        _ body: ReplicaRequest.Body, by authority: Principal
     ) throws(RequestFailure) -> EtcdOutcome {
         let permission = try permission(body, authority)
         guard permission != .denied else { return .refused }
-        if let doubt = doubt(about: body) { return .stopped(reason: doubt) }
+        if let ambiguity = ambiguity(about: body) { return .stopped(reason: ambiguity) }
         // Only Martlet carries that out without space.
-        if executor.isOutOfSpace, case .txn(let txn) = body, txn.putsItself,
+        if executor.isOutOfSpace, case .txn(let txn) = body, txn.hasTopLevelPut,
             txn.onlyClaimsCompaction
         {
             return .refused
@@ -47,14 +47,14 @@ struct EtcdApplier {
             guard case .refused(let refusal) = error else { throw error }
             return outcome(of: refusal, body)
         }
-        guard permission == .varying, !isWithoutEffect(body) else { return .applied }
+        guard permission == .releaseDependent, !hadNoEffect(body) else { return .applied }
         return .stopped(reason: "etcd releases differ in whether its user is authorized")
     }
 
     // MARK: permissions
 
     private func permission(
-        _ body: ReplicaRequest.Body, _ authority: Authority
+        _ body: ReplicaRequest.Body, _ authority: Principal
     ) throws(RequestFailure) -> Permission {
         guard executor.auth.isEnabled else { return .granted }
         if case .member = authority { return .granted }
@@ -65,7 +65,7 @@ struct EtcdApplier {
             // Up to 3.5 nothing is checked from the moment an alarm is raised to its end, or to etcd's next start.
             if executor.alarms.isEmpty { try checkAsOldest(body, authority) }
         }
-        guard newest == oldest else { return .varying }
+        guard newest == oldest else { return .releaseDependent }
         return newest ? .granted : .denied
     }
 
@@ -83,7 +83,7 @@ struct EtcdApplier {
 
     /// Ours are the rules of the newest releases, but for what they ask about leases and empty ranges.
     private func checkAsNewest(
-        _ body: ReplicaRequest.Body, _ authority: Authority
+        _ body: ReplicaRequest.Body, _ authority: Principal
     ) throws(RequestFailure) {
         if case .leaseRevoke(let request) = body {
             let isRoot = try passes { () throws(RequestFailure) in
@@ -96,16 +96,16 @@ struct EtcdApplier {
         }
         try executor.authorize(body, by: authority)
         // etcd looks such a range up in a tree of permissions, and does not find it in some that have its keys.
-        guard body.namesEmptyRange else { return }
+        guard body.hasEmptyRange else { return }
         try refusing { () throws(EtcdError) in
-            let grant = try executor.auth.checkUserOfNow(authority.caller)
+            let grant = try executor.auth.checkUserAndRevision(authority.caller)
             guard grant.isRoot else { throw .permissionDenied }
         }
     }
 
     /// The rules of the releases that check least.
     private func checkAsOldest(
-        _ body: ReplicaRequest.Body, _ authority: Authority
+        _ body: ReplicaRequest.Body, _ authority: Principal
     ) throws(RequestFailure) {
         switch body {
         case .leaseRevoke(let request): try checkKeys(ofLease: request.id, authority)
@@ -116,7 +116,7 @@ struct EtcdApplier {
     }
 
     /// Checks the keys of what is not nested.
-    private func checkAsOldest(_ txn: TxnRequest, _ authority: Authority) throws(EtcdError) {
+    private func checkAsOldest(_ txn: TxnRequest, _ authority: Principal) throws(EtcdError) {
         for compare in txn.compare {
             try access(authority).read(KeyBounds(key: compare.key, rangeEnd: compare.rangeEnd))
         }
@@ -133,7 +133,7 @@ struct EtcdApplier {
 
     /// Whoever revokes a lease has to write each of its keys; without keys it is anybody's.
     private func checkKeys(
-        ofLease id: Int64, _ authority: Authority
+        ofLease id: Int64, _ authority: Principal
     ) throws(RequestFailure) {
         try executor.eachKey(ofLease: id) { (bounds) throws(EtcdError) in
             try access(authority).write(bounds)
@@ -141,14 +141,14 @@ struct EtcdApplier {
     }
 
     /// What the user may do with keys; asked for with each key, as etcd asks nothing if there is none.
-    private func access(_ authority: Authority) throws(EtcdError) -> KeyAccess {
-        KeyAccess(try executor.auth.checkUserOfNow(authority.caller))
+    private func access(_ authority: Principal) throws(EtcdError) -> KeyAccess {
+        KeyAccess(try executor.auth.checkUserAndRevision(authority.caller))
     }
 
     // MARK: what the log does not tell
 
     /// Why the outcome of a change of permissions can't be known.
-    private func doubt(about body: ReplicaRequest.Body) -> String? {
+    private func ambiguity(about body: ReplicaRequest.Body) -> String? {
         guard case .auth(.grantPermission(let request)) = body, let given = request.permission,
             let role = executor.auth.role(request.role.utf8Bytes)
         else { return nil }
@@ -159,9 +159,9 @@ struct EtcdApplier {
             return "it grants a permission of an unknown type (\(given.kind))"
         }
         // Of several permissions that begin alike, etcd changes the first if it is the one; else it adds another.
-        let alike = role.permissions.filter { $0.key == given.key.array }
-        let changed = alike.first { $0.rangeEnd == given.rangeEnd.array && $0.kind != kind }
-        guard changed != nil, alike.count > 1 else { return nil }
+        let sameStart = role.permissions.filter { $0.key == given.key.array }
+        let changed = sameStart.first { $0.rangeEnd == given.rangeEnd.array && $0.kind != kind }
+        guard changed != nil, sameStart.count > 1 else { return nil }
         return "etcd may duplicate an updated permission if others start at the same key"
     }
 
@@ -172,12 +172,12 @@ struct EtcdApplier {
             return .stopped(
                 reason: "it exceeds Martlet's limits for one request (\(refusal.rawValue))")
         case .noSpace:
-            guard case .txn(let txn) = body, !txn.putsItself else { return .refused }
+            guard case .txn(let txn) = body, !txn.hasTopLevelPut else { return .refused }
             return .stopped(
                 reason: "etcd releases differ in whether a nested put is rejected when out of space"
             )
         case .compacted, .futureRevision:
-            guard case .txn(let txn) = body, txn.actsWithoutRanges else { return .refused }
+            guard case .txn(let txn) = body, txn.mayWrite else { return .refused }
             return .stopped(
                 reason:
                     "it both writes and reads an unavailable revision: up to 3.6, etcd skips such a "
@@ -187,7 +187,7 @@ struct EtcdApplier {
     }
 
     /// Whether the last request, which did not fail, left everything as it was.
-    private func isWithoutEffect(_ body: ReplicaRequest.Body) -> Bool {
+    private func hadNoEffect(_ body: ReplicaRequest.Body) -> Bool {
         switch body {
         case .deleteRange, .txn: !executor.hasChangedKeys
         default: false
@@ -197,14 +197,14 @@ struct EtcdApplier {
 
 extension TxnRequest {
     /// Whether it has puts that are not nested.
-    fileprivate var putsItself: Bool {
+    fileprivate var hasTopLevelPut: Bool {
         (success + failure).contains {
             if case .put = $0 { true } else { false }
         }
     }
 
     /// Whether something may be changed once the ranges that are not nested are gone.
-    fileprivate var actsWithoutRanges: Bool {
+    fileprivate var mayWrite: Bool {
         (success + failure).contains {
             switch $0 {
             case .put, .deleteRange: true
@@ -214,13 +214,13 @@ extension TxnRequest {
         }
     }
 
-    fileprivate var namesEmptyRange: Bool {
+    fileprivate var hasEmptyRange: Bool {
         compare.contains { KeyBounds(key: $0.key, rangeEnd: $0.rangeEnd).isEmpty }
             || (success + failure).contains {
                 switch $0 {
                 case .range(let request): request.bounds.isEmpty
                 case .deleteRange(let request): request.bounds.isEmpty
-                case .txn(let nested): nested.namesEmptyRange
+                case .txn(let nested): nested.hasEmptyRange
                 case .put, .none: false
                 }
             }
@@ -229,10 +229,10 @@ extension TxnRequest {
 
 extension ReplicaRequest.Body {
     /// Whether a range in it ends before it begins.
-    fileprivate var namesEmptyRange: Bool {
+    fileprivate var hasEmptyRange: Bool {
         switch self {
         case .deleteRange(let request): request.bounds.isEmpty
-        case .txn(let request): request.namesEmptyRange
+        case .txn(let request): request.hasEmptyRange
         default: false
         }
     }

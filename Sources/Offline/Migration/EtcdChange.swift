@@ -22,47 +22,47 @@ enum EtcdChange {
     /// Reads the record under a cursor.
     init(_ cursor: BoltCursor) throws(BoltError) {
         let page = cursor.pageNumber
-        func damaged(_ reason: String) -> BoltError { .damaged(page: page, reason: reason) }
-        guard !cursor.isBucket, let place = EtcdRevision(cursor.key) else {
-            throw damaged("a key of \(cursor.key.count) bytes is not a revision")
+        func corruptionError(_ reason: String) -> BoltError { .corrupt(page: page, reason: reason) }
+        guard !cursor.isBucket, let revision = EtcdRevision(cursor.key) else {
+            throw corruptionError("a key of \(cursor.key.count) bytes is not a revision")
         }
-        guard place.main < Self.mainMax, place.sub < Int64(PackedRevision.changesPerRequestMax)
+        guard revision.main < Self.mainMax, revision.sub < Int64(PackedRevision.changesPerRequestMax)
         else {
-            throw damaged("revision \(place.main).\(place.sub) is too large")
+            throw corruptionError("revision \(revision.main).\(revision.sub) is too large")
         }
-        let packed = PackedRevision(main: place.main, sub: place.sub)
+        let packed = PackedRevision(main: revision.main, sub: revision.sub)
         guard !cursor.value.isEmpty else {
-            self = .floor(main: place.main)
+            self = .floor(main: revision.main)
             return
         }
         let record: WireKeyValue
         do throws(WireError) {
             record = try WireKeyValue(decoding: Array(cursor.value))
         } catch {
-            throw damaged("the record of revision \(place.main).\(place.sub): \(error)")
+            throw corruptionError("the record of revision \(revision.main).\(revision.sub): \(error)")
         }
         guard !record.key.isEmpty else {
-            throw damaged("the record of revision \(place.main).\(place.sub) has no key")
+            throw corruptionError("the record of revision \(revision.main).\(revision.sub) has no key")
         }
-        if place.isTombstone {
+        if revision.isTombstone {
             self = .deletion(key: record.key, at: packed)
             return
         }
-        guard record.modRevision == place.main, record.createRevision > 0,
-            record.createRevision <= place.main, record.version > 0,
+        guard record.modRevision == revision.main, record.createRevision > 0,
+            record.createRevision <= revision.main, record.version > 0,
             record.version <= Self.versionMax
         else {
-            throw damaged(
-                "the record of revision \(place.main).\(place.sub) says that it was created at "
+            throw corruptionError(
+                "the record of revision \(revision.main).\(revision.sub) says that it was created at "
                     + "\(record.createRevision), changed at \(record.modRevision), version "
                     + "\(record.version)")
         }
         self = .put(record, at: packed)
     }
 
-    var place: PackedRevision {
+    var revision: PackedRevision {
         switch self {
-        case .put(_, let place), .deletion(_, let place): place
+        case .put(_, let revision), .deletion(_, let revision): revision
         case .floor(let main): PackedRevision(main: main)
         }
     }

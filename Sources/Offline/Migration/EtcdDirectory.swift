@@ -20,11 +20,11 @@ package struct EtcdDirectory {
     ///
     /// - Parameter given: where the log lies, if not beside the database.
     package init(_ path: String, logFolder given: String, disk: any Disk) throws(OfflineError) {
-        let places = ["\(path)/snap", "\(path)/member/snap", path]
+        let candidates = ["\(path)/snap", "\(path)/member/snap", path]
         // The last is the folder that a migration moved aside; its WAL stayed beside it.
         let isKept = path.split(separator: "/").last?.hasPrefix("snap.etcd") == true
         guard
-            let snap = places.prefix(isKept ? 3 : 2).first(where: { InputFile.isFile("\($0)/db") })
+            let snap = candidates.prefix(isKept ? 3 : 2).first(where: { InputFile.isFile("\($0)/db") })
         else {
             throw .refused(
                 try DataLayout(path).hasStore
@@ -44,7 +44,7 @@ package struct EtcdDirectory {
     /// Whether etcd began here and persisted nothing: it was stopped during its first start.
     func isUnused(disk: any Disk) throws(OfflineError) -> Bool {
         let database = try openDatabase()
-        let hasContent = try reading(database.path) { () throws(BoltError) in
+        let hasContent = try withFileErrors(database.path) { () throws(BoltError) in
             let bolt = try BoltDatabase(database)
             for name in ["key", "members"] {
                 if let bucket = try bolt.bucket(name), try bucket.next() { return true }
@@ -52,7 +52,7 @@ package struct EtcdDirectory {
             return false
         }
         guard !hasContent else { return false }
-        let names = try onFiles(of: logFolder) { () throws(DiskError) in
+        let names = try withDiskErrors(of: logFolder) { () throws(DiskError) in
             try Paths.names(in: logFolder)
         }
         let sequences = names.compactMap { EtcdLogFile.numbers(ofName: $0)?.sequence }
@@ -65,8 +65,8 @@ package struct EtcdDirectory {
     /// alone.
     ///
     /// From then on etcd can't open the file as long as it is open here.
-    static func checkAlone(_ database: InputFile, disk: any Disk) throws(OfflineError) {
-        try keepEtcdOut(of: database)
+    static func checkStandalone(_ database: InputFile, disk: any Disk) throws(OfflineError) {
+        try lockAgainstEtcd(of: database)
         let folder = DataDirectory.parent(of: database.path)
         let member = folder.hasSuffix("/snap") ? DataDirectory.parent(of: folder) : "\(folder)/.."
         guard InputFile.isFile("\(member)/snap/db"),
@@ -86,7 +86,7 @@ package struct EtcdDirectory {
     private func openDatabase() throws(OfflineError) -> InputFile {
         guard Paths.status(ofFile: database)?.byteCount ?? 0 == 0 else {
             let file = try InputFile(database)
-            try Self.keepEtcdOut(of: file)
+            try Self.lockAgainstEtcd(of: file)
             return file
         }
         let writer = BoltWriter()
@@ -98,11 +98,11 @@ package struct EtcdDirectory {
         try writer.output.withUnsafeBufferPointer { (bytes) throws(OfflineError) in
             try scratch.write(UnsafeRawBufferPointer(bytes), at: 0)
         }
-        return try scratch.reading()
+        return try scratch.intoInputFile()
     }
 
     /// Locks a database before anything of it is read: etcd would write over pages that are still to be read.
-    private static func keepEtcdOut(of database: InputFile) throws(OfflineError) {
+    private static func lockAgainstEtcd(of database: InputFile) throws(OfflineError) {
         guard database.lockShared() else {
             throw .refused(
                 "\(database.path) is in use: stop etcd first, or import a snapshot from "
@@ -136,7 +136,7 @@ package struct EtcdDirectory {
                     + "snapshot at entry \(log.snapshotIndex). Put the database back, or restore a backup"
             )
         }
-        let alarms = try reading(database) { () throws(BoltError) in
+        let alarms = try withFileErrors(database) { () throws(BoltError) in
             try EtcdAlarms.read(store.bolt)
         }
         return try EtcdReplay(log, after: index, path: logFolder, alarms: alarms)
@@ -160,18 +160,18 @@ package struct EtcdDirectory {
                 "\(logFolder) has no file with entry \(index), the next entry that the database needs"
             )
         }
-        let isFollowing =
+        let isConsecutive =
             start > 0 && found[start - 1].numbers.sequence + 1 == found[start].numbers.sequence
-        if andOneBefore, isFollowing { start -= 1 }
+        if andOneBefore, isConsecutive { start -= 1 }
         var files: [EtcdLogFile] = []
         for (name, numbers) in found[start...] {
             if let last = files.last, numbers.sequence != last.sequence + 1 {
-                throw .damaged(
+                throw .corrupt(
                     file: "\(logFolder)/\(name)", reason: "the file before it is missing")
             }
             let file = try InputFile("\(logFolder)/\(name)")
             var bytes: [UInt8] = []
-            try file.forEachPart(upTo: file.byteCount) { part, _ in bytes.append(contentsOf: part) }
+            try file.forEachChunk(upTo: file.byteCount) { chunk, _ in bytes.append(contentsOf: chunk) }
             files.append(
                 EtcdLogFile(
                     path: file.path, sequence: numbers.sequence, firstIndex: numbers.index,

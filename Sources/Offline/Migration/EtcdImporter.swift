@@ -27,14 +27,14 @@ final class EtcdImporter {
             try cluster.write(on: connection)
         }
         let floor = try copyHistory()
-        let leases = try this { () throws(BoltError) in try readLeases() }
-        let alarms = try this { () throws(BoltError) in try EtcdAlarms.read(source.bolt) }
-        let auth = try this { () throws(BoltError) in try EtcdAuth(source.bolt) }
+        let leases = try readingSource { () throws(BoltError) in try readLeases() }
+        let alarms = try readingSource { () throws(BoltError) in try EtcdAlarms.read(source.bolt) }
+        let auth = try readingSource { () throws(BoltError) in try EtcdAuth(source.bolt) }
         try builder.write { (connection) throws(StorageError) in
             let leaseTable = LeaseTable(connection: connection)
             for lease in leases { try leaseTable.set(lease) }
             try EtcdAlarms.raise(alarms, on: connection)
-            try EtcdAlarms.giveCause(on: connection)
+            try EtcdAlarms.attributeToQuota(on: connection)
             try auth.write(on: connection)
             try writeRevisions(floor, on: connection)
         }
@@ -45,25 +45,25 @@ final class EtcdImporter {
         }
     }
 
-    private func this<Result>(
+    private func readingSource<Result>(
         _ body: () throws(BoltError) -> Result
     ) throws(OfflineError) -> Result {
-        try reading(source.file.path, body)
+        try withFileErrors(source.file.path, body)
     }
 
     /// Copies all changes; returns the revision that a record without a change raised the store to.
     private func copyHistory() throws(OfflineError) -> Int64? {
-        guard let cursor = try this({ () throws(BoltError) in try source.bolt.bucket("key") })
+        guard let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") })
         else {
-            guard source.recordCount == 0 else { throw changed("the bucket \"key\" is gone") }
+            guard source.recordCount == 0 else { throw sourceChangedError("the bucket \"key\" is gone") }
             return nil
         }
         let progress = Progress(
             "importing", total: source.bolt.pageCount, isQuiet: builder.isQuiet)
         let batches = try HistoryBatches(builder)
         var floor: Int64?
-        while try this({ () throws(BoltError) in try cursor.next() }) {
-            let change = try this { () throws(BoltError) in try EtcdChange(cursor) }
+        while try readingSource({ () throws(BoltError) in try cursor.next() }) {
+            let change = try readingSource { () throws(BoltError) in try EtcdChange(cursor) }
             if case .floor(let main) = change { floor = main }
             try batches.write(cursor.value.count) { (writer) throws(StorageError) in
                 try writer.add(change)
@@ -72,15 +72,15 @@ final class EtcdImporter {
         }
         try batches.finish()
         if let expected = source.recordCount, expected != batches.count {
-            throw changed("it had \(expected) records, and has \(batches.count)")
+            throw sourceChangedError("it had \(expected) records, and has \(batches.count)")
         }
         progress.finish("\(batches.count) revisions")
         return floor
     }
 
     /// What was checked is not what is read now.
-    private func changed(_ reason: String) -> OfflineError {
-        .damaged(file: source.file.path, reason: "it changed while it was read: \(reason)")
+    private func sourceChangedError(_ reason: String) -> OfflineError {
+        .corrupt(file: source.file.path, reason: "it changed while it was read: \(reason)")
     }
 
     private func writeRevisions(
@@ -105,10 +105,10 @@ final class EtcdImporter {
         guard let cursor = try source.bolt.bucket("lease") else { return [] }
         while try cursor.next() {
             let lease: EtcdLease = try cursor.message("a lease")
-            let times = 1...Executor.leaseTTLMax
-            guard lease.id != 0, times.contains(lease.ttl), lease.remaining <= times.upperBound
+            let validTTLs = 1...Executor.leaseTTLMax
+            guard lease.id != 0, validTTLs.contains(lease.ttl), lease.remaining <= validTTLs.upperBound
             else {
-                throw .damaged(
+                throw .corrupt(
                     page: cursor.pageNumber,
                     reason:
                         "lease \(lease.id) has \(lease.ttl) seconds, \(lease.remaining) of them left"
@@ -127,11 +127,11 @@ extension HistoryWriter {
     func add(_ change: EtcdChange) throws(StorageError) {
         switch change {
         case .floor: break
-        case .deletion(let key, let place):
-            try key.withUnsafeBytes { (key) throws(StorageError) in try delete(key, at: place) }
-        case .put(let put, let place):
+        case .deletion(let key, let revision):
+            try key.withUnsafeBytes { (key) throws(StorageError) in try delete(key, at: revision) }
+        case .put(let put, let revision):
             let record = KeyRecord(
-                revision: place, createRevision: put.createRevision, version: put.version,
+                revision: revision, createRevision: put.createRevision, version: put.version,
                 lease: put.lease)
             try put.key.withUnsafeBytes { (key) throws(StorageError) in
                 try put.value.withUnsafeBytes { (value) throws(StorageError) in

@@ -68,7 +68,7 @@ struct EtcdLog {
     /// The member's current term, which an election may have raised above that of its last entry.
     private(set) var currentTerm: UInt64 = 0
     /// A record at the very end that a crash cut off.
-    private(set) var hasTornEnd = false
+    private(set) var hasTornTail = false
     private let after: UInt64
     private var checksum: UInt32 = 0
     private var hasChecksum = false
@@ -90,18 +90,18 @@ struct EtcdLog {
     private mutating func read(_ file: EtcdLogFile, isLast: Bool) throws(OfflineError) {
         var offset = 0
         while offset + 8 <= file.bytes.count {
-            let head = file.bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
-            if head == 0 {
+            let lengthField = file.bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
+            if lengthField == 0 {
                 // The end, unless something stands behind it.
-                guard !Self.hasRecord(file.bytes, behind: offset) else {
-                    throw Self.damaged(file, offset, "zeros followed by a record")
+                guard !Self.hasRecord(file.bytes, after: offset) else {
+                    throw Self.corruptionError(file, offset, "zeros followed by a record")
                 }
                 return
             }
-            let size = head & 0x00FF_FFFF_FFFF_FFFF
-            let padding = head >> 63 == 1 ? head >> 56 & 7 : 0
+            let size = lengthField & 0x00FF_FFFF_FFFF_FFFF
+            let padding = lengthField >> 63 == 1 ? lengthField >> 56 & 7 : 0
             guard size > 0, size + padding <= UInt64(file.bytes.count - offset - 8) else {
-                return try end(
+                return try handleBadRecord(
                     file, offset, isLast, "a record of \(size) bytes extends past the end")
             }
             let start = offset + 8
@@ -110,19 +110,19 @@ struct EtcdLog {
                 record = try EtcdLogRecord(
                     decoding: Array(file.bytes[start..<(start + Int(size))]))
             } catch {
-                return try end(file, offset, isLast, "\(error)")
+                return try handleBadRecord(file, offset, isLast, "\(error)")
             }
             guard let data = checked(record) else {
-                return try end(file, offset, isLast, "a record does not match its checksum")
+                return try handleBadRecord(file, offset, isLast, "a record does not match its checksum")
             }
             let isKnown: Bool
             do throws(WireError) {
-                isKnown = try take(record.type, data)
+                isKnown = try apply(record.type, data)
             } catch {
-                throw Self.damaged(file, offset, "\(error)")
+                throw Self.corruptionError(file, offset, "\(error)")
             }
             guard isKnown else {
-                throw Self.damaged(file, offset, "a record of type \(record.type)")
+                throw Self.corruptionError(file, offset, "a record of type \(record.type)")
             }
             guard entryBytes <= Self.entryBytesMax else {
                 throw .refused(
@@ -137,13 +137,13 @@ struct EtcdLog {
     ///
     /// A crash leaves sectors of zeroes where it had not written yet; what was written whole and is wrong
     /// now, or has more behind it, is damage.
-    private mutating func end(
+    private mutating func handleBadRecord(
         _ file: EtcdLogFile, _ offset: Int, _ isLast: Bool, _ reason: String
     ) throws(OfflineError) {
         guard isLast, Self.isTorn(file.bytes, from: offset) else {
-            throw Self.damaged(file, offset, reason)
+            throw Self.corruptionError(file, offset, reason)
         }
-        hasTornEnd = true
+        hasTornTail = true
     }
 
     private static let sectorBytes = 512
@@ -153,10 +153,10 @@ struct EtcdLog {
     /// A damaged length looks like a cut too: it is told by what lies behind. A sector that was never
     /// written follows on one that was written to its end, and no record follows on a torn one.
     private static func isTorn(_ bytes: [UInt8], from offset: Int) -> Bool {
-        let head = bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
-        let size = head & 0x00FF_FFFF_FFFF_FFFF
-        guard !hasRecord(bytes, behind: offset + 8) else { return false }
-        let padding = head >> 63 == 1 ? head >> 56 & 7 : 0
+        let lengthField = bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
+        let size = lengthField & 0x00FF_FFFF_FFFF_FFFF
+        guard !hasRecord(bytes, after: offset + 8) else { return false }
+        let padding = lengthField >> 63 == 1 ? lengthField >> 56 & 7 : 0
         guard size + padding <= UInt64(bytes.count - offset - 8) else {
             // The file itself is cut: what was prepared for more would end in zeroes.
             return bytes.suffix(sectorBytes).contains { $0 != 0 }
@@ -185,22 +185,22 @@ struct EtcdLog {
     }
 
     /// Whether something that has the form of a record stands behind an offset.
-    private static func hasRecord(_ bytes: [UInt8], behind offset: Int) -> Bool {
-        var place = (offset + 7) / 8 * 8
+    private static func hasRecord(_ bytes: [UInt8], after offset: Int) -> Bool {
+        var position = (offset + 7) / 8 * 8
         // Most of a file is room for what comes: to look at each place in it takes a second.
-        guard !isZero(bytes, from: place) else { return false }
-        while place + 8 < bytes.count {
-            defer { place += 8 }
-            let head = bytes.withUnsafeBytes { $0.boltInteger(at: place, as: UInt64.self) }
-            let size = head & 0x00FF_FFFF_FFFF_FFFF
-            guard size > 4, size <= UInt64(bytes.count - place - 8) else { continue }
+        guard !isZero(bytes, from: position) else { return false }
+        while position + 8 < bytes.count {
+            defer { position += 8 }
+            let lengthField = bytes.withUnsafeBytes { $0.boltInteger(at: position, as: UInt64.self) }
+            let size = lengthField & 0x00FF_FFFF_FFFF_FFFF
+            guard size > 4, size <= UInt64(bytes.count - position - 8) else { continue }
             let padding = (8 - size % 8) % 8
-            guard head >> 56 == (padding == 0 ? 0 : 0x80 | padding), bytes[place + 8] == 0x08 else {
+            guard lengthField >> 56 == (padding == 0 ? 0 : 0x80 | padding), bytes[position + 8] == 0x08 else {
                 continue
             }
             do throws(WireError) {
                 let record = try EtcdLogRecord(
-                    decoding: Array(bytes[(place + 8)..<(place + 8 + Int(size))]))
+                    decoding: Array(bytes[(position + 8)..<(position + 8 + Int(size))]))
                 if (1...5).contains(record.type) { return true }
             } catch {
                 continue
@@ -209,10 +209,10 @@ struct EtcdLog {
         return false
     }
 
-    private static func damaged(
+    private static func corruptionError(
         _ file: EtcdLogFile, _ offset: Int, _ reason: String
     ) -> OfflineError {
-        .damaged(file: file.path, reason: "the log is corrupt at offset \(offset): \(reason)")
+        .corrupt(file: file.path, reason: "the log is corrupt at offset \(offset): \(reason)")
     }
 
     /// The record's data if its checksum is right.
@@ -232,7 +232,7 @@ struct EtcdLog {
     }
 
     /// Notes what a record says; false if there is no such kind.
-    private mutating func take(_ type: Int64, _ data: Bytes) throws(WireError) -> Bool {
+    private mutating func apply(_ type: Int64, _ data: Bytes) throws(WireError) -> Bool {
         switch type {
         case EtcdLogRecord.entryType:
             let entry = try EtcdEntry(decoding: data.array)

@@ -46,7 +46,7 @@ struct EtcdLoggedRequest: WireDecodable {
     /// At most one in what etcd writes.
     private(set) var changes: [Change] = []
     /// A request of the API before v3, which changes nothing that v3 has.
-    private(set) var old: EtcdV2Request?
+    private(set) var v2Request: EtcdV2Request?
     private var header = Header()
     private var unknown: UInt32?
 
@@ -65,9 +65,9 @@ struct EtcdLoggedRequest: WireDecodable {
         do throws(WireError) {
             return try Self(decoding: data)
         } catch {
-            guard let old = EtcdV2Request.found(in: data) else { throw .wire(error) }
+            guard let v2Request = EtcdV2Request.found(in: data) else { throw .wire(error) }
             var request = Self.empty
-            request.old = old
+            request.v2Request = v2Request
             return request
         }
     }
@@ -80,7 +80,7 @@ struct EtcdLoggedRequest: WireDecodable {
                 // method's name can be read as a message: so nothing is taken for both.
                 var request = EtcdV2Request()
                 try reader.message(field, into: &request)
-                old = request
+                v2Request = request
             case 4...10, 1000, 1011, 1100, 1101, 1103...1105, 1200, 1201, 1203, 1204:
                 changes.append(Change(field: field.number, message: try reader.bytes(field)))
             case 100: try reader.message(field, into: &header)
@@ -97,9 +97,9 @@ struct EtcdLoggedRequest: WireDecodable {
     /// On whose authority etcd carries a change out.
     ///
     /// Compactions, grants and alarms it checks before they are written down, if at all; the rest when it applies them.
-    func authority(of change: Change) -> Authority {
+    func authority(of change: Change) -> Principal {
         if [7, 8, 10].contains(change.field) { return .member }
-        guard !header.user.isEmpty else { return .nobody }
+        guard !header.user.isEmpty else { return .anonymous }
         return .user(Caller(name: header.user.utf8Bytes, revision: header.authRevision))
     }
 }

@@ -14,7 +14,7 @@ package final class EtcdMember {
     /// Bytes that are read to take everything over.
     package let byteCount: UInt64
     /// What became of the keys of API v2, once everything was copied.
-    package private(set) var oldKeys = EtcdV2Outcome.taken(keys: 0)
+    package private(set) var v2Outcome = EtcdV2Outcome.imported(keys: 0)
     /// Whether the database has applied entries that the WAL does not have.
     let isAheadOfLog: Bool
     /// The highest Raft term that the member has persisted.
@@ -23,43 +23,43 @@ package final class EtcdMember {
     private let start: LogStart
     private let store: EtcdStore
     private let replay: EtcdReplay
-    private let oldContent: EtcdV2Content
+    private let v2Content: EtcdV2Content
 
     /// Reads the log of a member, and from its database who belongs to the cluster.
     package init(_ directory: EtcdDirectory, disk: any Disk) throws(OfflineError) {
         let store = try directory.openStore()
         let log = try directory.log(after: store, isCompared: true, disk: disk)
         guard let owner = log.owner else {
-            throw .damaged(
+            throw .corrupt(
                 file: directory.logFolder,
                 reason:
                     "the WAL is empty or names no member. Put it back, or move the data directory away and start "
                     + "with --initial-cluster-state=existing")
         }
-        var members = try reading(directory.database) { () throws(BoltError) in
+        var members = try withFileErrors(directory.database) { () throws(BoltError) in
             try EtcdMembers(store.bolt)
         }
         for entry in log.entries where entry.type == EtcdEntry.memberChange {
             do {
                 try members.apply(EtcdMemberChange(decoding: entry.data.array))
             } catch {
-                throw .damaged(
+                throw .corrupt(
                     file: directory.logFolder,
                     reason: "entry \(entry.index), a membership change: \(error)")
             }
         }
-        oldContent = EtcdV2Content(beside: store, logFolder: directory.logFolder, disk: disk)
-        if case .keys(let keys) = oldContent {
+        v2Content = EtcdV2Content(beside: store, logFolder: directory.logFolder, disk: disk)
+        if case .keys(let keys) = v2Content {
             // That is what counts for etcd up to 3.5. After a restore by 3.4 its database still names the members of
             // the cluster that the snapshot was made in.
-            var known = try reading(directory.logFolder) { () throws(JSONError) in
+            var known = try withFileErrors(directory.logFolder) { () throws(JSONError) in
                 try keys.members()
             }
-            known.complete(from: members)
+            known.fillMissing(from: members)
             if !known.rows.isEmpty { members = known }
         }
         guard !members.rows.isEmpty else {
-            throw .damaged(file: directory.database, reason: "it names no members")
+            throw .corrupt(file: directory.database, reason: "it names no members")
         }
         var outline = log.outline
         // Only a restore writes a snapshot before the first election, which begins term 2.
@@ -71,7 +71,7 @@ package final class EtcdMember {
             index: max(1, outline.last, log.snapshotIndex, store.consistentIndex),
             term: max(1, outline.lastTerm, log.currentTerm))
         guard max(start.index, start.term) <= LogStart.numberMax else {
-            throw .damaged(
+            throw .corrupt(
                 file: directory.logFolder,
                 reason: "index \(start.index) or term \(start.term) is out of range")
         }
@@ -91,6 +91,6 @@ package final class EtcdMember {
             for id in members.removed { try table.add(id) }
             try start.write(on: connection)
         }
-        oldKeys = try oldContent.copy(into: builder)
+        v2Outcome = try v2Content.copy(into: builder)
     }
 }

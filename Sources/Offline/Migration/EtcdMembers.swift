@@ -25,16 +25,16 @@ package struct EtcdMembers: Equatable, Sendable {
         if let cursor = try bolt.bucket("members") {
             while try cursor.next() {
                 do throws(JSONError) {
-                    set(try EtcdMemberText(Array(cursor.value)).whole())
+                    set(try EtcdMemberJSON(Array(cursor.value)).validatedRow())
                 } catch {
-                    throw .damaged(page: cursor.pageNumber, reason: "a member: \(error)")
+                    throw .corrupt(page: cursor.pageNumber, reason: "a member: \(error)")
                 }
             }
         }
         guard let cursor = try bolt.bucket("members_removed") else { return }
         while try cursor.next() {
             guard let id = UInt64(String(decoding: cursor.key, as: UTF8.self), radix: 16) else {
-                throw .damaged(page: cursor.pageNumber, reason: "a removed member without an id")
+                throw .corrupt(page: cursor.pageNumber, reason: "a removed member without an id")
             }
             remove(id)
         }
@@ -50,9 +50,9 @@ package struct EtcdMembers: Equatable, Sendable {
             return node.flatMap { children[$0.directory] } ?? []
         }
         for node in directory("members") {
-            var text = EtcdMemberText(id: Self.id(node.name))
-            for part in children[node.directory] ?? [] { try text.read(part.value) }
-            set(try text.whole())
+            var text = EtcdMemberJSON(id: Self.id(node.name))
+            for attribute in children[node.directory] ?? [] { try text.read(attribute.value) }
+            set(try text.validatedRow())
         }
         for node in directory("removed_members") { remove(Self.id(node.name)) }
     }
@@ -62,13 +62,13 @@ package struct EtcdMembers: Equatable, Sendable {
     }
 
     /// Takes names and client URLs that these members have elsewhere, where there are none here.
-    mutating func complete(from others: EtcdMembers) {
-        for place in rows.indices {
-            guard let other = others.rows.first(where: { $0.id == rows[place].id }) else {
+    mutating func fillMissing(from others: EtcdMembers) {
+        for index in rows.indices {
+            guard let other = others.rows.first(where: { $0.id == rows[index].id }) else {
                 continue
             }
-            if rows[place].name.isEmpty { rows[place].name = other.name }
-            if rows[place].clientURLs.isEmpty { rows[place].clientURLs = other.clientURLs }
+            if rows[index].name.isEmpty { rows[index].name = other.name }
+            if rows[index].clientURLs.isEmpty { rows[index].clientURLs = other.clientURLs }
         }
     }
 
@@ -78,11 +78,11 @@ package struct EtcdMembers: Equatable, Sendable {
         // Clients' keys lie below another first name, and may be called the same.
         guard names.count == 4, names[0].elementsEqual("0".utf8),
             names[1].elementsEqual("members".utf8), names[3].elementsEqual("attributes".utf8),
-            let place = rows.firstIndex(where: { $0.id == Self.id(names[2]) })
+            let index = rows.firstIndex(where: { $0.id == Self.id(names[2]) })
         else { return }
-        var text = EtcdMemberText(id: rows[place].id)
+        var text = EtcdMemberJSON(id: rows[index].id)
         try text.read(request.value.array)
-        (rows[place].name, rows[place].clientURLs) = (text.row.name, text.row.clientURLs)
+        (rows[index].name, rows[index].clientURLs) = (text.row.name, text.row.clientURLs)
     }
 
     /// Does what an entry of the log says; the database may have it already.
@@ -92,13 +92,13 @@ package struct EtcdMembers: Equatable, Sendable {
         switch change.kind {
         case EtcdMemberChange.removal: remove(change.memberID)
         case EtcdMemberChange.addition, EtcdMemberChange.addedLearner, EtcdMemberChange.update:
-            let text = try EtcdMemberText(change.context.array)
-            let row = try text.whole()
+            let text = try EtcdMemberJSON(change.context.array)
+            let row = try text.validatedRow()
             guard !removed.contains(row.id) else { return }
-            guard let place = rows.firstIndex(where: { $0.id == row.id }) else { return set(row) }
-            if text.isPromotion { return rows[place].role = .voter }
+            guard let index = rows.firstIndex(where: { $0.id == row.id }) else { return set(row) }
+            if text.isPromotion { return rows[index].role = .voter }
             // Name and client URLs a member tells itself, by other requests.
-            rows[place].peerURLs = row.peerURLs
+            rows[index].peerURLs = row.peerURLs
         default: return
         }
     }
@@ -143,7 +143,7 @@ struct EtcdMemberChange: WireDecodable {
 }
 
 /// A member as etcd's JSON has it.
-private struct EtcdMemberText {
+private struct EtcdMemberJSON {
     private(set) var row: MemberRow
     /// Whether the change it stands in makes a learner vote.
     private(set) var isPromotion = false
@@ -158,7 +158,7 @@ private struct EtcdMemberText {
     }
 
     /// The member, who must have an id.
-    func whole() throws(JSONError) -> MemberRow {
+    func validatedRow() throws(JSONError) -> MemberRow {
         guard row.id != 0 else { throw .unexpected(offset: 0, expected: "a member's id") }
         return row
     }

@@ -16,7 +16,7 @@ struct EtcdReplay {
         let body: ReplicaRequest.Body
         /// The request's encoded size.
         let byteCount: Int
-        let authority: Authority
+        let authority: Principal
     }
 
     let steps: [Step]
@@ -87,7 +87,7 @@ struct EtcdReplay {
         _ path: String
     ) -> OfflineError {
         switch error {
-        case .wire(let error): .damaged(file: path, reason: "entry \(entry): \(error)")
+        case .wire(let error): .corrupt(file: path, reason: "entry \(entry): \(error)")
         case .unknown(let field):
             .refused(
                 "\(path): the database has everything up to entry \(index), the log continues to "
@@ -116,7 +116,7 @@ struct EtcdReplay {
         try builder.write { (connection) throws(StorageError) in
             try EtcdAlarms.raise(alarms, on: connection)
         }
-        let executor = try storing(in: builder.path) { () throws(StorageError) in
+        let executor = try withStorageErrors(in: builder.path) { () throws(StorageError) in
             try Executor(
                 connection: builder.openConnection(), identity: cluster.identity,
                 settings: ExecutorSettings(), leaseIDs: LeaseIDGenerator(seed: 0),
@@ -133,7 +133,7 @@ struct EtcdReplay {
             while done < steps.count, requests < Self.requestsPerBatch, bytes < Self.bytesPerBatch,
                 executor.changesInBatch < ReplicaLimits.changesPerBatchMax
             {
-                if try !isDone(steps[done], by: applier, builder.path) { refused += 1 }
+                if try !apply(steps[done], by: applier, builder.path) { refused += 1 }
                 bytes += steps[done].byteCount
                 requests += 1
                 done += 1
@@ -142,7 +142,7 @@ struct EtcdReplay {
             progress.update(UInt64(done))
         }
         try builder.write { (connection) throws(StorageError) in
-            try EtcdAlarms.giveCause(on: connection)
+            try EtcdAlarms.attributeToQuota(on: connection)
         }
         progress.finish(
             "\(steps.count) requests of entries \(firstIndex) to \(lastIndex)"
@@ -152,7 +152,7 @@ struct EtcdReplay {
     }
 
     /// Carries a request out; false if it is refused.
-    private func isDone(
+    private func apply(
         _ step: Step, by applier: EtcdApplier, _ store: String
     ) throws(OfflineError) -> Bool {
         let outcome: EtcdOutcome

@@ -29,20 +29,20 @@ final class EtcdStore {
 
     init(_ file: InputFile) throws(OfflineError) {
         self.file = file
-        let bolt = try reading(file.path) { () throws(BoltError) in try BoltDatabase(file) }
+        let bolt = try withFileErrors(file.path) { () throws(BoltError) in try BoltDatabase(file) }
         self.bolt = bolt
         var index: UInt64 = 0
         var version: String?
         var scheduled: Int64?
         var finished: Int64?
-        try reading(file.path) { () throws(BoltError) in
+        try withFileErrors(file.path) { () throws(BoltError) in
             let hasKeys = try bolt.bucket("key") != nil
             let meta = try bolt.bucket(Self.metaBucket)
             while let meta, try meta.next() {
                 switch String(decoding: meta.key, as: UTF8.self) {
                 case "consistent_index":
                     guard let number = EtcdNumber.read(meta.value) else {
-                        throw .damaged(
+                        throw .corrupt(
                             page: meta.pageNumber, reason: "the consistent index is not a number")
                     }
                     index = number
@@ -54,29 +54,29 @@ final class EtcdStore {
             }
             // What "etcdctl backup" of API v2 writes has no keys of v3.
             guard hasKeys || index > 0 else {
-                throw .foreign(reason: "a bbolt file without the bucket \"key\"")
+                throw .unrecognizedFormat(reason: "a bbolt file without the bucket \"key\"")
             }
         }
         consistentIndex = index
-        hasKeys = try reading(file.path) { () throws(BoltError) in
+        hasKeys = try withFileErrors(file.path) { () throws(BoltError) in
             try bolt.bucket("key")?.next() ?? false
         }
         storageVersion = version
         compacted = [scheduled, finished].compactMap { $0 }.max()
         isCompacting = (scheduled ?? 0) > (finished ?? 0)
         try checkVersion()
-        if let damage = bolt.damagedMeta {
+        if let corruption = bolt.metaCorruption {
             Console.warn(
-                "martlet: \(file.path): one of its two meta pages is corrupt (\(damage)); the other "
+                "martlet: \(file.path): one of its two meta pages is corrupt (\(corruption)); the other "
                     + "one points to transaction \(bolt.transaction), which is used")
         }
     }
 
     private static func revision(_ cursor: BoltCursor) throws(BoltError) -> Int64 {
-        guard let place = EtcdRevision(cursor.value), place.main < EtcdChange.mainMax else {
-            throw .damaged(page: cursor.pageNumber, reason: "a compacted revision is malformed")
+        guard let parsed = EtcdRevision(cursor.value), parsed.main < EtcdChange.mainMax else {
+            throw .corrupt(page: cursor.pageNumber, reason: "a compacted revision is malformed")
         }
-        return place.main
+        return parsed.main
     }
 
     private func checkVersion() throws(OfflineError) {
@@ -91,11 +91,11 @@ final class EtcdStore {
 
     /// The revision of the last change, found by reading every key; 1 if there is none.
     func lastRevision() throws(OfflineError) -> Int64 {
-        try reading(file.path) { () throws(BoltError) in
+        try withFileErrors(file.path) { () throws(BoltError) in
             var revision: Int64 = 1
             let changes = try bolt.bucket("key")
             while let changes, try changes.next() {
-                revision = try EtcdChange(changes).place.main
+                revision = try EtcdChange(changes).revision.main
             }
             return revision
         }
@@ -104,31 +104,31 @@ final class EtcdStore {
     /// Looks at every page and record, and says what there is.
     func verify(isQuiet: Bool) throws(OfflineError) -> MartletImage.Summary {
         let progress = Progress("checking the database", total: bolt.pageCount, isQuiet: isQuiet)
-        var census = EtcdCensus()
-        try reading(file.path) { () throws(BoltError) in
+        var stats = EtcdBucketStats()
+        try withFileErrors(file.path) { () throws(BoltError) in
             let buckets = try bolt.buckets()
             var pages: UInt64 = 0
             while try buckets.next() {
                 let name = Array(buckets.key)
-                census.begin(name)
+                stats.begin(name)
                 let entries = try buckets.openBucket()
                 while try entries.next() {
-                    try census.add(entries)
+                    try stats.add(entries)
                     progress.update(pages + entries.pagesRead)
                 }
                 pages += entries.pagesRead
             }
         }
-        recordCount = census.records
-        progress.finish("\(census.records) records, revision \(census.revision)")
+        recordCount = stats.records
+        progress.finish("\(stats.records) records, revision \(stats.revision)")
         return MartletImage.Summary(
-            hash: census.hash, revision: census.revision, totalKeys: Int64(census.live.count),
+            hash: stats.hash, revision: stats.revision, totalKeys: Int64(stats.live.count),
             totalSize: bolt.pageCount * UInt64(bolt.meta.pageSize), version: storageVersion ?? "")
     }
 }
 
 /// Counts and hashes the entries of all buckets in order.
-private struct EtcdCensus {
+private struct EtcdBucketStats {
     private var checksum: UInt32 = 0
     private var isKeys = false
     /// Of the last change; the first revision that has any is 1.
@@ -147,20 +147,20 @@ private struct EtcdCensus {
 
     mutating func add(_ cursor: BoltCursor) throws(BoltError) {
         guard !cursor.isBucket else {
-            throw .damaged(page: cursor.pageNumber, reason: "a bucket within a bucket")
+            throw .corrupt(page: cursor.pageNumber, reason: "a bucket within a bucket")
         }
         feed(cursor.key)
         feed(cursor.value)
         guard isKeys else { return }
         records += 1
         let change = try EtcdChange(cursor)
-        guard change.place > last else {
-            throw .damaged(
+        guard change.revision > last else {
+            throw .corrupt(
                 page: cursor.pageNumber,
                 reason:
-                    "a change of revision \(change.place.main) is out of sequence")
+                    "a change of revision \(change.revision.main) is out of sequence")
         }
-        last = change.place
+        last = change.revision
         revision = last.main
         switch change {
         case .put(let record, _): live.insert(record.key.hashValue)

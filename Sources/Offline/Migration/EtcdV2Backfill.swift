@@ -21,15 +21,15 @@ package struct EtcdV2Backfill {
     /// Adds the keys, if a store that came from etcd never had a tree; returns what is to be said of it, or nil.
     package func add() throws(OfflineError) -> String? {
         guard
-            try storing(
-                in: directory.path, { () throws(StorageError) in try files.hasUnseenKeys() })
+            try withStorageErrors(
+                in: directory.path, { () throws(StorageError) in try files.needsV2Check() })
         else { return nil }
         let store: StoppedStore
-        let (hasTree, isAlone): (Bool, Bool)
+        let (hasTree, isSingleNode): (Bool, Bool)
         do throws(OfflineError) {
             store = try StoppedStore(directory)
-            _ = try store.applyRest()
-            (hasTree, isAlone) = try store.read { (connection) throws(StorageError) in
+            _ = try store.applyUncommitted()
+            (hasTree, isSingleNode) = try store.read { (connection) throws(StorageError) in
                 (
                     try KeyReader(connection: connection).tree.exist(),
                     try MemberTable(connection: connection).all().count == 1
@@ -41,24 +41,24 @@ package struct EtcdV2Backfill {
         }
         let outcome: EtcdV2Outcome
         do throws(OfflineError) {
-            outcome = hasTree ? .taken(keys: 0) : try add(to: store, isAlone: isAlone)
+            outcome = hasTree ? .imported(keys: 0) : try add(to: store, isSingleNode: isSingleNode)
         } catch {
-            guard !isAlone else { throw error }
+            guard !isSingleNode else { throw error }
             outcome = .unreadable("\(error)")
         }
-        guard case .taken(let keys) = outcome else { return outcome.remark }
-        guard isAlone || keys == 0 else {
+        guard case .imported(let keys) = outcome else { return outcome.note }
+        guard isSingleNode || keys == 0 else {
             return
                 "\(keys) API v2 keys are still in \(files.keptPath) and not in this cluster: \"martlet export "
                 + "--v2\" reads them"
         }
-        try storing(in: directory.path) { () throws(StorageError) in try files.noteKeysSeen() }
-        return outcome.remark
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in try files.markV2Checked() }
+        return outcome.note
     }
 
-    /// - Parameter isAlone: whether no other member has to get the same. If there are others, nobody knows whose files
+    /// - Parameter isSingleNode: whether no other member has to get the same. If there are others, nobody knows whose files
     ///   have most, and the keys are only counted.
-    private func add(to store: StoppedStore, isAlone: Bool) throws(OfflineError) -> EtcdV2Outcome {
+    private func add(to store: StoppedStore, isSingleNode: Bool) throws(OfflineError) -> EtcdV2Outcome {
         let disk = directory.disk
         let content: EtcdV2Content
         do throws(OfflineError) {
@@ -68,7 +68,7 @@ package struct EtcdV2Backfill {
         } catch {
             return .unreadable("\(error)")
         }
-        guard case .keys = content, isAlone else {
+        guard case .keys = content, isSingleNode else {
             return try content.copy(
                 into: ScratchTables(for: files.keptPath, beside: files.keptPath))
         }

@@ -11,14 +11,14 @@ internal import Storage
 
 /// What became of the keys of API v2 that an etcd had.
 package enum EtcdV2Outcome: Equatable, Sendable {
-    case taken(keys: Int)
+    case imported(keys: Int)
     case unreadable(String)
 
     /// What is to be said; nil if there were none.
-    package var remark: String? {
+    package var note: String? {
         switch self {
-        case .taken(keys: 0): nil
-        case .taken(let keys):
+        case .imported(keys: 0): nil
+        case .imported(let keys):
             "migrated \(keys) API v2 key\(keys == 1 ? "" : "s"); members with --enable-v2 serve them"
         case .unreadable(let reason):
             "API v2 keys, if any, were skipped because they cannot be read: \(reason)"
@@ -50,8 +50,8 @@ enum EtcdV2Content {
     /// Copies the keys into a store that has none.
     func copy(into target: any TableTarget) throws(OfflineError) -> EtcdV2Outcome {
         switch self {
-        case .none: .taken(keys: 0)
-        case .keys(let keys): .taken(keys: try keys.write(to: target))
+        case .none: .imported(keys: 0)
+        case .keys(let keys): .imported(keys: try keys.write(to: target))
         case .unreadable(let reason): .unreadable(reason)
         }
     }
@@ -120,12 +120,12 @@ struct EtcdV2Keys {
             guard parts.count == 2, let index = UInt64(parts[1], radix: 16) else { continue }
             let bytes = try content(of: "\(folder)/\(name)")
             do {
-                let whole = try Frame(decoding: bytes)
-                let checksum = whole.second.withUnsafeBytes {
+                let envelope = try Frame(decoding: bytes)
+                let checksum = envelope.second.withUnsafeBytes {
                     martlet_crc32c(0, $0.baseAddress, $0.count)
                 }
-                guard UInt64(checksum) == whole.number else { continue }
-                let state = try Frame(decoding: whole.second.array)
+                guard UInt64(checksum) == envelope.number else { continue }
+                let state = try Frame(decoding: envelope.second.array)
                 return (try EtcdV2Snapshot(json: state.first.array), index)
             } catch {
                 // As etcd does, which leaves a damaged one aside.
@@ -178,7 +178,7 @@ struct EtcdV2Keys {
                 return .members(try EtcdMemberChange(decoding: entry.data.array))
             }
             return entry.data.isEmpty
-                ? nil : try EtcdLoggedRequest(entry.data).old.map(Step.request)
+                ? nil : try EtcdLoggedRequest(entry.data).v2Request.map(Step.request)
         } catch {
             // Requests of v3 are for the replay to judge.
             return nil
@@ -198,7 +198,7 @@ struct EtcdV2Keys {
         let file = try InputFile(path)
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Int(file.byteCount))
-        try file.forEachPart(upTo: file.byteCount) { part, _ in bytes.append(contentsOf: part) }
+        try file.forEachChunk(upTo: file.byteCount) { chunk, _ in bytes.append(contentsOf: chunk) }
         return bytes
     }
 
@@ -218,7 +218,7 @@ struct EtcdV2Keys {
 
     /// Writes them into a store that has none; returns how many keys there are in the end.
     func write(to target: any TableTarget) throws(OfflineError) -> Int {
-        let tables = try storing(in: target.path) { () throws(StorageError) in
+        let tables = try withStorageErrors(in: target.path) { () throws(StorageError) in
             try KeyReader(connection: target.openConnection()).tree
         }
         let tree = V2Tree(tables, removalsMax: Int(Int32.max))
@@ -230,11 +230,11 @@ struct EtcdV2Keys {
                 try target.begin()
                 batch = (0, 0)
             }
-            let byteCount = try storing(in: target.path, body)
+            let byteCount = try withStorageErrors(in: target.path, body)
             batch = (batch.steps + 1, batch.bytes + byteCount)
         }
         try target.begin()
-        try storing(in: target.path) { () throws(StorageError) in
+        try withStorageErrors(in: target.path) { () throws(StorageError) in
             try tree.begin(with: TreeState(firstIndex: snapshot.index))
         }
         var nodes = snapshot.nodes
@@ -263,13 +263,13 @@ struct EtcdV2Keys {
                     version = request.value.array
                 }
                 try write { () throws(StorageError) in
-                    try tree.carryOut(request, at: time, version: version)
+                    try tree.apply(request, at: time, version: version)
                 }
             }
         }
-        try storing(in: target.path) { () throws(StorageError) in try tree.end(at: time) }
+        try withStorageErrors(in: target.path) { () throws(StorageError) in try tree.end(at: time) }
         try target.commit()
-        return try storing(in: target.path) { () throws(StorageError) in
+        return try withStorageErrors(in: target.path) { () throws(StorageError) in
             try tables.countKeys(below: V2Path.Root.keys.rawValue)
         }
     }
@@ -296,12 +296,12 @@ extension V2Tree {
     /// Does what a request did on etcd, if that did not refuse it; returns how many bytes tell of it.
     ///
     /// - Parameter version: the release of that etcd, such as 3.5.0; empty if nobody knows.
-    fileprivate func carryOut(
+    fileprivate func apply(
         _ request: EtcdV2Request, at time: Int64, version: [UInt8]
     ) throws(StorageError) -> Int {
         switch request.change {
         case .none: return 0
-        case .unseen:
+        case .internalKey:
             try skipIndex()
             return 0
         case .command(let command):

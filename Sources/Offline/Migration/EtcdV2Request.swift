@@ -68,7 +68,7 @@ struct EtcdV2Request: WireDecodable, Equatable {
     enum Change: Equatable {
         case command(V2Command)
         /// Of what etcd itself keeps there.
-        case unseen
+        case internalKey
         /// It only reads.
         case none
     }
@@ -83,7 +83,7 @@ struct EtcdV2Request: WireDecodable, Equatable {
         default: return .none
         }
         let names = V2Path(.keys, path.array).names
-        guard let root = names.first.flatMap(V2Path.Root.init(etcd:)) else { return .unseen }
+        guard let root = names.first.flatMap(V2Path.Root.init(etcd:)) else { return .internalKey }
         var command = V2Command(action, V2Path(root, names: Array(names.dropFirst())))
         command.value = value
         command.isDirectory = isDirectory

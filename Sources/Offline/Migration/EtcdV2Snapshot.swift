@@ -126,7 +126,7 @@ struct EtcdV2Nodes {
         case "ModifiedIndex": last.node.modifiedIndex = try reader.index()
         case "ExpireTime":
             let end = RFC3339.nanoseconds(try reader.text()) ?? 0
-            last.node.expires = end > V2Limits.endMax ? 0 : end
+            last.node.expires = end > V2Limits.expiryMax ? 0 : end
         case "Children" where !reader.take(word: "null"):
             guard !last.node.isDirectory else {
                 throw .duplicate(offset: reader.offset, field: "Children")
@@ -185,9 +185,9 @@ enum RFC3339 {
             year >= 1970, year < 2262, (1...12).contains(month)
         else { return nil }
         // Days by a calendar whose years begin in March, so that leap days come last.
-        let march = month > 2 ? month - 3 : month + 9
-        let begun = month > 2 ? year : year - 1
-        let days = begun * 365 + begun / 4 - begun / 100 + begun / 400 + (march * 153 + 2) / 5 + day
+        let marchMonth = month > 2 ? month - 3 : month + 9
+        let marchYear = month > 2 ? year : year - 1
+        let days = marchYear * 365 + marchYear / 4 - marchYear / 100 + marchYear / 400 + (marchMonth * 153 + 2) / 5 + day
         var seconds = (days - 719_469) * 86_400 + hour * 3600 + minute * 60 + second
         var rest = bytes.dropFirst(19)
         var fraction: Int64 = 0

@@ -15,7 +15,7 @@ package import Storage
 
 /// The files of an in-place migration.
 ///
-/// Confined to one thread, except for `piece`.
+/// Confined to one thread, except for `chunk`.
 package struct MigrationFiles: Sendable {
     private let directory: DataDirectory
     package var path: String { directory.path }
@@ -88,11 +88,11 @@ package struct MigrationFiles: Sendable {
             try MetaTable(connection: connection).set(.incarnation, to: incarnation)
         }
         try builder.closeDatabase()
-        let made = "\(path)/db"
-        let image = try describe(made)
-        try storing(in: path) { () throws(StorageError) in
+        let builtPath = "\(path)/db"
+        let image = try describe(builtPath)
+        try withStorageErrors(in: path) { () throws(StorageError) in
             do throws(DiskError) {
-                try disk.rename(made, to: imagePath(image))
+                try disk.rename(builtPath, to: imagePath(image))
                 try disk.syncDirectory(path)
             } catch {
                 throw .disk(error)
@@ -104,15 +104,15 @@ package struct MigrationFiles: Sendable {
     private func describe(_ path: String) throws(OfflineError) -> MigrationImage {
         let file = try InputFile(path)
         let digest = SHA256()
-        try file.forEachPart(upTo: file.byteCount) { (part, _) in digest.update(part) }
+        try file.forEachChunk(upTo: file.byteCount) { (chunk, _) in digest.update(chunk) }
         return .with {
             ($0.digest, $0.byteCount) = (SHA256.text(digest.finish()), file.byteCount)
         }
     }
 
     /// A part of the pages that this member holds; nil if it has no such.
-    package func piece(of image: MigrationImage, at offset: UInt64) -> [UInt8]? {
-        var bytes = [UInt8](repeating: 0, count: MigrationChunkRequest.pieceBytes)
+    package func chunk(of image: MigrationImage, at offset: UInt64) -> [UInt8]? {
+        var bytes = [UInt8](repeating: 0, count: MigrationChunkRequest.chunkBytes)
         do throws(DiskError) {
             let file = try disk.open(imagePath(image), create: false)
             try file.read(into: &bytes, at: offset)
@@ -124,21 +124,21 @@ package struct MigrationFiles: Sendable {
 
     /// Fetches pages in parts, goes on where an earlier attempt ended, and makes them durable.
     ///
-    /// - Parameter ask: for the bytes from an offset on; nil if there is no answer.
+    /// - Parameter requestChunk: for the bytes from an offset on; nil if there is no answer.
     /// - Returns: false if the other member stopped answering; what has come stays.
     package func fetch(
-        _ image: MigrationImage, ask: (_ offset: UInt64) -> [UInt8]?
+        _ image: MigrationImage, requestChunk: (_ offset: UInt64) -> [UInt8]?
     ) throws(OfflineError) -> Bool {
         let target = imagePath(image)
         let scratch = "\(target).part"
-        let isWhole = try storing(in: path) { () throws(StorageError) -> Bool in
+        let isComplete = try withStorageErrors(in: path) { () throws(StorageError) -> Bool in
             do throws(DiskError) {
                 if try disk.exists(target) { return true }
                 let file = try disk.open(scratch, create: true)
                 var offset = min(try file.size(), image.byteCount)
-                offset -= offset % UInt64(MigrationChunkRequest.pieceBytes)
+                offset -= offset % UInt64(MigrationChunkRequest.chunkBytes)
                 while offset < image.byteCount {
-                    guard let bytes = ask(offset), !bytes.isEmpty else { return false }
+                    guard let bytes = requestChunk(offset), !bytes.isEmpty else { return false }
                     try file.write(bytes, at: offset)
                     offset += UInt64(bytes.count)
                 }
@@ -149,12 +149,12 @@ package struct MigrationFiles: Sendable {
                 throw .disk(error)
             }
         }
-        guard isWhole, try !InputFile.exists(target, disk) else { return isWhole }
-        let isRight = try describe(scratch) == image
-        try storing(in: path) { () throws(StorageError) in
+        guard isComplete, try !InputFile.exists(target, disk) else { return isComplete }
+        let digestMatches = try describe(scratch) == image
+        try withStorageErrors(in: path) { () throws(StorageError) in
             do throws(DiskError) {
                 // Wrong bytes on the way, or an attempt at other pages that was interrupted: the next one begins anew.
-                if isRight {
+                if digestMatches {
                     try disk.rename(scratch, to: target)
                 } else {
                     try disk.remove(scratch)
@@ -164,7 +164,7 @@ package struct MigrationFiles: Sendable {
                 throw .disk(error)
             }
         }
-        return isRight
+        return digestMatches
     }
 
     // MARK: the end
@@ -177,7 +177,7 @@ package struct MigrationFiles: Sendable {
     ) throws(OfflineError) {
         let database = try MartletImage(try InputFile(imagePath(image)))
         let builder = try StoreBuilder(in: directory)
-        let start = try storing(in: path) { () throws(StorageError) in
+        let start = try withStorageErrors(in: path) { () throws(StorageError) in
             try LogStart(storedOn: database.connection)
         }
         try builder.adopt(database, at: start)
@@ -191,32 +191,32 @@ package struct MigrationFiles: Sendable {
     }
 
     private func members(in database: MartletImage) throws(OfflineError) -> [MemberRow] {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             try MemberTable(connection: database.connection).all()
         }
     }
 
     /// Makes the directory that of a member which fetches everything from others.
     package func join(_ identity: Identity, members: [MemberRow]) throws(OfflineError) {
-        try storing(in: path) { () throws(StorageError) in
+        try withStorageErrors(in: path) { () throws(StorageError) in
             try directory.removeStore()
-            try directory.found(StoredIdentity(identity, peers: members))
+            try directory.setIdentity(StoredIdentity(identity, peers: members))
         }
     }
 
-    private var keysSeenPath: String { "\(path)/member.v2" }
+    private var v2CheckedPath: String { "\(path)/member.v2" }
 
     /// Whether etcd's files were put aside, and nobody has looked yet whether all keys of API v2 came along.
-    func hasUnseenKeys() throws(StorageError) -> Bool {
+    func needsV2Check() throws(StorageError) -> Bool {
         try onDisk { () throws(DiskError) in
             guard try disk.exists("\(keptPath)/snap/db") else { return false }
-            return try !disk.exists(keysSeenPath)
+            return try !disk.exists(v2CheckedPath)
         }
     }
 
     /// Notes that all of them are in the store.
-    package func noteKeysSeen() throws(StorageError) {
-        try onDisk { () throws(DiskError) in try disk.replace(keysSeenPath, with: "") }
+    package func markV2Checked() throws(StorageError) {
+        try onDisk { () throws(DiskError) in try disk.replace(v2CheckedPath, with: "") }
     }
 
     /// Removes the pages that the store was made of.

@@ -28,7 +28,7 @@ final class PinnedPages: PageSource {
         guard let opened, let state = opened.pinned, let file else {
             preconditionFailure("a transaction that reads has no state")
         }
-        opened.rest()
+        opened.suspend()
         (reader, self.file, pageCount) = (opened, file, state.pageCount)
     }
 
@@ -37,8 +37,8 @@ final class PinnedPages: PageSource {
 
     func read(from first: UInt32, count: Int) throws(QueryFailure) -> [UInt8] {
         let size = PageLimits.pageBytes
-        reader.wake()
-        defer { reader.rest() }
+        reader.resume()
+        defer { reader.suspend() }
         let bytes = [UInt8](unsafeUninitializedCapacity: count * size) { buffer, filled in
             while filled < count * size, let start = buffer.baseAddress {
                 let offset = Int64(first - 1) * Int64(size) + Int64(filled)

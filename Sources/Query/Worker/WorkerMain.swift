@@ -42,7 +42,7 @@ package enum WorkerMain {
         } catch {
             switch error {
             case .refused(let reason): return fail(.refused, reason)
-            case .tooDear(let reason): return fail(.tooDear, reason)
+            case .limitExceeded(let reason): return fail(.limitExceeded, reason)
             case .tooMany, .stopped, .crashed, .unavailable, .store: return false
             }
         }

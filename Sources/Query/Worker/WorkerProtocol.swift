@@ -1,7 +1,7 @@
 // WorkerProtocol.swift: the frames between a member and the worker that executes one of its queries.
 // Belongs here: frame kinds, their size limits, the interface to a worker. Never here: processes (Server/QueryWorker).
 //
-//   member: job      worker: (read, answered by pages | part)* (done | refused | tooDear)
+//   member: job      worker: (read, answered by pages | part)* (done | refused | limitExceeded)
 //
 // A frame is one byte for its kind, a 32-bit little-endian length, and the payload.
 
@@ -44,7 +44,7 @@ package struct WorkerFrame {
         case part
         case done
         /// To the member: the reason of a `QueryFailure` with the same name.
-        case refused, tooDear
+        case refused, limitExceeded
 
         /// The maximum size of the payload if a worker sends it; nil if no worker does.
         var bytesMaxFromWorker: Int? {
@@ -53,7 +53,7 @@ package struct WorkerFrame {
             case .read: 8
             case .part: Query.partBytesMax
             case .done: 0
-            case .refused, .tooDear: WorkerFrame.reasonBytesMax
+            case .refused, .limitExceeded: WorkerFrame.reasonBytesMax
             }
         }
     }

@@ -30,12 +30,12 @@ struct DetectorHost: Sendable {
     }
 
     private mutating func refresh() {
-        following = ask(.following)
-        leaderless = ask(.leaderless)
-        leading = ask(.leading)
+        following = clampedTimeouts(.following)
+        leaderless = clampedTimeouts(.leaderless)
+        leading = clampedTimeouts(.leading)
     }
 
-    private func ask(_ situation: Timeouts.Situation) -> Timeouts {
+    private func clampedTimeouts(_ situation: Timeouts.Situation) -> Timeouts {
         var timeouts = detector.timeouts(while: situation).clamped
         if !allowsSuspicion { timeouts.suspicion = nil }
         return timeouts

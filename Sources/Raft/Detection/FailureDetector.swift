@@ -92,5 +92,5 @@ public struct Timeouts: Equatable, Sendable {
     /// Every which heartbeat a member is to answer if nothing else depends on it.
     ///
     /// That is three times in an election timeout, or every other one if a leader has to notice a failure sooner.
-    var heartbeatsPerAnswer: Int { suspicion == nil ? max(1, election / (3 * heartbeat)) : 2 }
+    var heartbeatsPerResponse: Int { suspicion == nil ? max(1, election / (3 * heartbeat)) : 2 }
 }

@@ -23,11 +23,11 @@ public struct FastFailoverDetector: FailureDetector {
     /// Notes gaps that have ended, and forgets old ones.
     public mutating func observe(_ event: DetectorEvent) {
         switch event {
-        case .ticksPassed(let ticks): gaps.pass(ticks: ticks)
-        case .leaderHeard(let ticks): gaps.note(ticks, usual: ticks)
-        case .quorumHeard(let ticks, let age): gaps.note(ticks, usual: age)
+        case .ticksPassed(let ticks): gaps.advance(ticks: ticks)
+        case .leaderHeard(let ticks): gaps.record(ticks, usual: ticks)
+        case .quorumHeard(let ticks, let age): gaps.record(ticks, usual: age)
         // If the latency is that high, the next leader needs more time.
-        case .quorumNeverHeard(let ticks): gaps.note(ticks, usual: gaps.usual)
+        case .quorumNeverHeard(let ticks): gaps.record(ticks, usual: gaps.usual)
         case .roundTrip, .leaderChanged: break
         }
     }

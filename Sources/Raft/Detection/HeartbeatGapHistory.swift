@@ -12,25 +12,25 @@ struct HeartbeatGapHistory: Sendable {
     private(set) var usual = 0
 
     private var current = 0
-    private var former = 0
+    private var previous = 0
     private var age = 0
 
     init(periodTicks: Int) { self.periodTicks = periodTicks }
 
     /// The longest silence that is remembered, in ticks.
-    var longest: Int { max(current, former) }
+    var longest: Int { max(current, previous) }
 
     /// Notes a silence that is over.
-    mutating func note(_ ticks: Int, usual: Int) {
+    mutating func record(_ ticks: Int, usual: Int) {
         self.usual = usual
         current = max(current, ticks)
     }
 
     /// Lets time pass.
-    mutating func pass(ticks: Int) {
+    mutating func advance(ticks: Int) {
         age += ticks
         guard age >= periodTicks else { return }
         // Nobody sleeps for a whole period.
-        (former, current, age) = (current, 0, 0)
+        (previous, current, age) = (current, 0, 0)
     }
 }

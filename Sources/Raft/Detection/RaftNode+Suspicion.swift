@@ -52,46 +52,46 @@ extension RaftNode {
     }
 
     /// How often a member that suspects its leader asks the others.
-    private static let inquiryTicks = 2
+    private static let suspicionPollTicks = 2
 
     /// Ticks until this member asks its leader or the others; nil if it does not.
     var ticksUntilSuspicion: Int? {
-        guard let timeout = suspicionTimeout, case .follower(.some) = state, mayStand
+        guard let timeout = suspicionTimeout, case .follower(.some) = state, mayCampaign
         else { return nil }
         let half = timeout / 2
         if electionElapsed < half { return half - electionElapsed }
         if electionElapsed < timeout { return timeout - electionElapsed }
-        return Self.inquiryTicks - (electionElapsed - timeout) % Self.inquiryTicks
+        return Self.suspicionPollTicks - (electionElapsed - timeout) % Self.suspicionPollTicks
     }
 
     /// Asks the leader whether it is there, and later the others whether they hear it.
     mutating func tickSuspicion() {
         guard let timeout = suspicionTimeout, case .follower(let leader?) = state,
-            mayStand
+            mayCampaign
         else { return }
         if electionElapsed == timeout / 2 {
             return send(
                 .preVoteRequest(last: log.last), to: leader, term: term.next, afterSave: false)
         }
-        guard electionElapsed >= timeout, (electionElapsed - timeout) % Self.inquiryTicks == 0,
+        guard electionElapsed >= timeout, (electionElapsed - timeout) % Self.suspicionPollTicks == 0,
             isVoteSaved
         else { return }
         var ballot = Ballot()
-        ballot.note(id, granted: true)
-        inquiry = ballot
+        ballot.record(id, granted: true)
+        suspicionPoll = ballot
         sendToVoters(.preVoteRequest(last: log.last), term: term.next, afterSave: false)
     }
 
     /// Stands once a quorum suspects the leader; until then it is followed as before.
-    mutating func receiveAgreement(_ message: Message, granted: Bool) {
-        guard granted, message.term == term.next, var ballot = inquiry else { return }
-        ballot.note(message.from, granted: true)
-        inquiry = ballot
-        if quorum.result(of: ballot.answer) == .won { beginElection() }
+    mutating func receiveSuspicionVote(_ message: Message, granted: Bool) {
+        guard granted, message.term == term.next, var ballot = suspicionPoll else { return }
+        ballot.record(message.from, granted: true)
+        suspicionPoll = ballot
+        if quorum.result(of: ballot.vote) == .won { beginElection() }
     }
 
     /// Answers a member that asks whether its leader is there.
-    mutating func reassure(_ member: MemberID) {
+    mutating func respondToProbe(_ member: MemberID) {
         guard suspicionTimeout != nil, case .leader(let leader) = state,
             let position = leader.position(of: member)
         else { return }
@@ -99,68 +99,68 @@ extension RaftNode {
     }
 
     /// Apart from what changes peers, which are copied where a second value holds them.
-    private var ticksOfLeading: Int {
+    private var leaderTicks: Int {
         guard case .leader(let leader) = state else { return 0 }
         return leader.ticks
     }
 
     /// Notes that a member was heard.
-    mutating func noteLife(of member: MemberID) {
-        let now = ticksOfLeading
+    mutating func recordContact(of member: MemberID) {
+        let now = leaderTicks
         withPeer(member) { peer in
             peer.isActive = true
-            peer.heardAt = now
+            peer.lastContact = now
         }
     }
 
     /// Ticks until this leader has missed its quorum for too long; nil if it does not look at that.
-    var ticksUntilResignation: Int? {
-        guard let timeout = suspicionTimeout, case .leader(let leader) = state, !isAlone else {
+    var ticksUntilStepDown: Int? {
+        guard let timeout = suspicionTimeout, case .leader(let leader) = state, !isSoleVoter else {
             return nil
         }
-        return max(0, heardFromQuorum + timeout - leader.ticks)
+        return max(0, lastQuorumContact + timeout - leader.ticks)
     }
 
     /// Looks whether this leader still hears a quorum; false if it has to resign.
-    mutating func hearsQuorum() -> Bool {
-        let heard = heardFromQuorum
-        if case .leader(var leader) = state, heard > leader.heardAt {
+    mutating func checkQuorumContact() -> Bool {
+        let contact = lastQuorumContact
+        if case .leader(var leader) = state, contact > leader.lastContact {
             detector.observe(
-                .quorumHeard(afterTicks: heard - leader.heardAt, ticksAgo: leader.ticks - heard))
-            leader.heardAt = heard
+                .quorumHeard(afterTicks: contact - leader.lastContact, ticksAgo: leader.ticks - contact))
+            leader.lastContact = contact
             state = .leader(leader)
         }
-        return ticksUntilResignation != 0
+        return ticksUntilStepDown != 0
     }
 
     /// When this leader last heard from a quorum, in its own ticks.
-    private var heardFromQuorum: Int {
+    private var lastQuorumContact: Int {
         guard case .leader(let leader) = state else { return 0 }
         let id = id
-        return quorum.greatest(
+        return quorum.quorumValue(
             reached: { voter in
                 if voter == id { return leader.ticks }
-                for peer in leader.peers where peer.member == voter { return peer.heardAt }
+                for peer in leader.peers where peer.member == voter { return peer.lastContact }
                 return 0
-            }, nobody: 0)
+            }, ifNoVoters: 0)
     }
 
     /// Gives leadership up: whoever hears this member, and is heard by others, may lead.
     ///
     /// A request to campaign may never leave: TCP sends hardly anything new while nothing is acknowledged. A connection
     /// that is broken shows all the same.
-    mutating func resign() {
+    mutating func stepDown() {
         guard case .leader(let leader) = state else { return }
-        let heard = heardFromQuorum
+        let contact = lastQuorumContact
         // No answer ever came in its time: where ways are that long, each next leader has to be given more of it.
-        if heard == 0 { detector.observe(.quorumNeverHeard(ticks: leader.ticks)) }
-        effects.silent = leader.peers.filter { $0.heardAt <= heard }.map(\.member)
+        if contact == 0 { detector.observe(.quorumNeverHeard(ticks: leader.ticks)) }
+        effects.unresponsive = leader.peers.filter { $0.lastContact <= contact }.map(\.member)
         var successor: Progress?
         for peer in leader.peers where membership.voters.contains(peer.member) {
             guard let best = successor else { successor = peer; continue }
-            if (peer.match, peer.heardAt) > (best.match, best.heardAt) { successor = peer }
+            if (peer.match, peer.lastContact) > (best.match, best.lastContact) { successor = peer }
         }
         if let successor { sendTimeoutNow(to: successor.member) }
-        follow(nil, term: term)
+        becomeFollower(nil, term: term)
     }
 }

@@ -95,12 +95,12 @@ struct RaftLog: Sendable {
     /// The last place at or before `index` whose term is at most `term`, as far back as is held.
     ///
     /// Nothing between it and `index` can match an entry of that term (§5.3, fast backtracking).
-    func lastPlace(atOrBefore index: LogIndex, notAbove term: Term) -> EntryID {
-        var place = min(index, last.index)
-        while place > base.index {
-            let id = self[place].id
+    func lastEntryID(atOrBefore index: LogIndex, notAbove term: Term) -> EntryID {
+        var candidate = min(index, last.index)
+        while candidate > base.index {
+            let id = self[candidate].id
             if id.term <= term { return id }
-            place = place.previous
+            candidate = candidate.previous
         }
         return base
     }

@@ -61,13 +61,13 @@ extension Membership {
 
     /// The payload of a membership entry: this configuration and the caller's own bytes.
     public func payload(with rest: [UInt8]) -> [UInt8] {
-        let own = encoded
+        let encodedMembership = encoded
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(Membership.lengthBytes + own.count + rest.count)
+        bytes.reserveCapacity(Membership.lengthBytes + encodedMembership.count + rest.count)
         for shift in 0..<Membership.lengthBytes {
-            bytes.append(UInt8(truncatingIfNeeded: own.count >> (8 * shift)))
+            bytes.append(UInt8(truncatingIfNeeded: encodedMembership.count >> (8 * shift)))
         }
-        return bytes + own + rest
+        return bytes + encodedMembership + rest
     }
 
     /// Takes the payload of a membership entry apart; nil if it is not one.

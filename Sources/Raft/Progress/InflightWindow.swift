@@ -23,7 +23,7 @@ struct InflightWindow: Sendable {
     var isFull: Bool { sent.count >= appendsMax || byteCount >= bytesMax }
 
     /// How many more bytes may be sent.
-    var room: Int { max(0, bytesMax - byteCount) }
+    var freeBytes: Int { max(0, bytesMax - byteCount) }
 
     mutating func add(through index: LogIndex, bytes: Int) {
         precondition(!isFull, "window is full: \(sent.count) messages, \(byteCount) bytes")

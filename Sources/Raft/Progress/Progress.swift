@@ -34,20 +34,20 @@ struct Progress: Sendable {
     private(set) var next: LogIndex
 
     /// The entry after which the member answers for all that was sent: the last one sent, or the one before a probe.
-    private(set) var place = EntryID.zero
+    private(set) var lastSent = EntryID.zero
 
     /// The commit index last sent.
     var sentCommit = LogIndex.zero
 
     /// The newest round of heartbeats it answered.
-    var answeredRound = ReadRound.zero
+    var ackedRound = ReadRound.zero
 
     /// Set when a whole heartbeat interval brought no acknowledgement.
-    private var isSuspect = false
+    private var isStalled = false
     private var matchAtHeartbeat = LogIndex.zero
 
     /// When it was last heard from, in `LeaderState.ticks`.
-    var heardAt = 0
+    var lastContact = 0
 
     /// Whether it was heard from since the last check of the quorum.
     var isActive = false
@@ -56,7 +56,7 @@ struct Progress: Sendable {
     var wasActive = false
 
     /// The entry that removed the member from the configuration; nil while it is in it.
-    var departure: LogIndex?
+    var removalIndex: LogIndex?
 
     var window: InflightWindow
 
@@ -78,25 +78,25 @@ struct Progress: Sendable {
 
     /// Notes an acknowledgement; false if it told nothing new.
     mutating func accept(match index: LogIndex) -> Bool {
-        let isNews = index > match
+        let didAdvance = index > match
         match = max(match, index)
         next = max(next, index.next)
         window.acknowledge(through: index)
-        return isNews
+        return didAdvance
     }
 
     /// Notes that entries were sent, which uses up the window or the probe.
     mutating func sent(_ entries: [Entry], after previous: EntryID) {
         switch mode {
         case .probe:
-            place = previous
+            lastSent = previous
             mode = .probe(isPaused: true)
         case .replicate:
-            place = entries.last?.id ?? previous
-            next = place.index.next
+            lastSent = entries.last?.id ?? previous
+            next = lastSent.index.next
             guard !entries.isEmpty else { return }
             let bytes = entries.reduce(0) { $0 + $1.byteCount }
-            window.add(through: place.index, bytes: bytes)
+            window.add(through: lastSent.index, bytes: bytes)
         case .load, .snapshot:
             preconditionFailure("nothing is sent in mode \(mode)")
         }
@@ -113,7 +113,7 @@ struct Progress: Sendable {
     ///
     /// Else it would reject what follows on entries that count as its own, and be told by heartbeats that others in
     /// their place are committed.
-    mutating func doubt() {
+    mutating func resetMatch() {
         // Its connections break one after the other: only the first time there is something to begin with.
         if match > .zero { next = match.next }
         match = .zero
@@ -138,8 +138,8 @@ struct Progress: Sendable {
     }
 
     /// Suspects, once per heartbeat interval, that what was sent is lost if nothing was accepted.
-    mutating func suspectIfIdle() {
-        isSuspect = match == matchAtHeartbeat
+    mutating func detectStall() {
+        isStalled = match == matchAtHeartbeat
         matchAtHeartbeat = match
     }
 
@@ -147,13 +147,13 @@ struct Progress: Sendable {
     ///
     /// Connections keep the order, so it is answered behind what is merely slow; entries sent again would make a slow
     /// way slower.
-    mutating func takeSuspicion() -> EntryID? {
+    mutating func takeStallProbe() -> EntryID? {
         switch mode {
         case .probe(isPaused: false), .load, .snapshot: return nil
         case .probe(isPaused: true), .replicate:
-            guard isSuspect else { return nil }
-            isSuspect = false
-            return place
+            guard isStalled else { return nil }
+            isStalled = false
+            return lastSent
         }
     }
 }

@@ -24,12 +24,12 @@ package struct JointQuorum: Equatable, Sendable {
     package func contains(_ member: MemberID) -> Bool { voters.contains(member) }
 
     /// The greatest value that a majority of each half has reached.
-    package func greatest<Value: Comparable>(
-        reached: (MemberID) -> Value, nobody: Value
+    package func quorumValue<Value: Comparable>(
+        reached: (MemberID) -> Value, ifNoVoters: Value
     ) -> Value {
-        let value = incoming.greatest(reached: reached, nobody: nobody)
+        let value = incoming.quorumValue(reached: reached, ifNoVoters: ifNoVoters)
         guard let outgoing else { return value }
-        return min(value, outgoing.greatest(reached: reached, nobody: nobody))
+        return min(value, outgoing.quorumValue(reached: reached, ifNoVoters: ifNoVoters))
     }
 
     /// Whether a majority of each half fulfils a condition.

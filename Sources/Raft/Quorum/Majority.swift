@@ -25,22 +25,22 @@ package struct Majority: Equatable, Sendable {
 
     package func contains(_ member: MemberID) -> Bool { voters.contains(member) }
 
-    /// The greatest value that a majority has reached; `nobody` if there are no voters.
+    /// The greatest value that a majority has reached; `ifNoVoters` if there are no voters.
     ///
     /// Compares every pair: clusters have few voters, and this way nothing is allocated.
-    package func greatest<Value: Comparable>(
-        reached: (MemberID) -> Value, nobody: Value
+    package func quorumValue<Value: Comparable>(
+        reached: (MemberID) -> Value, ifNoVoters: Value
     ) -> Value {
-        var best = nobody
+        var best = ifNoVoters
         for candidate in voters {
             let value = reached(candidate)
             guard value > best else { continue }
-            var backers = 0
-            for voter in voters where reached(voter) >= value { backers += 1 }
+            var reachedCount = 0
+            for voter in voters where reached(voter) >= value { reachedCount += 1 }
             #if SIMULATION
-                if RaftBug.commitByMinority.isPlanted, backers + 1 >= quorum { best = value }
+                if RaftBug.commitByMinority.isPlanted, reachedCount + 1 >= quorum { best = value }
             #endif
-            if backers >= quorum { best = value }
+            if reachedCount >= quorum { best = value }
         }
         return best
     }

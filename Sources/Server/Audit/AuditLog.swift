@@ -25,7 +25,7 @@ final class AuditLog: Sendable {
         self.failed = failed
         writer = try LineWriter(
             output, rotation: rotation, waitingBytesMax: Self.waitingBytesMax,
-            missingLine: { count in AuditRecord.missing(count) },
+            makeDropNotice: { count in AuditRecord.missing(count) },
             failed: { reason in failed("the audit log cannot be written: \(reason)") })
     }
 
@@ -64,10 +64,10 @@ final class AuditLog: Sendable {
     }
 
     /// Writes what waits, and takes no more; gives up on an output that needs longer.
-    func stop(within nanoseconds: UInt64 = LogLimits.endNanosecondsMax) {
+    func stop(within nanoseconds: UInt64 = LogLimits.flushTimeoutNanoseconds) {
         writer.finish()
-        let end = MonotonicClock.nanoseconds + nanoseconds
-        guard !writer.waitForEnd(until: end) else { return }
+        let deadline = MonotonicClock.nanoseconds + nanoseconds
+        guard !writer.waitForEnd(until: deadline) else { return }
         failed("the audit log's last lines are lost: its output did not accept them in time")
     }
 }

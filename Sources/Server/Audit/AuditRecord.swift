@@ -111,7 +111,7 @@ struct JSONLine {
 
     /// Bytes as text where they are text, else as hexadecimal digits under NAME_hex; long ones are cut.
     mutating func key(_ name: StaticString, _ key: Bytes) {
-        let cut = key.count > Self.keyBytesMax
+        let isTruncated = key.count > Self.keyBytesMax
         let shown = key.withUnsafeBytes { Array($0.prefix(Self.keyBytesMax)) }
         if let text = String(validating: shown, as: UTF8.self) {
             self.text(name, text)
@@ -124,7 +124,7 @@ struct JSONLine {
             }
             bytes.append(UInt8(ascii: "\""))
         }
-        if cut { number("key_bytes", Int64(key.count)) }
+        if isTruncated { number("key_bytes", Int64(key.count)) }
     }
 
     /// Fields that are encoded already.
@@ -138,8 +138,8 @@ struct JSONLine {
     mutating func list(_ name: StaticString, _ objects: [[UInt8]]) {
         begin(name)
         bytes.append(UInt8(ascii: "["))
-        for (place, object) in objects.enumerated() {
-            if place > 0 { bytes.append(UInt8(ascii: ",")) }
+        for (index, object) in objects.enumerated() {
+            if index > 0 { bytes.append(UInt8(ascii: ",")) }
             bytes.append(UInt8(ascii: "{"))
             bytes += object
             bytes.append(UInt8(ascii: "}"))

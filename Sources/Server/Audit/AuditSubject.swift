@@ -6,7 +6,7 @@ internal import Etcd
 /// The part of a request that an audit log shows.
 enum AuditSubject {
     /// What is shown of a transaction, and of those nested in it.
-    private struct Shown {
+    private struct OutputUsage {
         var operations = 0
         var bytes = 0
 
@@ -17,13 +17,13 @@ enum AuditSubject {
     /// The fields of a request message, encoded; none for a message that cannot be decoded.
     static func fields(of method: Method, _ message: [UInt8]) -> [UInt8] {
         do throws(WireError) {
-            return try shown(method, message)
+            return try encode(method, message)
         } catch {
             return []
         }
     }
 
-    private static func shown(_ method: Method, _ message: [UInt8]) throws(WireError) -> [UInt8] {
+    private static func encode(_ method: Method, _ message: [UInt8]) throws(WireError) -> [UInt8] {
         var json = JSONLine()
         switch method {
         case .range, .rangeStream:
@@ -96,10 +96,10 @@ enum AuditSubject {
     /// The first operations of a transaction, and the undo that it belongs to.
     private static func transaction(_ message: [UInt8], _ json: inout JSONLine) throws(WireError) {
         let request = try TxnRequest(decoding: message)
-        var shown = Shown()
-        txn(request, &json, &shown)
+        var usage = OutputUsage()
+        txn(request, &json, &usage)
         let all = count(request)
-        if shown.operations < all { json.number("operations", Int64(all)) }
+        if usage.operations < all { json.number("operations", Int64(all)) }
         // A malformed label must not hide the operations.
         let undo = UndoLabel(valid: message)?.text ?? Bytes()
         if !undo.isEmpty { json.key("undo", undo) }
@@ -175,7 +175,7 @@ enum AuditSubject {
     }
 
     private static func txn(
-        _ request: TxnRequest, _ json: inout JSONLine, _ shown: inout Shown
+        _ request: TxnRequest, _ json: inout JSONLine, _ usage: inout OutputUsage
     ) {
         json.number("compares", Int64(request.compare.count))
         for (name, operations) in [
@@ -183,8 +183,8 @@ enum AuditSubject {
         ] {
             var list: [[UInt8]] = []
             for each in operations {
-                guard !shown.isFull else { break }
-                list.append(operation(each, &shown))
+                guard !usage.isFull else { break }
+                list.append(operation(each, &usage))
             }
             if !list.isEmpty { json.list(name, list) }
         }
@@ -199,8 +199,8 @@ enum AuditSubject {
         return sum
     }
 
-    private static func operation(_ operation: RequestOp, _ shown: inout Shown) -> [UInt8] {
-        shown.operations += 1
+    private static func operation(_ operation: RequestOp, _ usage: inout OutputUsage) -> [UInt8] {
+        usage.operations += 1
         var json = JSONLine()
         switch operation {
         case .range(let request):
@@ -214,12 +214,12 @@ enum AuditSubject {
             range(request.key, request.rangeEnd, &json)
         case .txn(let request):
             json.text("op", "txn")
-            txn(request, &json, &shown)
+            txn(request, &json, &usage)
             // What is in it has been counted.
             return json.encodedFields
         case .none: json.text("op", "none")
         }
-        shown.bytes += json.encodedFields.count
+        usage.bytes += json.encodedFields.count
         return json.encodedFields
     }
 }

@@ -18,16 +18,16 @@ struct ObserverSettings: Sendable {
     /// Logins with a wrong name or password.
     var failedLogins: Counter
     /// Names the flag that allows Status and MemberList without a login.
-    var anonymousStatus: RateLimitedWarning?
+    var anonymousStatusWarning: RateLimitedWarning?
 }
 
 /// Watches the calls of one event loop; confined to it.
 final class CallObserver {
     private let settings: ObserverSettings
     private let userName: (any ServiceCall) -> String?
-    private var rate = LineRate()
+    private var slowRequestRate = LineRate()
     private var loginRate = LineRate()
-    private let answers = AnswerNote()
+    private let responseNote = AuditResponseSlot()
 
     /// - Parameter userName: who makes a call, as the server knows it now.
     init(
@@ -42,7 +42,7 @@ final class CallObserver {
         if settings.audit != nil {
             // Now, for the call may change who has which token.
             if call.user == nil { call.user = userName(call) }
-            if method.isAnsweredWithItsRevision { call.work = .change(answers) }
+            if method.respondsWithWriteRevision { call.work = .change(responseNote) }
         }
         guard method == .watch else {
             // A stream's messages are not charged, so a keepalive that unknown fields make large is not kept.
@@ -64,11 +64,11 @@ final class CallObserver {
 
     /// The call's end is decided.
     func finished(_ call: any ClientCall, _ method: Method, _ code: GRPCCode, now: Int64) {
-        let nanoseconds = max(0, now - call.began)
+        let nanoseconds = max(0, now - call.startNanoseconds)
         if method == .status || method == .memberList,
             call.finalStatus == EtcdError.userNameEmpty.status
         {
-            settings.anonymousStatus?.log(
+            settings.anonymousStatusWarning?.log(
                 """
                 refused a Status or MemberList request without a login. If the client cannot log in first, as with \
                 RabbitMQ and Patroni, set --martlet-anonymous-status
@@ -83,9 +83,9 @@ final class CallObserver {
             record.responseBytes = call.sentBytes
             record.microseconds = nanoseconds / 1000
             record.code = code
-            if let answer = answers.take() {
-                record.revision = answer.header.revision
-                if method == .txn { record.succeeded = answer.succeeded }
+            if let response = responseNote.take() {
+                record.revision = response.header.revision
+                if method == .txn { record.succeeded = response.succeeded }
             }
             record.error = call.finalStatus?.message ?? ""
             audit.write(record.line(at: .now()))
@@ -96,7 +96,7 @@ final class CallObserver {
         {
             reportSlow(call, method, code, nanoseconds, now: now)
         }
-        if method == .authenticate, call.finalStatus?.tellsOfFailedLogin == true {
+        if method == .authenticate, call.finalStatus?.isFailedLogin == true {
             reportFailedLogin(
                 call.lastMessage, from: call.remoteAddress, call.finalStatus, now: now)
         }
@@ -145,7 +145,7 @@ final class CallObserver {
     private func reportSlow(
         _ call: any ClientCall, _ method: Method, _ code: GRPCCode, _ nanoseconds: Int64, now: Int64
     ) {
-        guard let suppressed = rate.admit(at: now) else { return }
+        guard let suppressed = slowRequestRate.admit(at: now) else { return }
         let subject = AuditSubject.fields(of: method, call.lastMessage)
         var metadata: Logger.Metadata = [
             "time spent": "\(DurationText.text(nanoseconds))", "remote": "\(call.remoteAddress)",
@@ -160,7 +160,7 @@ final class CallObserver {
 
 extension RPCStatus {
     /// Whether it says that name and password don't fit, or that the user has none.
-    fileprivate var tellsOfFailedLogin: Bool {
+    fileprivate var isFailedLogin: Bool {
         self == EtcdError.authenticationFailed.status || self == EtcdError.noPasswordUser.status
     }
 }

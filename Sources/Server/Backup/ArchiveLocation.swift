@@ -15,10 +15,10 @@ enum ArchiveLocation {
     /// Lists the archive of a backup directory or bucket; the archive's own folder may be named too.
     @Sendable
     static func open(_ text: String) throws(OfflineError) -> ArchiveCatalog {
-        let make = try stores(at: text)
-        let scheduled = scheduledBackups(in: make(""))
+        let makeStore = try stores(at: text)
+        let scheduled = scheduledBackups(in: makeStore(""))
         for root in [folder, ""] {
-            let catalog = try ArchiveCatalog(make(root), scheduled: scheduled)
+            let catalog = try ArchiveCatalog(makeStore(root), scheduled: scheduled)
             if !catalog.chains.isEmpty { return catalog }
         }
         throw .refused(
@@ -26,10 +26,10 @@ enum ArchiveLocation {
                 + "leader's log says why. To use a scheduled backup, name its file")
     }
 
-    private static func scheduledBackups(in place: any ArchiveStore) -> [ScheduledBackup] {
+    private static func scheduledBackups(in store: any ArchiveStore) -> [ScheduledBackup] {
         let names: [String]
         do throws(ArchiveError) {
-            names = try place.list("", after: "", before: nil)
+            names = try store.list("", after: "", before: nil)
         } catch {
             // A policy that was made for the archive alone may forbid it.
             Console.warn("martlet: cannot look for newer scheduled backups: \(error)")
@@ -37,7 +37,7 @@ enum ArchiveLocation {
         }
         return names.compactMap(BackupName.init).map { name in
             ScheduledBackup(
-                path: place.location + name.text,
+                path: store.location + name.text,
                 timeline: name.incarnation == 0
                     ? nil : StoreTimeline.id(ofIncarnation: Int64(bitPattern: name.incarnation)),
                 revision: name.revision, second: (name.millisecondsSince1970 ?? 0) / 1000)
@@ -53,15 +53,15 @@ enum ArchiveLocation {
             }
             return { DirectoryArchive(text + (text.hasSuffix("/") ? "" : "/") + $0) }
         }
-        let place: BucketLocation
-        do throws(ValueProblem) {
-            place = try BucketLocation(text)
+        let location: BucketLocation
+        do throws(ValueError) {
+            location = try BucketLocation(text)
         } catch {
             throw .usage("\"\(text)\" is not valid: expected \(error.expected)")
         }
         do throws(ConfigurationError) {
             let bucket = S3Bucket(
-                place, try BucketAccess(ProcessArguments.environment, for: text, read: readText))
+                location, try BucketAccess(ProcessArguments.environment, for: text, read: readText))
             for warning in bucket.warnings { Console.warn(warning) }
             return { S3Archive(bucket, root: $0) }
         } catch {

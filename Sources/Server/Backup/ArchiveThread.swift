@@ -20,49 +20,49 @@ final class ArchiveThread: @unchecked Sendable {
     /// The cluster's record, and the hash of the database in which it was read.
     private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
     private var lastRegistration: (body: ArchiveRequest, retryAt: Tick)?
-    private var clockWatch = ClockWatch()
+    private var clockWatch = ClockMonitor()
     private let member: UInt64
     private let inbox: ReplicaInbox
     private let clocks: PeerClocks
     private let location: String
     private let metrics: ArchiveMetrics
     private let logger: Logger
-    private let isOwnTurn: @Sendable () -> Bool
-    private let hold: (UInt64?) -> Void
+    private let isDesignatedWriter: @Sendable () -> Bool
+    private let holdLog: (UInt64?) -> Void
     /// Ends the pauses; the last changes are written after it.
     private let stopping = StopSignal()
     /// Ends the requests.
-    private let abandoning: StopSignal
+    private let aborting: StopSignal
     private let ended = StopSignal()
     private var thread: SystemThread?
 
     private static let retryMillisecondsMin: UInt64 = 250
     private static let retryMillisecondsMax: UInt64 = 8000
     /// The WAL that is kept for an archive that lags, unless `--martlet-log-retention-bytes` is more.
-    private static let heldBytesMin = 256 << 20
+    private static let logHoldBytesMin = 256 << 20
 
     init(
         _ configuration: Configuration, _ store: OpenedStore, member: UInt64,
         checkpoints: CheckpointWork, inbox: ReplicaInbox, clocks: PeerClocks,
         metrics: ArchiveMetrics,
-        logger: Logger, isOwnTurn: @escaping @Sendable () -> Bool
+        logger: Logger, isDesignatedWriter: @escaping @Sendable () -> Bool
     ) throws(NodeError) {
-        let (backup, abandoning) = (configuration.backup, StopSignal())
+        let (backup, aborting) = (configuration.backup, StopSignal())
         (self.inbox, self.clocks, self.metrics, self.logger) = (inbox, clocks, metrics, logger)
-        (self.member, self.isOwnTurn, self.abandoning) = (member, isOwnTurn, abandoning)
+        (self.member, self.isDesignatedWriter, self.aborting) = (member, isDesignatedWriter, aborting)
         reader = LoopStore(pages: store.pages) { _ in }
-        let bytesMax = max(Self.heldBytesMin, Int(clamping: configuration.logRetentionBytes))
-        hold = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) }) }
+        let bytesMax = max(Self.logHoldBytesMin, Int(clamping: configuration.logRetentionBytes))
+        holdLog = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) }) }
         guard backup.isContinuous else {
             (archiver, location, pollMilliseconds) = (nil, "", ArchiveMonitor.reportMilliseconds)
             return
         }
-        let archive = try Self.archive(configuration, writer: member, stopping: abandoning, logger)
+        let archive = try Self.archive(configuration, writer: member, stopping: aborting, logger)
         var settings = ArchiverSettings(
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,
             bytesPerSecond: backup.bytesPerSecond)
-        (settings.place, settings.member) = (
+        (settings.destination, settings.member) = (
             backup.archiveLocation, backup.source == .member ? member : 0
         )
         metrics.monitor.withLock { [settings] in
@@ -75,7 +75,7 @@ final class ArchiveThread: @unchecked Sendable {
             settings, store: archive, pages: store.pages, log: store.log,
             seed: .random(in: 0...UInt64.max)
         ) { Self.report($0, in: archive.location, metrics, logger, baseFailures) }
-        hold(0)
+        holdLog(0)
     }
 
     private static func archive(
@@ -89,10 +89,10 @@ final class ArchiveThread: @unchecked Sendable {
             return DirectoryArchive("\(backup.directory)/\(ArchiveLocation.folder)", writer: writer)
             {
                 PosixDisk().sharesSpace(backup.directory, with: data)
-                    ? BackupWriter.storeReserveBytes : BackupWriter.spareBytes
+                    ? BackupWriter.storeReserveBytes : BackupWriter.reserveBytes
             }
         }
-        // With scheduled backups, `BackupCopies` logs them.
+        // With scheduled backups, `BackupUploader` logs them.
         for warning in bucket.warnings where backup.directory.isEmpty {
             logger.warning("\(warning)")
         }
@@ -102,61 +102,61 @@ final class ArchiveThread: @unchecked Sendable {
 
     func start() {
         thread = SystemThread { [self] in
-            if let archiver { run(archiver) } else { watch() }
-            ended.give()
+            if let archiver { run(archiver) } else { runWithoutArchiver() }
+            ended.trigger()
         }
     }
 
     /// Writes the last changes, and ends the thread; one whose disk or bucket does not respond is left alone.
     func stop() {
-        stopping.give()
+        stopping.trigger()
         guard let thread = thread.take() else { return }
-        guard ended.pause(until: MonotonicClock.nanoseconds + BackupScheduler.patienceNanoseconds)
+        guard ended.pause(until: MonotonicClock.nanoseconds + BackupScheduler.stopTimeoutNanoseconds)
         else { return thread.join() }
-        abandoning.give()
+        aborting.trigger()
         logger.warning(
             "the archive is unresponsive; stopping without waiting for it",
             metadata: ["archive": "\(location)"])
     }
 
-    private func watch() {
+    private func runWithoutArchiver() {
         var hasWarned = false
         repeat {
-            watchClock()
+            checkClockIfDue()
             let record = readRecord()
             noteIdle(record: record)
-            let isMissed = !record.place.isEmpty && isOwnTurn()
-            if isMissed, !hasWarned {
+            let isLeadingWithoutArchive = !record.location.isEmpty && isDesignatedWriter()
+            if isLeadingWithoutArchive, !hasWarned {
                 logger.error(
                     """
                     this member leads without --martlet-backup-continuous, so it archives nothing; give it the flags, \
                     or run "martlet backup off"
-                    """, metadata: ["archive": "\(record.place)"])
+                    """, metadata: ["archive": "\(record.location)"])
             }
-            hasWarned = isMissed
+            hasWarned = isLeadingWithoutArchive
         } while stopping.pause(until: MonotonicClock.nanoseconds + pollMilliseconds * 1_000_000)
     }
 
     private func run(_ archiver: Archiver) {
-        var (pause, failures, hadTurn): (UInt64, UInt64, Bool) = (0, 0, false)
+        var (pause, failures, wasWriter): (UInt64, UInt64, Bool) = (0, 0, false)
         // Until a member knows its leader, it may turn out to be it.
         var idlePolls = 0
         while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
             pause = pollMilliseconds
-            watchClock()
-            guard isOwnTurn() else {
+            checkClockIfDue()
+            guard isDesignatedWriter() else {
                 // What it has buffered is committed, and its successor may be stopped next.
-                if hadTurn { _ = step(archiver, isLast: true, failures: &failures) }
+                if wasWriter { _ = step(archiver, isLast: true, failures: &failures) }
                 idlePolls += 1
-                if hadTurn || idlePolls > Self.heldPolls { hold(nil) }
+                if wasWriter || idlePolls > Self.holdIdlePollsMax { holdLog(nil) }
                 archiver.suspend()
-                (hadTurn, failures) = (false, 0)
+                (wasWriter, failures) = (false, 0)
                 noteIdle(record: nil)
                 continue
             }
             // Before the step, which may wait for a dead disk.
-            if !hadTurn { noteWriting(archiver) }
-            hadTurn = true
+            if !wasWriter { noteWriting(archiver) }
+            wasWriter = true
             guard let hasMore = step(archiver, isLast: false, failures: &failures) else {
                 pause = min(
                     Self.retryMillisecondsMin << min(failures, 8), Self.retryMillisecondsMax)
@@ -166,9 +166,9 @@ final class ArchiveThread: @unchecked Sendable {
             if hasMore { pause = 0 }
         }
         // Its turn may have begun since the last poll.
-        if !hadTurn, isOwnTurn() { _ = step(archiver, isLast: false, failures: &failures) }
-        while !abandoning.wasGiven, step(archiver, isLast: true, failures: &failures) == true {}
-        guard !abandoning.wasGiven else { return }
+        if !wasWriter, isDesignatedWriter() { _ = step(archiver, isLast: false, failures: &failures) }
+        while !aborting.isTriggered, step(archiver, isLast: true, failures: &failures) == true {}
+        guard !aborting.isTriggered else { return }
         guard failures == 0 else {
             return logger.error(
                 "stopping with changes that the archive lacks", metadata: ["archive": "\(location)"]
@@ -182,10 +182,10 @@ final class ArchiveThread: @unchecked Sendable {
         }
     }
 
-    private static let heldPolls = 30
+    private static let holdIdlePollsMax = 30
 
-    private var moment: Archiver.Moment {
-        Archiver.Moment(
+    private var moment: Archiver.StepContext {
+        Archiver.StepContext(
             now: MonotonicClock.now, clocks: clocks.read(), status: inbox.status)
     }
 
@@ -218,7 +218,7 @@ final class ArchiveThread: @unchecked Sendable {
     }
 
     /// A leader judges its clock with each batch, so an idle one needs a request for that.
-    private func watchClock() {
+    private func checkClockIfDue() {
         guard inbox.status.leader == member, inbox.status.incarnation != 0 else { return }
         let isDue = clockWatch.isCheckDue(clocks.read(), term: inbox.status.term) { [reader] in
             do throws(StorageError) {
@@ -250,14 +250,14 @@ final class ArchiveThread: @unchecked Sendable {
     }
 
     private func noteWriting(_ archiver: Archiver) {
-        let (progress, moment) = (archiver.progress, archiver.completeAt)
-        metrics.monitor.withLock { $0.noteWriting(progress, completeAt: moment) }
+        let (progress, completeAt) = (archiver.progress, archiver.completeAt)
+        metrics.monitor.withLock { $0.noteWriting(progress, completeAt: completeAt) }
     }
 
     /// Whether there is more to do at once; nil after a failure.
     private func step(_ archiver: Archiver, isLast: Bool, failures: inout UInt64) -> Bool? {
         defer {
-            hold(archiver.firstNeededIndex)
+            holdLog(archiver.firstNeededIndex)
             noteWriting(archiver)
         }
         do throws(ArchiveError) {

@@ -42,7 +42,7 @@ struct BackupCommands {
         _ name: String, _ purpose: String, _ summary: String,
         _ run: @escaping @Sendable (BackupCommands) throws(OfflineError) -> Void
     ) -> Command {
-        let form = CommandForm(
+        let form = CommandSpec(
             usage: "backup \(name) DIR|s3://BUCKET/PREFIX", purpose: purpose, summary: summary,
             fileCount: 1,
             flags: [
@@ -50,7 +50,7 @@ struct BackupCommands {
                 OutputFormat.flag,
             ],
             shared: [])
-        return Command(words: ["backup", name], form: form) { (flags) throws(OfflineError) in
+        return Command(words: ["backup", name], spec: form) { (flags) throws(OfflineError) in
             let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
             var catalog = try ArchiveLocation.open(flags.files[0])
             let timeline = try catalog.timeline(named: text)
@@ -73,12 +73,12 @@ struct BackupCommands {
     }
 
     /// Prints the heading of a timeline, and returns its fields.
-    private func announce(_ timeline: UInt64) -> [(String, JSON)] {
+    private func printHeading(_ timeline: UInt64) -> [(String, JSON)] {
         let parent = catalog.chains.parent(of: timeline)
         let origin = parent.map {
             ", restored from timeline \($0.id.idText) at revision \($0.revision)"
         }
-        output.say("timeline \(timeline.idText)\(origin ?? "")")
+        output.printLine("timeline \(timeline.idText)\(origin ?? "")")
         return [
             ("timeline", JSON(timeline.idText)), ("parent", JSON(parent?.id.idText)),
             ("parent_revision", JSON(parent?.revision)),
@@ -90,23 +90,23 @@ struct BackupCommands {
     private func list() throws(OfflineError) {
         let listed = timelines.map { timeline in
             let chains = Array(catalog.ownChains(of: timeline).reversed())
-            let fields = announce(timeline)
+            let fields = printHeading(timeline)
             describe(chains)
             return JSON(fields + [("chains", JSON(chains.map(json)))])
         }
         // Within a timeline, the revision tells more than a clock.
         let latest = catalog.scheduled.filter { $0.timeline == catalog.scheduled.last?.timeline }
         if let last = latest.max(by: { ($0.revision, $0.second) < ($1.revision, $1.second) }) {
-            output.say(
+            output.printLine(
                 "\(Units.count(catalog.scheduled.count, "scheduled backup")); the newest is \(last.path)"
             )
         }
         let newest = newest(in: catalog)
         switch newest {
         case .success(let target):
-            output.say(
+            output.printLine(
                 "a restore returns revision \(target.revision) of chain \(target.chain.name.text)")
-        case .failure(let error): output.say("a restore refuses: \(RowText.line("\(error)"))")
+        case .failure(let error): output.printLine("a restore refuses: \(RowText.line("\(error)"))")
         }
         let scheduled = catalog.scheduled.map { backup in
             JSON([
@@ -129,26 +129,26 @@ struct BackupCommands {
                     previous.chain.name == chain.name || chain.supersedes(previous.chain)
                 {
                     let isRollback = window.base.end.revision < previous.revision
-                    output.say(isRollback ? "  rollback: revision numbers are used again" : "  gap")
+                    output.printLine(isRollback ? "  rollback: revision numbers are used again" : "  gap")
                 }
-                output.say(
+                output.printLine(
                     "  \(window.text)\(chains.count > 1 ? " in chain \(chain.name.text)" : "")")
                 previous = (chain, window.end.revision)
             }
             for jump in chain.clockJumps {
-                output.say(
+                output.printLine(
                     "  the clock jumped from \(CivilTime.text(jump.from)) to \(CivilTime.text(jump.to)) at revision "
                         + "\(jump.revision)")
             }
         }
-        if previous == nil { output.say("  nothing can be restored") }
+        if previous == nil { output.printLine("  nothing can be restored") }
         if chains.contains(where: { $0.windows.last?.end.revision != $0.end?.revision }) {
-            output.say(
+            output.printLine(
                 "  a file is missing, so later revisions cannot be restored: run \"martlet backup verify\""
             )
         }
         let logBytes = chains.reduce(0) { $0 &+ Self.logBytes(of: $1) }
-        output.say(
+        output.printLine(
             "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(readableSize(logBytes)) of log"
         )
     }
@@ -184,16 +184,16 @@ struct BackupCommands {
     private func verify() throws(OfflineError) {
         var (verified, faults): ([JSON], [String]) = ([], [])
         for timeline in timelines {
-            let fields = announce(timeline)
+            let fields = printHeading(timeline)
             var ranges: [JSON] = []
             for chain in catalog.ownChains(of: timeline).reversed() {
                 for (position, base) in chain.bases.enumerated() {
                     let next = chain.bases.dropFirst(position + 1).first
                     let rebuild = try ArchiveRebuild(
-                        from: catalog.store, beside: ScratchFile.systemPlace)
+                        from: catalog.store, beside: ScratchFile.systemSiblingPath)
                     let result = try rebuild.verify(base, of: chain, until: next)
                     if let last = result.lastRevision {
-                        output.say("  revisions \(base.end.revision) to \(last) can be restored")
+                        output.printLine("  revisions \(base.end.revision) to \(last) can be restored")
                         ranges.append(
                             JSON([
                                 ("chain", JSON(chain.name.text)),
@@ -202,7 +202,7 @@ struct BackupCommands {
                             ]))
                     }
                     guard let fault = result.fault else { continue }
-                    output.say("  \(RowText.line(fault))")
+                    output.printLine("  \(RowText.line(fault))")
                     faults.append(fault)
                 }
             }
@@ -218,7 +218,7 @@ struct BackupCommands {
                 + Self.fields(newest))
         for warning in try newest.get().warnings { Console.warn("martlet: \(warning)") }
         guard faults.isEmpty else { throw .refused("the archive has missing or corrupt files") }
-        output.say("all files are intact")
+        output.printLine("all files are intact")
     }
 
     /// A running cluster's scheduled backup can be ahead of its archive for as long as the objective allows.
@@ -228,7 +228,7 @@ struct BackupCommands {
             let base = chain.bases.last,
             let backup = catalog.scheduledBackup(newerThan: chain, isAnyTimeline: false)
         {
-            let manifest = try readingArchive { [catalog] () throws(ArchiveError) in
+            let manifest = try withArchiveErrors { [catalog] () throws(ArchiveError) in
                 try chain.intactManifest(of: base, in: catalog.store)
             }
             // Older releases do not record it.

@@ -18,7 +18,7 @@ struct BackupName: Equatable, Comparable {
 
     private static let prefix = "martlet-"
     private static let suffix = ".db"
-    private static let timeCount = 16
+    private static let timeLength = 16
 
     init(
         clusterID: UInt64, at timestamp: LogTimestamp, revision: Int64, incarnation: UInt64 = 0
@@ -35,11 +35,11 @@ struct BackupName: Equatable, Comparable {
         let parts = text.dropFirst(Self.prefix.count).dropLast(Self.suffix.count)
             .split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 3 || parts.count == 4, let cluster = UInt64(parts[0], radix: 16),
-            let revision = Int64(parts[2]), revision >= 0, parts[1].count == Self.timeCount,
+            let revision = Int64(parts[2]), revision >= 0, parts[1].count == Self.timeLength,
             parts[1].last == "Z"
         else { return nil }
-        let beginning: Substring = parts.count == 4 ? parts[3] : "0"
-        guard let incarnation = UInt64(beginning, radix: 16) else { return nil }
+        let incarnationText: Substring = parts.count == 4 ? parts[3] : "0"
+        guard let incarnation = UInt64(incarnationText, radix: 16) else { return nil }
         clusterID = cluster
         time = String(parts[1])
         self.revision = revision
@@ -49,8 +49,8 @@ struct BackupName: Equatable, Comparable {
     }
 
     var text: String {
-        let beginning = incarnation == 0 ? "" : "-\(incarnation.idText)"
-        return "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(beginning)\(Self.suffix)"
+        let incarnationText = incarnation == 0 ? "" : "-\(incarnation.idText)"
+        return "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(Self.suffix)"
     }
 
     /// Whether the cluster that made `newer` made this one too, and not another one that the same flags began.

@@ -13,82 +13,82 @@ internal import Synchronization
 /// Makes backups on a thread of its own until stopped.
 ///
 /// That thread may wait for good: for the disk of a network whose server is gone. So others take the pages back that
-/// it needs (`watch`), and end without it (`stop`).
+/// it needs (`abortIfTooSlow`), and end without it (`stop`).
 final class BackupScheduler: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `due`, `hadTurn` and `uncopied` to the thread; `monitor`
+    // @unchecked Sendable: `thread` belongs to the owner; `due`, `wasWriter` and `pendingUpload` to the thread; `monitor`
     // guards what says so.
     private let settings: BackupSettings
     private let writer: BackupWriter
     private let metrics: BackupMetrics
     private let logger: Logger
-    private let isOwnTurn: @Sendable () -> Bool
-    private let copies: BackupCopies?
+    private let isDesignatedWriter: @Sendable () -> Bool
+    private let uploader: BackupUploader?
     private let stopping = StopSignal()
     private var thread: SystemThread?
     /// When the next one is due, on the monotonic clock: the other one may be set.
     private(set) var due: UInt64 = 0
-    private var hadTurn = false
+    private var wasWriter = false
     /// The newest backup that was here: whoever makes the next one sees to its copy.
-    private var uncopied: BackupName?
+    private var pendingUpload: BackupName?
     /// Given when the thread has ended.
     private let ended = StopSignal()
     private let monitor = Monitor()
     /// Monitor: has pinned a state for the backup under way; nil once that is copied.
     private weak var reader: SnapshotReader?
     /// Monitor: when it last read some of it, on the monotonic clock.
-    private var progressed: UInt64 = 0
-    /// Monitor: `watch` has given the backup under way up, and said so.
-    private var isGivenUp = false
+    private var lastProgress: UInt64 = 0
+    /// Monitor: `abortIfTooSlow` has given the backup under way up, and said so.
+    private var isAborted = false
 
     /// Directories that threads of this process write to.
     ///
     /// A node that starts anew with a snapshot may find the thread of the one before it waiting for that disk still.
     private static let directoriesInUse = Mutex<Set<String>>([])
     /// How long the end of the thread is waited for.
-    static let patienceNanoseconds: UInt64 = 3_000_000_000
+    static let stopTimeoutNanoseconds: UInt64 = 3_000_000_000
     /// A backup whose disk has taken nothing for so long is stuck.
     private static let stuckNanoseconds: UInt64 = 30_000_000_000
-    private static let lookNanoseconds: UInt64 = 1_000_000_000
+    private static let pollNanoseconds: UInt64 = 1_000_000_000
     /// After a failure the next attempt comes no later than this.
     private static let retryNanoseconds: UInt64 = 60_000_000_000
 
     /// - Parameters:
     ///   - dataDirectory: where the store is.
     ///   - disk: for the backups.
-    ///   - copies: what copies them elsewhere; nil for nobody.
-    ///   - isOwnTurn: whether this member is the one to make the next backup.
+    ///   - uploader: what copies them elsewhere; nil for nobody.
+    ///   - isDesignatedWriter: whether this member is the one to make the next backup.
     init(
         settings: BackupSettings, identity: Identity, pages: PageStore, dataDirectory: String,
-        disk: any Disk = PosixDisk(), copies: BackupCopies? = nil, metrics: BackupMetrics,
-        logger: Logger, isOwnTurn: @escaping @Sendable () -> Bool
+        disk: any Disk = PosixDisk(), uploader: BackupUploader? = nil, metrics: BackupMetrics,
+        logger: Logger, isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         self.settings = settings
         writer = BackupWriter(
             pages: pages, directory: settings.directory, dataDirectory: dataDirectory,
             identity: identity, bytesPerSecond: settings.bytesPerSecond, disk: disk,
             stopping: stopping)
-        self.copies = copies
+        self.uploader = uploader
         self.metrics = metrics
         self.logger = logger
-        self.isOwnTurn = isOwnTurn
+        self.isDesignatedWriter = isDesignatedWriter
     }
 
     func start() {
-        copies?.start()
+        uploader?.start()
         // Of the usual priority: the store waits for locks that it takes for each page.
         thread = SystemThread { [self] in
             if claimDirectory() {
                 run()
                 Self.directoriesInUse.withLock { _ = $0.remove(settings.directory) }
             }
-            ended.give()
+            ended.trigger()
         }
     }
 
     /// Waits until no other thread writes there; false if this one has to end before.
     private func claimDirectory() -> Bool {
         while !Self.directoriesInUse.withLock({ $0.insert(settings.directory).inserted }) {
-            let next = MonotonicClock.nanoseconds + Self.lookNanoseconds
+            let next = MonotonicClock.nanoseconds + Self.pollNanoseconds
             guard stopping.pause(until: next) else { return false }
         }
         return true
@@ -98,9 +98,9 @@ final class BackupScheduler: @unchecked Sendable {
     ///
     /// A thread whose disk does not answer in time is left alone. It ends once the disk does; until then the page store
     /// stays in memory, and no other scheduler of this process touches the directory.
-    func stop(within nanoseconds: UInt64 = BackupScheduler.patienceNanoseconds) {
-        stopping.give()
-        defer { copies?.stop() }
+    func stop(within nanoseconds: UInt64 = BackupScheduler.stopTimeoutNanoseconds) {
+        stopping.trigger()
+        defer { uploader?.stop() }
         guard let thread else { return }
         self.thread = nil
         guard ended.pause(until: MonotonicClock.nanoseconds + nanoseconds) else {
@@ -113,15 +113,15 @@ final class BackupScheduler: @unchecked Sendable {
 
     /// Takes the pages back from a backup for which too many are kept in memory; called each second by a thread that
     /// does not wait for its disk.
-    func watch(overlayBytesMax: Int? = nil) {
+    func abortIfTooSlow(overlayBytesMax: Int? = nil) {
         monitor.lock()
         defer { monitor.unlock() }
         guard let reader else { return }
         // Writes are slowed down for one that goes on, but not for one that does not.
-        let isStuck = MonotonicClock.nanoseconds - progressed > Self.stuckNanoseconds
+        let isStuck = MonotonicClock.nanoseconds - lastProgress > Self.stuckNanoseconds
         let limit = (overlayBytesMax ?? reader.pinnedBytesMax) / (isStuck ? 4 : 1)
-        guard reader.isTooOld(overlayBytesMax: limit), reader.takeBack() else { return }
-        isGivenUp = true
+        guard reader.isTooOld(overlayBytesMax: limit), reader.revokePin() else { return }
+        isAborted = true
         report(.tooSlow)
     }
 
@@ -129,13 +129,13 @@ final class BackupScheduler: @unchecked Sendable {
         monitor.lock()
         defer { monitor.unlock() }
         self.reader = reader
-        progressed = MonotonicClock.nanoseconds
+        lastProgress = MonotonicClock.nanoseconds
     }
 
-    private var wasGivenUp: Bool {
+    private var wasAborted: Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        return isGivenUp
+        return isAborted
     }
 
     private var interval: UInt64 { UInt64(settings.interval.nanosecondsClamped) }
@@ -143,21 +143,21 @@ final class BackupScheduler: @unchecked Sendable {
     private func run() {
         // Whosever turn it is: that the directory can't be used is told before it matters.
         due = nextDue()
-        hadTurn = true
-        while stopping.pause(until: MonotonicClock.nanoseconds + Self.lookNanoseconds) { look() }
+        wasWriter = true
+        while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) { backUpIfDue() }
     }
 
     /// Makes a backup if it is time; called now and then.
-    func look() {
-        let hasTurn = isOwnTurn()
+    func backUpIfDue() {
+        let isWriter = isDesignatedWriter()
         // Whoever had it before may have made some in the same directory.
-        if hasTurn, !hadTurn { due = nextDue() }
-        hadTurn = hasTurn
-        guard hasTurn else { return }
-        if let name = uncopied { copies?.note(name) }
-        uncopied = nil
+        if isWriter, !wasWriter { due = nextDue() }
+        wasWriter = isWriter
+        guard isWriter else { return }
+        if let name = pendingUpload { uploader?.note(name) }
+        pendingUpload = nil
         if MonotonicClock.nanoseconds >= due {
-            let pause = makeOne() ? interval : min(interval, Self.retryNanoseconds)
+            let pause = makeBackup() ? interval : min(interval, Self.retryNanoseconds)
             due = MonotonicClock.nanoseconds + pause
         }
     }
@@ -166,14 +166,14 @@ final class BackupScheduler: @unchecked Sendable {
     private func nextDue() -> UInt64 {
         do throws(BackupError) {
             try writer.prepare()
-            guard let newest = try writer.existing().last, let named = newest.millisecondsSince1970
+            guard let newest = try writer.existing().last, let timeInName = newest.millisecondsSince1970
             else { return 0 }
-            uncopied = newest
+            pendingUpload = newest
             // One that claims to be of the future, as after the clock was set back, must not stop all.
             let now = LogTimestamp.now().millisecondsSince1970
-            let made = min(named, now)
-            metrics.lastSeconds.set(made / 1000)
-            let age = UInt64(now - made) * 1_000_000
+            let createdAt = min(timeInName, now)
+            metrics.lastSeconds.set(createdAt / 1000)
+            let age = UInt64(now - createdAt) * 1_000_000
             return MonotonicClock.nanoseconds + (age < interval ? interval - age : 0)
         } catch {
             report(error)
@@ -182,16 +182,16 @@ final class BackupScheduler: @unchecked Sendable {
     }
 
     /// Makes a backup; whether there is one now.
-    private func makeOne() -> Bool {
+    private func makeBackup() -> Bool {
         let began = MonotonicClock.nanoseconds
         monitor.lock()
-        isGivenUp = false
+        isAborted = false
         monitor.unlock()
         do throws(BackupError) {
             try writer.prepare()
             // There are some if fewer are to be kept than before, and this one may need their space.
-            removeOld(made: nil)
-            let report = try writer.write(progressed: note)
+            removeOld(created: nil)
+            let report = try writer.write(onProgress: note)
             let milliseconds = (MonotonicClock.nanoseconds - began) / 1_000_000
             metrics.successes.increment()
             metrics.lastSeconds.set(LogTimestamp.now().millisecondsSince1970 / 1000)
@@ -204,23 +204,23 @@ final class BackupScheduler: @unchecked Sendable {
                     "bytes": "\(report.byteCount)", "revision": "\(report.name.revision)",
                     "milliseconds": "\(milliseconds)",
                 ])
-            removeOld(made: report.name)
-            copies?.note(report.name)
+            removeOld(created: report.name)
+            uploader?.note(report.name)
             return true
         } catch {
-            if !wasGivenUp { report(error) }
+            if !wasAborted { report(error) }
             return false
         }
     }
 
     /// Removes those that are not kept; what stays is told, and is no reason to make another backup.
-    private func removeOld(made: BackupName?) {
-        let removal = writer.removeOld(keep: settings.keep, made: made)
+    private func removeOld(created: BackupName?) {
+        let removal = writer.removeOld(keep: settings.keep, created: created)
         for name in removal.removed {
             logger.info("removed an old backup", metadata: ["file": "\(name)"])
         }
         // Once for each backup, also for one that finds no space beside them.
-        if made == nil, let newest = removal.others.last {
+        if created == nil, let newest = removal.others.last {
             logger.error(
                 """
                 backup directory has backups from another incarnation of this cluster; check that --data-dir is \

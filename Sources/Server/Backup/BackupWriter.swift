@@ -27,7 +27,7 @@ enum BackupError: Error, CustomStringConvertible {
         case .noSpace(let directory, let needed, let free, let foreign):
             """
             \(directory) has \(free) bytes free, \(needed) are needed: lower --martlet-backup-keep, or move the \
-            backups to a larger, dedicated disk\(Self.remark(onForeign: foreign))
+            backups to a larger, dedicated disk\(Self.hint(forForeignBackups: foreign))
             """
         case .tooSlow:
             """
@@ -38,7 +38,7 @@ enum BackupError: Error, CustomStringConvertible {
         }
     }
 
-    private static func remark(onForeign count: Int) -> String {
+    private static func hint(forForeignBackups count: Int) -> String {
         guard count > 0 else { return "" }
         return """
             . \(count) of the backups there belong to other clusters, or to this cluster before a restore or \
@@ -62,9 +62,9 @@ struct BackupWriter {
     /// are, and at four times as many it is given up.
     var pacedOverlayBytesMax: Int?
 
-    private static let pagesPerPart = 256
+    private static let pagesPerChunk = 256
     /// Left free on a disk of the backups' own.
-    static let spareBytes: UInt64 = 16 << 20
+    static let reserveBytes: UInt64 = 16 << 20
     /// Left free on the store's own disk, where writes are refused once it is full.
     ///
     /// The log that stays for members that are behind takes 256 MiB, pages that no checkpoint has written yet
@@ -86,18 +86,18 @@ struct BackupWriter {
 
     /// Makes one backup, durable and verified when it returns.
     ///
-    /// - Parameter progressed: see `copyState`.
-    func write(progressed: (SnapshotReader) -> Void = { _ in }) throws(BackupError) -> Report {
-        try finish(try copyState(progressed: progressed))
+    /// - Parameter onProgress: see `copyState`.
+    func write(onProgress: (SnapshotReader) -> Void = { _ in }) throws(BackupError) -> Report {
+        try finish(try copyState(onProgress: onProgress))
     }
 
     /// Reads a copy back, checks it, and gives it its name.
     func finish(_ copy: Copy) throws(BackupError) -> Report {
-        try outputting { () throws(OfflineError) in
-            try copy.output.finish(byteCount: copy.byteCount, proceed: proceed) {
+        try withOutputErrors { () throws(OfflineError) in
+            try copy.output.finish(byteCount: copy.byteCount, proceed: throwIfStopping) {
                 (path) throws(OfflineError) in
                 let file = try SnapshotFile(path: path)
-                try file.checkIntegrity(isQuiet: true, proceed: proceed)
+                try file.checkIntegrity(isQuiet: true, proceed: throwIfStopping)
                 try MartletImage(file.file).verify(until: stopping)
             }
         }
@@ -106,27 +106,27 @@ struct BackupWriter {
 
     /// Copies the committed state, which is pinned until this returns and no longer: checking takes its time.
     ///
-    /// - Parameter progressed: gets what pins the state, at first and before each write: any of them may last for
+    /// - Parameter onProgress: gets what pins the state, at first and before each write: any of them may last for
     ///   good, and only others can take the state back then.
     func copyState(
-        progressed: (SnapshotReader) -> Void = { _ in }
+        onProgress: (SnapshotReader) -> Void = { _ in }
     ) throws(BackupError) -> Copy {
-        let source = try storing { () throws(StorageError) in try pages.openPlainSnapshot() }
-        progressed(source)
-        while try !storing({ () throws(StorageError) in try source.measure() }) {
-            guard !stopping.wasGiven else { throw .stopped }
+        let source = try withStorageErrors { () throws(StorageError) in try pages.openPlainSnapshot() }
+        onProgress(source)
+        while try !withStorageErrors({ () throws(StorageError) in try source.measure() }) {
+            guard !stopping.isTriggered else { throw .stopped }
             guard !source.isTooOld() else { throw .tooSlow }
-            progressed(source)
+            onProgress(source)
         }
         try checkSpace(for: source.totalBytes)
         let name = try currentName(revision: source.state.header.revision)
-        let output = try outputting { () throws(OfflineError) in
+        let output = try withOutputErrors { () throws(OfflineError) in
             try OutputFile(
                 "\(directory)/\(name.text)", disk: disk, unfinishedSuffix: unfinishedSuffix)
         }
         return Copy(
             name: name, output: output,
-            byteCount: try copy(source, to: output, progressed: progressed))
+            byteCount: try copy(source, to: output, onProgress: onProgress))
     }
 
     /// In a common directory each member has its own.
@@ -134,13 +134,13 @@ struct BackupWriter {
         ".\(identity.memberID.idText)\(OutputFile.unfinishedSuffix)"
     }
 
-    private func proceed() throws(OfflineError) {
-        guard !stopping.wasGiven else { throw .refused("\(BackupError.stopped)") }
+    private func throwIfStopping() throws(OfflineError) {
+        guard !stopping.isTriggered else { throw .refused("\(BackupError.stopped)") }
     }
 
     /// Refuses a backup that would leave too little free.
     func checkSpace(for bytes: UInt64) throws(BackupError) {
-        let free = try storing { () throws(StorageError) in
+        let free = try withStorageErrors { () throws(StorageError) in
             do throws(DiskError) {
                 return try disk.freeBytes(directory)
             } catch {
@@ -148,7 +148,7 @@ struct BackupWriter {
             }
         }
         let isShared = PosixDisk().sharesSpace(directory, with: dataDirectory)
-        let needed = bytes + (isShared ? Self.storeReserveBytes : Self.spareBytes)
+        let needed = bytes + (isShared ? Self.storeReserveBytes : Self.reserveBytes)
         guard free >= needed else {
             let current = try currentName()
             let foreign = try listed().count(where: { !$0.isOfSameCluster(as: current) })
@@ -157,7 +157,7 @@ struct BackupWriter {
     }
 
     private func copy(
-        _ source: SnapshotReader, to output: OutputFile, progressed: (SnapshotReader) -> Void
+        _ source: SnapshotReader, to output: OutputFile, onProgress: (SnapshotReader) -> Void
     ) throws(BackupError) -> UInt64 {
         var offset: UInt64 = 0
         var due = MonotonicClock.nanoseconds
@@ -167,22 +167,22 @@ struct BackupWriter {
             }
             guard stopping.pause(until: due) else { throw .stopped }
             guard !source.isTooOld() else { throw .tooSlow }
-            var part: [UInt8] = []
-            part.reserveCapacity(Self.pagesPerPart * PageLimits.pageBytes)
-            let count = try storing { () throws(StorageError) in
-                try source.read(pages: Self.pagesPerPart, into: &part)
+            var chunk: [UInt8] = []
+            chunk.reserveCapacity(Self.pagesPerChunk * PageLimits.pageBytes)
+            let count = try withStorageErrors { () throws(StorageError) in
+                try source.read(pages: Self.pagesPerChunk, into: &chunk)
             }
             guard count > 0 else { return offset }
-            progressed(source)
-            if part.isEmpty { continue }
-            try outputting { () throws(OfflineError) in
-                try reading(output.path) { () throws(BoltError) in
-                    try output.write(part, at: offset)
+            onProgress(source)
+            if chunk.isEmpty { continue }
+            try withOutputErrors { () throws(OfflineError) in
+                try withFileErrors(output.path) { () throws(BoltError) in
+                    try output.write(chunk, at: offset)
                 }
             }
-            offset += UInt64(part.count)
+            offset += UInt64(chunk.count)
             if let bytesPerSecond {
-                due += UInt64(part.count) * 1_000_000_000 / UInt64(bytesPerSecond)
+                due += UInt64(chunk.count) * 1_000_000_000 / UInt64(bytesPerSecond)
             }
         }
     }
@@ -191,7 +191,7 @@ struct BackupWriter {
     ///
     /// - Parameter revision: that of an older state.
     private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
-        let incarnation = try storing { () throws(StorageError) in
+        let incarnation = try withStorageErrors { () throws(StorageError) in
             try LoopStore(pages: pages) { _ in }.incarnation()
         }
         return BackupName(
@@ -207,7 +207,7 @@ struct BackupWriter {
 
     /// All backups in the directory, oldest first.
     private func listed() throws(BackupError) -> [BackupName] {
-        try storing { () throws(StorageError) in
+        try withStorageErrors { () throws(StorageError) in
             do throws(DiskError) {
                 return try disk.list(directory).compactMap { BackupName($0) }.sorted()
             } catch {
@@ -221,7 +221,7 @@ struct BackupWriter {
     /// Those of others may be under way; one that is older than all backups has nobody any more.
     func prepare() throws(BackupError) {
         let current = try currentName()
-        try storing { () throws(StorageError) in
+        try withStorageErrors { () throws(StorageError) in
             do throws(DiskError) {
                 try disk.createDirectory(directory)
                 let names = try disk.list(directory)
@@ -255,11 +255,11 @@ struct BackupWriter {
     ///
     /// The cluster's id follows from flags. One that began anew, because a disk was not mounted or a name was changed,
     /// has that of the old one, whose backups may be all that is left of it.
-    func removeOld(keep: Int, made: BackupName?) -> Removal {
+    func removeOld(keep: Int, created: BackupName?) -> Removal {
         var removal = Removal()
         do throws(BackupError) {
             let newest: BackupName
-            if let made { newest = made } else { newest = try currentName() }
+            if let created { newest = created } else { newest = try currentName() }
             let now = BackupName(clusterID: identity.clusterID, at: .now(), revision: .max)
             let all = try listed().filter { $0.clusterID == identity.clusterID }
             // Where nobody drew this cluster's number yet, or it can't be read, the others' say nothing.
@@ -267,7 +267,7 @@ struct BackupWriter {
                 removal.others = all.filter { !$0.isOfSameCluster(as: newest) }
             }
             let own = all.filter { $0.isOfSameCluster(as: newest) }
-            for name in Self.surplus(own, keep: keep, made: made, now: now) {
+            for name in Self.surplus(own, keep: keep, created: created, now: now) {
                 do throws(DiskError) {
                     try disk.remove("\(directory)/\(name.text)")
                     removal.removed.append(name.text)
@@ -281,31 +281,31 @@ struct BackupWriter {
         return removal
     }
 
-    /// Which of some backups to remove, given oldest first; `made` is nil as long as the next one is not made.
+    /// Which of some backups to remove, given oldest first; `created` is nil as long as the next one is not made.
     ///
     /// Those of the future go first: they are of a time when the clock was wrong, and would
     /// outlive all others.
     static func surplus(
-        _ names: [BackupName], keep: Int, made: BackupName?, now: BackupName
+        _ names: [BackupName], keep: Int, created: BackupName?, now: BackupName
     ) -> ArraySlice<BackupName> {
-        let others = names.filter { $0 != made }
+        let others = names.filter { $0 != created }
         let ordered = others.filter { $0 > now } + others.filter { $0 <= now }
-        return ordered.dropLast(made == nil ? keep : keep - 1)
+        return ordered.dropLast(created == nil ? keep : keep - 1)
     }
 
-    private func storing<Result>(
+    private func withStorageErrors<Result>(
         _ body: () throws(StorageError) -> Result
     ) throws(BackupError) -> Result {
         do throws(StorageError) { return try body() } catch { throw .storage(error) }
     }
 
-    private func outputting<Result>(
+    private func withOutputErrors<Result>(
         _ body: () throws(OfflineError) -> Result
     ) throws(BackupError) -> Result {
         do throws(OfflineError) {
             return try body()
         } catch {
-            throw stopping.wasGiven ? .stopped : .output(error)
+            throw stopping.isTriggered ? .stopped : .output(error)
         }
     }
 }

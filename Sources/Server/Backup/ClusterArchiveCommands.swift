@@ -57,13 +57,13 @@ struct ClusterArchiveCommands {
         let waitFlags = wait.map {
             [CommandFlag("wait", default: $0, "How long to wait for the archive.")]
         }
-        let form = CommandForm(
+        let form = CommandSpec(
             usage: "backup \(usage)", purpose: purpose,
             summary: summary
                 + "\nFlags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.",
             fileCount: 0, takesMoreFiles: usage.contains(" "),
             flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all, shared: [])
-        return Command(words: ["backup", String(usage.prefix { $0 != " " })], form: form) {
+        return Command(words: ["backup", String(usage.prefix { $0 != " " })], spec: form) {
             (flags) throws(OfflineError) in
             let text = wait == nil ? "0s" : flags.text("wait")
             guard let span = GoDuration.parse(text), span >= .zero else {
@@ -84,27 +84,27 @@ struct ClusterArchiveCommands {
             throw .usage("expected at most one place; see --help")
         }
         try requireArchive(try authorizedReports())
-        let place = if let named = flags.operands.first { named } else { try ownPlace() }
-        let (record, began) = (try ask(.check), MonotonicClock.now)
-        let (catalog, target) = try waiting {
+        let location = if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
+        let (record, began) = (try sendRequest(.check), MonotonicClock.now)
+        let (catalog, target) = try retrying {
             () throws(OfflineError) -> (ArchiveCatalog, ArchiveTarget) in
-            let catalog = try ArchiveLocation.open(place)
+            let catalog = try ArchiveLocation.open(location)
             let target = try catalog.resolve(nil, on: nil)
             guard target.chain.name.timeline == record.timeline else {
                 throw .refused(
-                    "a restore from \(place) would return timeline \(target.chain.name.timeline.idText), and this "
+                    "a restore from \(location) would return timeline \(target.chain.name.timeline.idText), and this "
                         + "cluster has \(record.timeline.idText)")
             }
             guard target.chain.end?.index ?? 0 >= record.index else {
                 throw .refused(
-                    "the change has not reached \(place), which ends at revision \(target.revision)"
+                    "the change has not reached \(location), which ends at revision \(target.revision)"
                 )
             }
             // A copy of the cluster has the same timeline, and may have a longer log.
             let writers = try writers()
             guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
                 throw .refused(
-                    "a restore from \(place) would return the chain \(target.chain.name.text), which this cluster does "
+                    "a restore from \(location) would return the chain \(target.chain.name.text), which this cluster does "
                         + "not write. Run \"martlet backup now\", and check again")
             }
             guard writers.contains(where: { $0.index >= record.index }) else {
@@ -113,15 +113,15 @@ struct ClusterArchiveCommands {
             return (catalog, target)
         }
         let milliseconds = MonotonicClock.now.since(began)
-        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
         let restored = try rebuild.run(to: target)
         try rebuild.verifyDatabase()
-        let found = try reading(place) { () throws(StorageError) in
+        let found = try withFileErrors(location) { () throws(StorageError) in
             try ArchiveRecord(storedOn: restored.reader.connection)
         }
         guard found.checks >= record.checks, found.index >= record.index else {
             throw .refused(
-                "the state that a restore from \(place) returns lacks the change: a copy of the cluster may write there"
+                "the state that a restore from \(location) returns lacks the change: a copy of the cluster may write there"
             )
         }
         for name in try membersWithoutFlags() {
@@ -129,11 +129,11 @@ struct ClusterArchiveCommands {
                 "martlet: \(name) lacks --martlet-backup-continuous: nothing is archived while it leads"
             )
         }
-        output.say(
-            "the change reached \(place) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
+        output.printLine(
+            "the change reached \(location) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
                 + "restore returns it with revision \(target.revision)")
         try output.finish([
-            ("place", JSON(place)), ("timeline", JSON(record.timeline.idText)),
+            ("place", JSON(location)), ("timeline", JSON(record.timeline.idText)),
             ("chain", JSON(target.chain.name.text)), ("revision", JSON(target.revision)),
             ("archived_after_ms", JSON(milliseconds)),
         ])
@@ -147,8 +147,8 @@ struct ClusterArchiveCommands {
                 "martlet: the archive also has another cluster's data. Restores will return this cluster's from now "
                     + "on, and the other's only with --timeline")
         }
-        let record = try ask(.requestBase)
-        let progress = try waiting { () throws(OfflineError) -> ArchiveProgress in
+        let record = try sendRequest(.requestBase)
+        let progress = try retrying { () throws(OfflineError) -> ArchiveProgress in
             let writers = try writers()
             guard let first = writers.first else {
                 throw .refused("no member writes the archive: \"martlet status\" says why")
@@ -164,7 +164,7 @@ struct ClusterArchiveCommands {
                 "the base is complete, but another cluster still writes to the archive: stop it first"
             )
         }
-        output.say(
+        output.printLine(
             "the chain \(progress.chain) has a new base, and ends at revision \(progress.revision)")
         try output.finish([("chain", JSON(progress.chain)), ("revision", JSON(progress.revision))])
     }
@@ -183,28 +183,28 @@ struct ClusterArchiveCommands {
                 "martlet: \(name(of: member.id, in: reports)) does not respond. If it has --martlet-backup-continuous, "
                     + "it reports a lag, and turns the archive on again when it leads")
         }
-        _ = try ask(.disable)
-        output.say("the cluster no longer expects an archive")
+        _ = try sendRequest(.disable)
+        output.printLine("the cluster no longer expects an archive")
         try output.finish([("enabled", JSON(false))])
     }
 
     // MARK: the cluster
 
-    private func ask(_ action: ArchiveRequest.Action) throws(OfflineError) -> ArchiveRecord {
-        try EndpointFlags.asking { () throws(ClientError) in
+    private func sendRequest(_ action: ArchiveRequest.Action) throws(OfflineError) -> ArchiveRecord {
+        try EndpointFlags.withClientErrors { () throws(ClientError) in
             do throws(ClientError) {
                 return try client.attempt(.archive, ArchiveRequest(action).encoded())
             } catch .refused(let status)
                 where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
             {
-                throw .foreign(reason: Self.tooOld)
+                throw .protocolError(reason: Self.unsupportedMessage)
             } catch .refused(EtcdError.permissionDenied.status) {
-                throw .foreign(reason: "etcdserver: permission denied: the role root is needed")
+                throw .protocolError(reason: "etcdserver: permission denied: the role root is needed")
             }
         }
     }
 
-    private static let tooOld =
+    private static let unsupportedMessage =
         "the leader or this endpoint runs an older release, or is not Martlet"
 
     /// Those of the members that respond.
@@ -214,7 +214,7 @@ struct ClusterArchiveCommands {
 
     /// The same, after a request through the log has shown that the cluster lets the caller use these commands.
     private func authorizedReports() throws(OfflineError) -> [MemberReport] {
-        _ = try ask(.read)
+        _ = try sendRequest(.read)
         return try reports()
     }
 
@@ -228,7 +228,7 @@ struct ClusterArchiveCommands {
         throw .refused("no member that responds has --martlet-backup-continuous")
     }
 
-    private func ownPlace() throws(OfflineError) -> String {
+    private func clusterArchiveLocation() throws(OfflineError) -> String {
         let response: ChangesResponse = try client.call(
             .changes, ChangesRequest.with { $0.key = [0] })
         guard response.archive.isEmpty else { return response.archive }
@@ -245,7 +245,7 @@ struct ClusterArchiveCommands {
     }
 
     /// Repeats an attempt until it succeeds; after `--wait`, its last error is the command's.
-    private func waiting<Result>(_ attempt: () throws(OfflineError) -> Result) throws(OfflineError)
+    private func retrying<Result>(_ attempt: () throws(OfflineError) -> Result) throws(OfflineError)
         -> Result
     {
         // One attempt can wait much longer for a bucket or a disk that does not respond.
@@ -259,7 +259,7 @@ struct ClusterArchiveCommands {
             _exit(1)
         }
         defer {
-            ended.give()
+            ended.trigger()
             watchdog.join()
         }
         var pause = Self.pollMicroseconds / 4

@@ -15,23 +15,23 @@ internal import Transport
 final class AutomaticJoin: Sendable {
     private let search: Mutex<ClusterSearch>
     private let configuration: Configuration
-    private let questions: PeerRequests
+    private let peerRequests: PeerRequests
     private let logger: Logger
     /// For messages.
     private let path: String
     /// Given once an order was taken: nobody has to be asked any more.
-    private let isOrdered = StopSignal()
+    private let bootstrapAccepted = StopSignal()
 
     /// The pause after a round: short while members start together, long once somebody has to come first.
     ///
     /// Each question costs both sides a handshake of TLS.
-    private static func pauseNanoseconds(after elapsed: UInt64, isSpare: Bool) -> UInt64 {
-        isSpare ? spareNanoseconds : elapsed < quickNanoseconds ? 500_000_000 : 2_000_000_000
+    private static func pauseNanoseconds(after elapsed: UInt64, isClusterFull: Bool) -> UInt64 {
+        isClusterFull ? clusterFullPauseNanoseconds : elapsed < fastRetryPeriodNanoseconds ? 500_000_000 : 2_000_000_000
     }
     /// The same where there are as many members as there are to be: each attempt is an entry of their log.
-    private static let spareNanoseconds: UInt64 = 10_000_000_000
-    private static let quickNanoseconds: UInt64 = 30_000_000_000
-    private static let reportNanoseconds: UInt64 = 10_000_000_000
+    private static let clusterFullPauseNanoseconds: UInt64 = 10_000_000_000
+    private static let fastRetryPeriodNanoseconds: UInt64 = 30_000_000_000
+    private static let reportIntervalNanoseconds: UInt64 = 10_000_000_000
 
     /// Nil for a member that has its cluster, or finds it otherwise.
     init?(
@@ -45,14 +45,14 @@ final class AutomaticJoin: Sendable {
             try ClusterSearch(
                 name: configuration.name,
                 peerURLs: configuration.initialAdvertisePeerURLs.map(\.description),
-                number: number, in: directory)
+                processNonce: number, in: directory)
         }
         guard let search else { return nil }
         self.search = Mutex(search)
-        var quiet = client
+        var quietClient = client
         // It asks all the time: what it waits for is told now and then.
-        quiet.failureLevel = .debug
-        questions = PeerRequests(client: quiet, gate: gate)
+        quietClient.failureLevel = .debug
+        peerRequests = PeerRequests(client: quietClient, gate: gate)
         self.configuration = configuration
         self.logger = logger
         path = directory.path
@@ -61,33 +61,33 @@ final class AutomaticJoin: Sendable {
     // MARK: being asked
 
     /// Answers a question on a port for members; nil for what only a member of a cluster can answer.
-    func answer(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection) -> [UInt8]? {
-        let gate = questions.gate
+    func respond(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection) -> [UInt8]? {
+        let gate = peerRequests.gate
         let now = MonotonicClock.now
         switch kind {
-        case .seatQuestion:
+        case .participantRequest:
             let challenge = gate.challenge(now: now)
-            return search.withLock { $0.answer(challenge: challenge)?.encoded() }
-        case .foundOrder:
-            guard let question = AuthenticatedRequest(valid: bytes),
-                let order = BootstrapProposal(valid: question.content.array)
+            return search.withLock { $0.response(challenge: challenge)?.encoded() }
+        case .bootstrapProposal:
+            guard let request = AuthenticatedRequest(valid: bytes),
+                let proposal = BootstrapProposal(valid: request.content.array)
             else { return nil }
             // Clients may have certificates of the same authority.
-            let urls = order.members.flatMap(\.peerURLs)
-            let isStranger = connection.certificate?.isForMember(at: urls) == false
+            let urls = proposal.members.flatMap(\.peerURLs)
+            let isUnknownHost = connection.certificate?.isForMember(at: urls) == false
             let refusal =
-                gate.refusal(question, kind, now: now)
-                ?? (isStranger
+                gate.refusal(request, kind, now: now)
+                ?? (isUnknownHost
                     ? "the certificate is not valid for the host of any initial member"
-                    : take(order))
+                    : accept(proposal))
             return BootstrapProposalResponse.with { $0.refusal = refusal ?? "" }.encoded()
         default: return nil
         }
     }
 
-    private func take(_ order: BootstrapProposal) -> String? {
-        let (refusal, isFounder) = search.withLock { ($0.take(order), $0.isFounder) }
-        if isFounder { isOrdered.give() }
+    private func accept(_ proposal: BootstrapProposal) -> String? {
+        let (refusal, isInitialMember) = search.withLock { ($0.accept(proposal), $0.isInitialMember) }
+        if isInitialMember { bootstrapAccepted.trigger() }
         return refusal
     }
 
@@ -99,53 +99,53 @@ final class AutomaticJoin: Sendable {
             "this member has no data; it will join an existing cluster or wait for \"martlet bootstrap\"",
             metadata: ["name": "\(configuration.name)"])
         let began = MonotonicClock.nanoseconds
-        var nextReport = began + Self.reportNanoseconds
+        var nextReport = began + Self.reportIntervalNanoseconds
         while true {
-            let (isFounder, failure) = search.withLock { ($0.isFounder, $0.failure) }
+            let (isInitialMember, failure) = search.withLock { ($0.isInitialMember, $0.failure) }
             if let failure { throw .storage(failure, directory: path) }
-            if isFounder { return }
+            if isInitialMember { return }
             var reasons: [String] = []
-            var isSpare = false
-            if let stored = look(&reasons, &isSpare) { return try begin(stored) }
+            var isClusterFull = false
+            if let stored = tryToJoin(&reasons, &isClusterFull) { return try initializeDirectory(stored) }
             if MonotonicClock.nanoseconds >= nextReport {
-                nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+                nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
                 // It may have to wait for an operator, and must not be taken for one that hangs.
-                ServiceManager.tell(.startingAnew)
+                ServiceManager.notify(.startingAnew)
                 logger.warning(
                     "waiting for a cluster to join",
                     metadata: ["reason": "\(reasons.joined(separator: "; "))"])
             }
             let now = MonotonicClock.nanoseconds
-            _ = isOrdered.pause(
-                until: now + Self.pauseNanoseconds(after: now - began, isSpare: isSpare))
+            _ = bootstrapAccepted.pause(
+                until: now + Self.pauseNanoseconds(after: now - began, isClusterFull: isClusterFull))
         }
     }
 
     /// Asks everybody there is; who this member has become, or nil with reasons.
     ///
-    /// - Parameter isSpare: becomes true if there are to be no more members.
-    private func look(_ reasons: inout [String], _ isSpare: inout Bool) -> StoredIdentity? {
-        let places = configuration.martletMembers.places(
-            like: configuration.initialAdvertisePeerURLs.first, names: SystemNames(),
-            faults: &reasons)
+    /// - Parameter isClusterFull: becomes true if there are to be no more members.
+    private func tryToJoin(_ reasons: inout [String], _ isClusterFull: inout Bool) -> StoredIdentity? {
+        let targets = configuration.martletMembers.resolve(
+            defaultingTo: configuration.initialAdvertisePeerURLs.first, names: SystemResolver(),
+            failures: &reasons)
         var faults: [String: String] = [:]
-        let found = places.map { place in
-            (place: "\(place)", seat: questions.seat(at: place) { faults["\(place)"] = $0 })
+        let responses = targets.map { target in
+            (address: "\(target)", response: peerRequests.probe(at: target) { faults["\(target)"] = $0 })
         }
-        let (sight, request) = search.withLock { ($0.look(at: found, faults: faults), $0.request) }
-        reasons += sight.reasons
-        for index in sight.running {
-            guard let member = found[index].seat else { continue }
-            let place = places[index]
-            switch ClusterSearch.Reply(
-                questions.change(.joinQuestion, request, at: place, member), of: member)
+        let (observation, request) = search.withLock { ($0.evaluate(at: responses, errors: faults), $0.request) }
+        reasons += observation.reasons
+        for index in observation.running {
+            guard let member = responses[index].response else { continue }
+            let target = targets[index]
+            switch ClusterSearch.JoinOutcome(
+                peerRequests.propose(.joinRequest, request, at: target, member), of: member)
             {
             case .joined(let stored): return stored
             case .refused(let reason): reasons.append(reason)
             case .full:
                 reasons.append(
                     "the cluster already has its desired size: see \"martlet scale\"")
-                isSpare = !declare(at: place, member)
+                isClusterFull = !declareDesiredSize(at: target, member)
                 return nil
             }
         }
@@ -155,11 +155,11 @@ final class AutomaticJoin: Sendable {
     /// Tells the cluster that there are to be more members, if Kubernetes says so: its leader may not have looked yet.
     ///
     /// - Returns: whether this member is one of them.
-    private func declare(at place: MemberSeeds.Place, _ found: ParticipantResponse) -> Bool {
+    private func declareDesiredSize(at target: MemberSeeds.Target, _ participant: ParticipantResponse) -> Bool {
         do throws(StatefulSet.Fault) {
-            guard let wish = try StatefulSet.ofThisPod?.wish() else { return false }
-            _ = questions.change(.declareQuestion, wish.request, at: place, found)
-            return wish.keepsThisPod
+            guard let desired = try StatefulSet.current?.desiredState() else { return false }
+            _ = peerRequests.propose(.declareRequest, desired.request, at: target, participant)
+            return desired.keepsThisPod
         } catch {
             logger.warning(
                 "cannot read the StatefulSet's replica count",
@@ -168,11 +168,11 @@ final class AutomaticJoin: Sendable {
         }
     }
 
-    private func begin(_ stored: StoredIdentity) throws(NodeError) {
+    private func initializeDirectory(_ stored: StoredIdentity) throws(NodeError) {
         let directory = search.withLock { $0.end() }
         // Without the lock, for which the peer ports wait: what a removed member had goes first.
         try ServerNode.storing(in: directory) { () throws(StorageError) in
-            try directory.begin(anew: stored)
+            try directory.initialize(as: stored)
         }
         logger.info(
             "joined the cluster as a learner; it will be promoted once it has caught up and a voter is needed",

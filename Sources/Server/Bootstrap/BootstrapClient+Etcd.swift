@@ -20,8 +20,8 @@ extension BootstrapClient {
 
     private static func isEtcd(_ target: ClientTarget) -> Bool {
         do {
-            let answer = try HTTPClient.ask(target, "GET", "/version")
-            return try JSONValue(answer.body)["etcdserver"] != nil
+            let response = try HTTPClient.request(target, "GET", "/version")
+            return try JSONValue(response.body)["etcdserver"] != nil
         } catch {
             return false
         }

@@ -12,7 +12,7 @@ extension BootstrapClient {
     func explain(_ error: any Error, at url: EndpointURL, address: String?) -> String {
         guard let error = error as? PeerError else { return "\(url): \(error)" }
         switch error {
-        case .handshake(_, let reason), .distrusted(_, let reason):
+        case .handshake(_, let reason), .untrusted(_, let reason):
             guard ConnectionFault(reason) != .timedOut else { return "\(error)" }
             return cause(of: reason, at: url, address: address) ?? "\(error)"
         default: return "\(error)"

@@ -24,42 +24,42 @@ struct BootstrapClient {
     var stopping = StopSignal()
 
     /// Called if something may listen at a URL, but does not greet as a member.
-    var notGreeted: @Sendable (EndpointURL) -> Void = { _ in }
+    var onHandshakeFailure: @Sendable (EndpointURL) -> Void = { _ in }
 
     /// Longer than an election, for some questions go through the log.
-    var answerSeconds: Int64 = 5
+    var timeoutSeconds: Int64 = 5
     /// How long a greeting is waited for before a second connection is tried beside the first; then twice as long.
-    private static let greetingPatience = TimeAmount.milliseconds(250)
+    private static let handshakeRetryDelay = TimeAmount.milliseconds(250)
 
     /// The answer; nil if there was none in time.
-    func ask(_ url: EndpointURL, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
-        ask(url, at: nil, kind, bytes)
+    func sendRequest(_ url: EndpointURL, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
+        sendRequest(url, at: nil, kind, bytes)
     }
 
     /// The same at one address of a host; nil for any.
     ///
     /// - Parameter failed: told why there is no answer, with the URL.
-    func ask(
+    func sendRequest(
         _ url: EndpointURL, at address: String?, _ kind: PeerFrame, _ bytes: [UInt8],
         failed: (String) -> Void = { _ in }
     ) -> [UInt8]? {
-        guard !stopping.wasGiven else { return nil }
+        guard !stopping.isTriggered else { return nil }
         let loop = group.next()
         let promise = loop.makePromise(of: [UInt8].self)
-        let question = BootstrapExchange(promise: promise)
-        loop.scheduleTask(in: .seconds(answerSeconds)) { question.giveUp() }
+        let exchange = BootstrapExchange(promise: promise)
+        loop.scheduleTask(in: .seconds(timeoutSeconds)) { exchange.timeOut() }
         // Who asks has no id yet, and may not know the cluster's.
-        let nobody = PeerIdentity(clusterID: 0, memberID: 0, name: name)
+        let anonymous = PeerIdentity(clusterID: 0, memberID: 0, name: name)
         let settings = PeerSettings(
-            identity: nobody, tls: tls, group: group, handler: question,
+            identity: anonymous, tls: tls, group: group, handler: exchange,
             report: { [logger] in logger.debug("\($0)") })
-        var place = PeerURL(url)
-        place.address = address
-        Self.dial(place, settings, on: loop, patience: Self.greetingPatience, for: question) {
+        var peerURL = PeerURL(url)
+        peerURL.address = address
+        Self.dial(peerURL, settings, on: loop, retryDelay: Self.handshakeRetryDelay, for: exchange) {
             _ = $0.send(kind: kind.rawValue, bytes)
         }
         do {
-            return try stopping.ending(by: { question.giveUp() }) {
+            return try stopping.interruptible(by: { exchange.timeOut() }) {
                 try promise.futureResult.wait()
             }
         } catch {
@@ -68,8 +68,8 @@ struct BootstrapClient {
                 metadata: ["url": "\(url)", "reason": "\(error)"])
             failed(explain(error, at: url, address: address))
             switch error as? PeerError {
-            case .handshake, .distrusted: notGreeted(url)
-            case nil: if !question.wasGreeted, !stopping.wasGiven { notGreeted(url) }
+            case .handshake, .untrusted: onHandshakeFailure(url)
+            case nil: if !exchange.hasCompletedHandshake, !stopping.isTriggered { onHandshakeFailure(url) }
             default: break
             }
             return nil
@@ -81,33 +81,33 @@ struct BootstrapClient {
     /// A proxy takes connections for a member that does not listen yet, and may leave them silent for ever. A member
     /// that begins meanwhile would be found by the next question only.
     private static func dial(
-        _ place: PeerURL, _ settings: PeerSettings, on loop: any EventLoop, patience: TimeAmount,
-        for question: BootstrapExchange, send: @escaping @Sendable (PeerConnection) -> Void
+        _ peerURL: PeerURL, _ settings: PeerSettings, on loop: any EventLoop, retryDelay: TimeAmount,
+        for exchange: BootstrapExchange, send: @escaping @Sendable (PeerConnection) -> Void
     ) {
-        guard question.isOpen else { return }
-        question.attemptBegins()
+        guard exchange.isOpen else { return }
+        exchange.attemptStarted()
         PeerDialer.connect(
-            to: place, member: 0, channel: .bootstrap, settings: settings
+            to: peerURL, member: 0, channel: .bootstrap, settings: settings
         ) { result in
             switch result {
             case .success(let connection):
-                if question.isCarried(by: connection) {
+                if exchange.claim(for: connection) {
                     send(connection)
                 } else {
                     connection.close()
                 }
-            case .failure(let error): question.attemptFailed(error)
+            case .failure(let error): exchange.attemptFailed(error)
             }
         }
-        loop.scheduleTask(in: patience) {
-            dial(place, settings, on: loop, patience: patience * 2, for: question, send: send)
+        loop.scheduleTask(in: retryDelay) {
+            dial(peerURL, settings, on: loop, retryDelay: retryDelay * 2, for: exchange, send: send)
         }
     }
 }
 
 /// The handler of the connections that one question needs.
 private final class BootstrapExchange: PeerHandler {
-    private struct NoAnswer: Error, CustomStringConvertible {
+    private struct NoResponse: Error, CustomStringConvertible {
         let description: String
     }
 
@@ -116,7 +116,7 @@ private final class BootstrapExchange: PeerHandler {
     private let isWaiting = Atomic(true)
     /// Attempts to connect that have not failed.
     private let attempts = Atomic(0)
-    private let isGreeted = Atomic(false)
+    private let handshakeCompleted = Atomic(false)
 
     init(promise: EventLoopPromise<[UInt8]>) {
         self.promise = promise
@@ -124,17 +124,17 @@ private final class BootstrapExchange: PeerHandler {
 
     var isOpen: Bool { isWaiting.load(ordering: .relaxed) }
 
-    var wasGreeted: Bool { isGreeted.load(ordering: .relaxed) }
+    var hasCompletedHandshake: Bool { handshakeCompleted.load(ordering: .relaxed) }
 
     /// Whether a connection that was greeted is the first one.
-    func isCarried(by connection: PeerConnection) -> Bool {
+    func claim(for connection: PeerConnection) -> Bool {
         guard isWaiting.exchange(false, ordering: .relaxed) else { return false }
-        isGreeted.store(true, ordering: .relaxed)
+        handshakeCompleted.store(true, ordering: .relaxed)
         connection.state = self
         return true
     }
 
-    func attemptBegins() { attempts.wrappingAdd(1, ordering: .relaxed) }
+    func attemptStarted() { attempts.wrappingAdd(1, ordering: .relaxed) }
 
     /// Ends the question if no other attempt is under way: one that began earlier may yet be greeted.
     func attemptFailed(_ error: any Error) {
@@ -146,7 +146,7 @@ private final class BootstrapExchange: PeerHandler {
         promise.fail(error)
     }
 
-    func giveUp() { fail(NoAnswer(description: "the request timed out")) }
+    func timeOut() { fail(NoResponse(description: "the request timed out")) }
 
     var peerHistory: PeerHistory { PeerHistory() }
 
@@ -159,7 +159,7 @@ private final class BootstrapExchange: PeerHandler {
 
     func peerClosed(_ connection: PeerConnection) {
         guard connection.state === self else { return }
-        fail(NoAnswer(description: "the connection was closed without a response"))
+        fail(NoResponse(description: "the connection was closed without a response"))
     }
 
     func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {

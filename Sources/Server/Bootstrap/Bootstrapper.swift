@@ -16,7 +16,7 @@ struct Bootstrapper {
     let configuration: Configuration
     let directory: DataDirectory
     /// Asks a member; nil if it has no answer.
-    let ask: (EndpointURL, PeerFrame, [UInt8]) -> [UInt8]?
+    let sendRequest: (EndpointURL, PeerFrame, [UInt8]) -> [UInt8]?
     let logger: Logger
 
     /// How often all members are asked who they are before a start is given up.
@@ -29,7 +29,7 @@ struct Bootstrapper {
 
     /// Whose the directory is; an empty one becomes this member's.
     func claim() throws(NodeError) -> StoredIdentity {
-        let (store, stored, evidence) = try ServerNode.storing(in: directory, look)
+        let (store, stored, evidence) = try ServerNode.storing(in: directory, inspectDirectory)
         let facts = StartFacts(store: store, joins: configuration.joins(with: store))
         switch (StartDecision(facts), stored) {
         case (.restart, let stored?): return stored
@@ -40,13 +40,13 @@ struct Bootstrapper {
             throw .bootstrap(.refusedBefore(file: directory.refusalPath))
         default: throw .bootstrap(.identityMissing(directory: directory.path))
         }
-        let made: StoredIdentity
+        let newIdentity: StoredIdentity
         do throws(BootstrapError) {
-            made = try begin(store)
+            newIdentity = try resolveIdentity(store)
         } catch {
             switch error {
-            case .alreadyBootstrapped, .migrationWaits, .removed:
-                if store != .superseded { directory.disown(after: error, logger: logger) }
+            case .alreadyBootstrapped, .migrationPending, .removed:
+                if store != .superseded { directory.releaseIdentity(after: error, logger: logger) }
             default: break
             }
             throw .bootstrap(error)
@@ -54,22 +54,22 @@ struct Bootstrapper {
         // The old store stays in place until the cluster has accepted this member.
         if store == .superseded { try setSupersededStoreAside() }
         try ServerNode.storing(in: directory) { () throws(StorageError) in
-            try directory.found(made)
+            try directory.setIdentity(newIdentity)
         }
-        return made
+        return newIdentity
     }
 
     /// What the directory holds now that a migration is over; an identity that was never used gives way to the flags.
     ///
     /// This is stricter than `DataDirectory.state()`: no migration runs any more, so NEW does not excuse data without
     /// an identity.
-    private func look() throws(StorageError) -> (StoreFinding, StoredIdentity?, evidence: String) {
+    private func inspectDirectory() throws(StorageError) -> (StoreFinding, StoredIdentity?, evidence: String) {
         if let evidence = try directory.supersession() { return (.superseded, nil, evidence) }
         if let stored = try directory.identity() {
-            guard try configuration.beginsAnew(stored, directory) else {
+            guard try configuration.shouldDiscardIdentity(stored, directory) else {
                 return (.member, stored, "")
             }
-            try directory.disown()
+            try directory.removeIdentity()
         }
         if try directory.hasData() { return (.identityMissing, nil, "") }
         return (try directory.wasRefused() ? .refused : .none, nil, "")
@@ -85,24 +85,24 @@ struct Bootstrapper {
                 """,
                 metadata: ["file": "\(kept)"])
         } catch {
-            throw .takeover(error)
+            throw .offline(error)
         }
     }
 
-    private func begin(_ store: StoreFinding) throws(BootstrapError) -> StoredIdentity {
+    private func resolveIdentity(_ store: StoreFinding) throws(BootstrapError) -> StoredIdentity {
         var round = 0
-        var told: BootstrapPlan?
+        var loggedPlan: BootstrapPlan?
         while true {
-            let running = askMembers()
+            let running = queryMembers()
             let plan = try BootstrapPlan.decide(configuration, store: store, running: running)
-            if plan != told { logger.info("\(plan)") }
-            told = plan
+            if plan != loggedPlan { logger.info("\(plan)") }
+            loggedPlan = plan
             switch plan {
-            case .found(let identity, let members):
+            case .bootstrap(let identity, let members):
                 return StoredIdentity(identity, initialMembers: members)
             case .join(let identity, let members): return StoredIdentity(identity, peers: members)
             // However long it takes until somebody leads: a voter that joins must have the newest members.
-            case .askAgain: pause()
+            case .retry: pause()
             case .rejoin(let old, let clusterID, let members):
                 if let (id, rows) = try replace(old) {
                     return StoredIdentity(
@@ -121,18 +121,18 @@ struct Bootstrapper {
     ///
     /// Founders start at about the same time, so a founder asks each other member once; whoever joins
     /// cannot begin without an answer, and looks for that of the leader.
-    private func askMembers() -> BootstrapResponse? {
-        let (urls, request) = BootstrapPlan.peersToAsk(configuration)
+    private func queryMembers() -> BootstrapResponse? {
+        let (urls, request) = BootstrapPlan.peersToQuery(configuration)
         let isJoining = configuration.initialClusterState == .existing
         for round in 0..<(isJoining ? Self.roundsMax : 1) {
             if round > 0 { pause() }
             var other: BootstrapResponse?
             for url in urls {
-                guard let bytes = ask(url, .bootstrapQuestion, request.encoded()),
-                    let response = BootstrapResponse(valid: bytes), !response.isFounding,
+                guard let bytes = sendRequest(url, .bootstrapRequest, request.encoded()),
+                    let response = BootstrapResponse(valid: bytes), !response.isBootstrapping,
                     !(isJoining && response.isMigrating)
                 else { continue }
-                guard isJoining, response.mayBeOld else { return response }
+                guard isJoining, response.mayBeStale else { return response }
                 other = other ?? response
             }
             if let other { return other }
@@ -143,15 +143,15 @@ struct Bootstrapper {
     /// Asks the cluster for a new identity in place of one whose data is gone; nil if it knows no such member any more.
     private func replace(_ old: MemberRow) throws(BootstrapError) -> (UInt64, [MemberRow])? {
         let request = BootstrapPlan.replacement(of: old, configuration).encoded()
-        let (urls, _) = BootstrapPlan.peersToAsk(configuration)
+        let (urls, _) = BootstrapPlan.peersToQuery(configuration)
         var refusal = EtcdError.timeout
         for round in 0..<Self.replacementRoundsMax {
             if round > 0 { pause() }
             for url in urls {
-                guard let bytes = ask(url, .replaceQuestion, request),
-                    let answer = ForwardedAnswerFields(valid: bytes)?.answer
+                guard let bytes = sendRequest(url, .replaceRequest, request),
+                    let forwarded = ForwardedResponseFields(valid: bytes)?.response
                 else { continue }
-                switch answer.content {
+                switch forwarded.content {
                 case .notTaken: continue
                 case .failure(let status):
                     refusal = EtcdError(rawValue: status.message) ?? .timeout
@@ -182,11 +182,11 @@ extension Configuration {
     ///
     /// It has never voted or served: before it does, it has data. Settings that name this member alone change nothing:
     /// so do those without `--initial-cluster`, and a cluster of one would serve while the others wait for it.
-    func beginsAnew(
+    func shouldDiscardIdentity(
         _ stored: StoredIdentity, _ directory: DataDirectory
     ) throws(StorageError) -> Bool {
         guard !stored.initialMembers.isEmpty else { return false }
-        let isCorrected = initialCluster.count > 1 && stored.initialMembers != foundingMembers
+        let isCorrected = initialCluster.count > 1 && stored.initialMembers != initialMemberRows
         if initialClusterState == .new, !isCorrected, try !directory.wasRefused() { return false }
         return try !directory.hasData()
     }

@@ -1,5 +1,5 @@
 // Configuration+Discovery.swift: DNS, or a discovery service, is asked who the members are, if that is still open.
-// Belongs here: when it is asked. Never here: how (SystemNames.swift, DiscoveryRegistry.swift), what the answers mean
+// Belongs here: when it is asked. Never here: how (SystemResolver.swift, DiscoveryRegistry.swift), what the answers mean
 // (ClusterDiscovery.swift, InitialMemberList.swift).
 // Source: etcd asks only while the data directory is empty; later the settings of the first start mean nothing (K10).
 
@@ -17,7 +17,7 @@ extension Configuration {
         in directory: DataDirectory, by names: any NameService, logger: Logger
     ) throws(NodeError) {
         guard discovery.isOn else { return }
-        if let stored = try memberKept(in: directory) {
+        if let stored = try retainedIdentity(in: directory) {
             // The records may have called this member's host by another name than its flags do.
             for row in stored.initialMembers + stored.peers where row.id == stored.identity.memberID
             {
@@ -25,7 +25,7 @@ extension Configuration {
             }
             return
         }
-        guard !discovery.registry.isOn else { return try findFounders(in: directory, logger) }
+        guard !discovery.registry.isOn else { return try discoverInitialMembers(in: directory, logger) }
         let cluster: DiscoveredCluster
         do throws(DiscoveryError) {
             cluster = try ClusterDiscovery(configuration: self, names: names).find()
@@ -38,11 +38,11 @@ extension Configuration {
             let urls = member.peerURLs.map(\.description).joined(separator: ",")
             logger.info("got bootstrap from DNS", metadata: ["node": "\(member.name)=\(urls)"])
         }
-        try checkFound()
+        try checkDiscoveredCluster()
     }
 
     /// Puts those that registered first in the place of `--initial-cluster`.
-    private mutating func findFounders(
+    private mutating func discoverInitialMembers(
         in directory: DataDirectory, _ logger: Logger
     ) throws(NodeError) {
         let settings = discovery.registry
@@ -66,14 +66,14 @@ extension Configuration {
         logger.info(
             "discovered the initial members of the cluster",
             metadata: ["members": "\(names.joined(separator: ","))"])
-        let isFounder = initialMembers.contains { $0.name == name && isOwn($0.peerURLs) }
+        let isInitialMember = initialMembers.contains { $0.name == name && isOwn($0.peerURLs) }
         // Once others have said that its data is gone, a founder can only join, too.
         let isLost = try ServerNode.storing(in: directory) { () throws(StorageError) in
             try directory.wasRefused()
         }
-        guard !isFounder || isLost && settings.fallback == .join else {
+        guard !isInitialMember || isLost && settings.fallback == .join else {
             initialCluster = initialMembers
-            return try checkFound()
+            return try checkDiscoveredCluster()
         }
         guard settings.fallback == .join else { throw .registry(.full) }
         martletMembers = MemberSeeds(at: initialMembers.flatMap(\.peerURLs))
@@ -81,7 +81,7 @@ extension Configuration {
 
     private func isOwn(_ urls: [EndpointURL]) -> Bool { Set(urls) == Set(initialAdvertisePeerURLs) }
 
-    private func checkFound() throws(NodeError) {
+    private func checkDiscoveredCluster() throws(NodeError) {
         do throws(ConfigurationError) {
             try checkSizes()
         } catch {
@@ -90,10 +90,10 @@ extension Configuration {
     }
 
     /// Whose the directory is and stays; nil if this start makes it somebody's.
-    func memberKept(in directory: DataDirectory) throws(NodeError) -> StoredIdentity? {
+    func retainedIdentity(in directory: DataDirectory) throws(NodeError) -> StoredIdentity? {
         do throws(StorageError) {
             guard let stored = try directory.identity() else { return nil }
-            return try beginsAnew(stored, directory) ? nil : stored
+            return try shouldDiscardIdentity(stored, directory) ? nil : stored
         } catch {
             throw .storage(error, directory: directory.path)
         }

@@ -11,20 +11,20 @@ extension Configuration {
     private static let secretBytesMax = 4096
 
     /// Whether members join this cluster by themselves.
-    var letsMembersJoin: Bool {
+    var allowsAutomaticJoin: Bool {
         !martletMembers.isEmpty || discovery.registry.isOn && discovery.registry.fallback == .join
     }
 
     /// Who is let in by this member, and what this one shows others.
     func joinGate() throws(ConfigurationError) -> JoinGate {
         var generator = SystemRandomNumberGenerator()
-        let seal = (0..<32).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
-        return JoinGate(try joinKey(), seal: seal)
+        let challengeKey = (0..<32).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
+        return JoinGate(try joinKey(), challengeKey: challengeKey)
     }
 
     /// What a command shows members, which lets nobody in itself.
-    func ownProof() throws(ConfigurationError) -> JoinGate {
-        JoinGate(joinTokenFile.isEmpty ? .certificate : .secret(try joinSecret()), seal: [])
+    func commandJoinGate() throws(ConfigurationError) -> JoinGate {
+        JoinGate(joinTokenFile.isEmpty ? .certificate : .secret(try joinSecret()), challengeKey: [])
     }
 
     private func joinSecret() throws(ConfigurationError) -> [UInt8] {
@@ -43,12 +43,12 @@ extension Configuration {
     }
 
     private func joinKey() throws(ConfigurationError) -> JoinGate.Key {
-        guard letsMembersJoin else { return .closed }
+        guard allowsAutomaticJoin else { return .closed }
         guard joinTokenFile.isEmpty else { return .secret(try joinSecret()) }
         // The authorities of the system give certificates to everybody.
         let isChecked =
             listenPeerURLs.allSatisfy(\.scheme.isSecure) && peerTLS.requiresCertificate
-            && !peerTLS.trustedCAFile.isEmpty && peerTLS.tellsMembersApart
+            && !peerTLS.trustedCAFile.isEmpty && peerTLS.distinguishesMembers
         if isChecked { return .certificate }
         // Whoever knows the token could have been a founder.
         let token = initialClusterToken.split(separator: "/").last ?? ""

@@ -10,27 +10,27 @@ internal import Transport
 struct V2DiscoveryRegistry: DiscoveryRegistry {
     private let url: WebURL
     private let proxy: ClientTarget?
-    let place: String
+    let location: String
 
     init(_ url: WebURL, through proxy: WebURL?) {
         self.url = url
         self.proxy = proxy.map { ClientTarget(host: $0.host, port: $0.port) }
-        place = "\(url.isSecure ? "https" : "http")://\(url.host):\(url.port)"
+        location = "\(url.isSecure ? "https" : "http")://\(url.host):\(url.port)"
     }
 
     /// What API v2 says of a key that there is not.
     private static let keyNotFound: Int64 = 100
     private static let keyExists: Int64 = 105
 
-    func size() throws(RegistryFault) -> String? {
-        let answer = try ask("GET", "/_config/size")
-        guard answer["errorCode"]?.integer != Self.keyNotFound else { return nil }
-        guard let text = answer["node"]?["value"]?.text else { throw foreign }
+    func size() throws(RegistryRequestError) -> String? {
+        let response = try sendRequest("GET", "/_config/size")
+        guard response["errorCode"]?.integer != Self.keyNotFound else { return nil }
+        guard let text = response["node"]?["value"]?.text else { throw notDiscoveryService }
         return text
     }
 
-    func registrations() throws(RegistryFault) -> [Registration] {
-        guard let node = try ask("GET", "")["node"] else { throw foreign }
+    func registrations() throws(RegistryRequestError) -> [Registration] {
+        guard let node = try sendRequest("GET", "")["node"] else { throw notDiscoveryService }
         return (node["nodes"]?.elements ?? []).compactMap { node in
             // Hidden ones, such as _config, are no members.
             guard let id = node["key"]?.text?.split(separator: "/").last, !id.hasPrefix("_"),
@@ -40,46 +40,46 @@ struct V2DiscoveryRegistry: DiscoveryRegistry {
         }
     }
 
-    func register(id: String, text: String) throws(RegistryFault) {
-        let answer = try ask(
-            "PUT", "/\(id)?prevExist=false", body: "value=\(text.percentEncoded(sparing: "-."))")
-        guard let code = answer["errorCode"]?.integer, code != Self.keyExists else { return }
-        throw .final(.refused(answer["message"]?.text ?? "error \(code)"))
+    func register(id: String, text: String) throws(RegistryRequestError) {
+        let response = try sendRequest(
+            "PUT", "/\(id)?prevExist=false", body: "value=\(text.percentEncoded(allowing: "-."))")
+        guard let code = response["errorCode"]?.integer, code != Self.keyExists else { return }
+        throw .permanent(.refused(response["message"]?.text ?? "error \(code)"))
     }
 
     func awaitRegistration(after order: Int64) {
-        do throws(RegistryFault) {
-            _ = try ask("GET", "?wait=true&recursive=true&waitIndex=\(order + 1)", waits: 2)
+        do throws(RegistryRequestError) {
+            _ = try sendRequest("GET", "?wait=true&recursive=true&waitIndex=\(order + 1)", timeoutsMax: 2)
         } catch {
             // The list tells what is wrong, if anything is.
         }
     }
 
-    private var foreign: RegistryFault {
-        .final(.foreign("\(place) responded, but is not a discovery service"))
+    private var notDiscoveryService: RegistryRequestError {
+        .permanent(.badEndpoint("\(location) responded, but is not a discovery service"))
     }
 
-    private func ask(
-        _ method: String, _ path: String, body: String = "", waits: Int = 1
-    ) throws(RegistryFault) -> JSONValue {
+    private func sendRequest(
+        _ method: String, _ path: String, body: String = "", timeoutsMax: Int = 1
+    ) throws(RegistryRequestError) -> JSONValue {
         let target = ClientTarget(
             host: url.host, port: url.port, tls: url.isSecure ? ClientTLS() : nil)
-        let answer: HTTPClient.Answer
+        let response: HTTPClient.Response
         do throws(ClientError) {
-            answer = try HTTPClient.ask(
+            response = try HTTPClient.request(
                 target, method, url.path + path,
                 headers: [("Content-Type", "application/x-www-form-urlencoded")],
-                body: Array(body.utf8), through: proxy, followsRedirects: true, waits: waits)
+                body: Array(body.utf8), through: proxy, followsRedirects: true, timeoutsMax: timeoutsMax)
         } catch {
-            throw RegistryFault(error)
+            throw RegistryRequestError(error)
         }
-        guard answer.status < 500 else {
-            throw .unreachable("\(place) returned HTTP status \(answer.status)")
+        guard response.status < 500 else {
+            throw .unreachable("\(location) returned HTTP status \(response.status)")
         }
         do throws(JSONError) {
-            return try JSONValue(answer.body)
+            return try JSONValue(response.body)
         } catch {
-            throw foreign
+            throw notDiscoveryService
         }
     }
 }

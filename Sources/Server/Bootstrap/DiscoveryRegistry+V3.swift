@@ -14,7 +14,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
     private let targets: [ClientTarget]
     private let prefix: String
 
-    var place: String { settings.endpoints.joined(separator: ",") }
+    var location: String { settings.endpoints.joined(separator: ",") }
 
     init(_ settings: RegistrySettings) throws(RegistryError) {
         self.settings = settings
@@ -29,7 +29,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         var targets: [ClientTarget] = []
         for text in settings.endpoints {
             let full = text.contains("://") ? text : "\(scheme)://\(text)"
-            do throws(ValueProblem) {
+            do throws(ValueError) {
                 let url = try EndpointURL(full)
                 targets.append(
                     ClientTarget(
@@ -45,13 +45,13 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         self.targets = targets
     }
 
-    func size() throws(RegistryFault) -> String? {
+    func size() throws(RegistryRequestError) -> String? {
         let request = RangeRequest.with { $0.key = Bytes("\(prefix)/_config/size".utf8Bytes) }
         let found = try range(request).first
         return found.map { String(decoding: $0.value.array, as: UTF8.self) }
     }
 
-    func registrations() throws(RegistryFault) -> [Registration] {
+    func registrations() throws(RegistryRequestError) -> [Registration] {
         let request = RangeRequest.with { ($0.key, $0.rangeEnd) = members }
         return try range(request).map { kv in
             Registration(
@@ -60,12 +60,12 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         }
     }
 
-    func register(id: String, text: String) throws(RegistryFault) {
+    func register(id: String, text: String) throws(RegistryRequestError) {
         let request = PutRequest.with {
             $0.key = Bytes("\(prefix)/members/\(id)".utf8Bytes)
             $0.value = Bytes(text.utf8Bytes)
         }
-        _ = try ask(.put, request.encoded())
+        _ = try sendRequest(.put, request.encoded())
     }
 
     func awaitRegistration(after order: Int64) {
@@ -96,25 +96,25 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         (Bytes("\(prefix)/members/".utf8Bytes), Bytes("\(prefix)/members0".utf8Bytes))
     }
 
-    private func range(_ request: RangeRequest) throws(RegistryFault) -> [WireKeyValue] {
-        let bytes = try ask(.range, request.encoded())
+    private func range(_ request: RangeRequest) throws(RegistryRequestError) -> [WireKeyValue] {
+        let bytes = try sendRequest(.range, request.encoded())
         do throws(WireError) {
-            return try RangeAnswer(decoding: bytes).kvs
+            return try DecodedRangeResponse(decoding: bytes).kvs
         } catch {
-            throw .final(.foreign("cannot decode a response from \(place): \(error)"))
+            throw .permanent(.badEndpoint("cannot decode a response from \(location): \(error)"))
         }
     }
 
     /// Asks the first endpoint that can be reached.
-    private func ask(_ method: Method, _ request: [UInt8]) throws(RegistryFault) -> [UInt8] {
+    private func sendRequest(_ method: Method, _ request: [UInt8]) throws(RegistryRequestError) -> [UInt8] {
         var reasons: [String] = []
         for target in targets {
             do throws(ClientError) {
                 let client = try GRPCClient(to: target)
                 return try call(client, method, request, token: try logIn(client))
             } catch {
-                guard case .unreachable(let reason) = RegistryFault(error) else {
-                    throw RegistryFault(error)
+                guard case .unreachable(let reason) = RegistryRequestError(error) else {
+                    throw RegistryRequestError(error)
                 }
                 reasons.append(reason)
             }
@@ -129,11 +129,11 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         let login = AuthenticateRequest.with {
             ($0.name, $0.password) = (name, password ?? settings.password)
         }
-        let answer = try call(client, .authenticate, login.encoded(), token: "")
+        let response = try call(client, .authenticate, login.encoded(), token: "")
         do throws(WireError) {
-            return try LoginToken(decoding: answer).token
+            return try LoginToken(decoding: response).token
         } catch {
-            throw .foreign(reason: "cannot decode the authentication response: \(error)")
+            throw .protocolError(reason: "cannot decode the authentication response: \(error)")
         }
     }
 
@@ -144,9 +144,9 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         try client.begin(
             method.path, request, token: token,
             timeoutMilliseconds: limit > 0 ? Int(clamping: limit) : nil)
-        guard let answer = try client.next(), try client.next() == nil else {
-            throw .foreign(reason: "the call returned no response")
+        guard let response = try client.next(), try client.next() == nil else {
+            throw .protocolError(reason: "the call returned no response")
         }
-        return answer
+        return response
     }
 }

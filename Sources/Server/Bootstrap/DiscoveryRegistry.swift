@@ -14,33 +14,33 @@ internal import Transport
 /// A discovery service, which keeps registrations in order.
 protocol DiscoveryRegistry {
     /// Where the service is, for logs and errors: without the token, which is a secret.
-    var place: String { get }
+    var location: String { get }
     /// How many members found the cluster, as text; nil if there is no such token.
-    func size() throws(RegistryFault) -> String?
+    func size() throws(RegistryRequestError) -> String?
     /// All members that have registered.
-    func registrations() throws(RegistryFault) -> [Registration]
+    func registrations() throws(RegistryRequestError) -> [Registration]
     /// Registers a member, whose id must not be registered yet.
-    func register(id: String, text: String) throws(RegistryFault)
+    func register(id: String, text: String) throws(RegistryRequestError)
     /// Returns once somebody has registered behind that place in the order, after a while without, or if there is no
     /// waiting.
     func awaitRegistration(after order: Int64)
 }
 
 /// Why the service did not do what it was asked.
-enum RegistryFault: Error {
+enum RegistryRequestError: Error {
     /// It may answer later.
     case unreachable(String)
-    case final(RegistryError)
+    case permanent(RegistryError)
 
     /// What an error of a connection means for somebody who can wait.
     init(_ error: ClientError) {
         switch error {
-        case .connection, .foreign: self = .unreachable("\(error)")
-        case .tls: self = .final(.refused("\(error)"))
+        case .connection, .protocolError: self = .unreachable("\(error)")
+        case .tls: self = .permanent(.refused("\(error)"))
         case .refused(let status)
         where status.code == .unavailable || status.code == .deadlineExceeded:
             self = .unreachable("\(error)")
-        case .refused: self = .final(.refused("\(error)"))
+        case .refused: self = .permanent(.refused("\(error)"))
         }
     }
 }
@@ -53,7 +53,7 @@ struct RegistrySession {
 
     /// The service is asked no more often than that.
     private static let pauseNanoseconds: UInt64 = 500_000_000
-    private static let reportNanoseconds: UInt64 = 5_000_000_000
+    private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
     /// The initial members, which include this one unless it came too late; blocks until all have registered.
     func initialMembers() throws(RegistryError) -> [InitialMember] {
@@ -61,21 +61,21 @@ struct RegistrySession {
         var hasRegistered = false
         var nextReport: UInt64 = 0
         while true {
-            let asked = MonotonicClock.nanoseconds
+            let attemptStart = MonotonicClock.nanoseconds
             var state: String
             var last: Int64?
-            do throws(RegistryFault) {
+            do throws(RegistryRequestError) {
                 guard let text = try registry.size() else {
-                    throw .final(.unknownToken(registry.place))
+                    throw .permanent(.unknownToken(registry.location))
                 }
-                let size = try asFinal { () throws(RegistryError) in
+                let size = try asPermanent { () throws(RegistryError) in
                     try InitialMemberList.size(text)
                 }
                 let known = try registry.registrations()
                 if let found = known.first(where: { $0.id == own.id }), found.text != own.text {
-                    throw .final(.registeredOtherwise(found))
+                    throw .permanent(.conflictingRegistration(found))
                 }
-                let list = try asFinal { () throws(RegistryError) in
+                let list = try asPermanent { () throws(RegistryError) in
                     try InitialMemberList(known, size: size)
                 }
                 switch list {
@@ -92,28 +92,28 @@ struct RegistrySession {
                 }
             } catch {
                 switch error {
-                case .final(let error): throw error
+                case .permanent(let error): throw error
                 case .unreachable(let reason): state = reason
                 }
             }
             if MonotonicClock.nanoseconds >= nextReport {
-                nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+                nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
                 logger.info(
                     "waiting for the initial members to register",
-                    metadata: ["at": "\(registry.place)", "state": "\(state)"])
+                    metadata: ["at": "\(registry.location)", "state": "\(state)"])
             }
             if let last { registry.awaitRegistration(after: last) }
-            _ = StopSignal().pause(until: asked + Self.pauseNanoseconds)
+            _ = StopSignal().pause(until: attemptStart + Self.pauseNanoseconds)
         }
     }
 
-    private func asFinal<Result>(
+    private func asPermanent<Result>(
         _ body: () throws(RegistryError) -> Result
-    ) throws(RegistryFault) -> Result {
+    ) throws(RegistryRequestError) -> Result {
         do throws(RegistryError) {
             return try body()
         } catch {
-            throw .final(error)
+            throw .permanent(error)
         }
     }
 }

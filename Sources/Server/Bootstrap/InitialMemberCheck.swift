@@ -23,7 +23,7 @@ final class InitialMemberCheck: @unchecked Sendable {
     private let logger: Logger
     private let stopping = StopSignal()
     /// The fault that was told last; belongs to the thread.
-    private var noted: BootstrapError?
+    private var lastWarning: BootstrapError?
     /// Where the member that was asked last still runs etcd; belongs to the thread.
     private var etcdURL: EndpointURL?
     /// Why members could not be asked in this round; belongs to the thread.
@@ -34,11 +34,11 @@ final class InitialMemberCheck: @unchecked Sendable {
     ///
     /// Each question costs both sides a handshake of TLS.
     static func pauseNanoseconds(after elapsed: UInt64) -> UInt64 {
-        elapsed < quickNanoseconds ? 50_000_000 : 1_000_000_000
+        elapsed < fastRetryPeriodNanoseconds ? 50_000_000 : 1_000_000_000
     }
-    private static let quickNanoseconds: UInt64 = 10_000_000_000
+    private static let fastRetryPeriodNanoseconds: UInt64 = 10_000_000_000
     /// Between two lines that tell whom this member waits for.
-    private static let reportNanoseconds: UInt64 = 5_000_000_000
+    private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
     init(
         _ stored: StoredIdentity, client: BootstrapClient, needsAll: Bool = false,
@@ -60,14 +60,14 @@ final class InitialMemberCheck: @unchecked Sendable {
                 if try run() { confirmed() }
             } catch {
                 logger.critical("\(error)")
-                directory.disown(after: error, logger: logger)
+                directory.releaseIdentity(after: error, logger: logger)
                 failed()
             }
         }
     }
 
     func stop() {
-        stopping.give()
+        stopping.trigger()
         thread?.join()
     }
 
@@ -75,22 +75,22 @@ final class InitialMemberCheck: @unchecked Sendable {
     private func run() throws(BootstrapError) -> Bool {
         let others = stored.initialMembers.filter { $0.id != stored.identity.memberID }
         let began = MonotonicClock.nanoseconds
-        var reported = began
+        var lastReport = began
         while true {
-            var answers: [BootstrapVerdict] = []
+            var verdicts: [BootstrapVerdict] = []
             faults = []
             for other in others {
-                let answer = ask(other)
-                if let refusal = BootstrapError(answer, to: stored.identity.memberID) {
+                let verdict = queryVerdict(other)
+                if let refusal = BootstrapError(verdict, to: stored.identity.memberID) {
                     throw refusal
                 }
-                answers.append(answer)
+                verdicts.append(verdict)
             }
-            if BootstrapVerdict.isEnough(answers, needsAll: needsAll) { return true }
+            if BootstrapVerdict.allowsVoting(verdicts, needsAll: needsAll) { return true }
             let now = MonotonicClock.nanoseconds
-            if now - reported >= Self.reportNanoseconds {
-                reported = now
-                tellWhatIsMissing(answers)
+            if now - lastReport >= Self.reportIntervalNanoseconds {
+                lastReport = now
+                logMissingMembers(verdicts)
             }
             guard stopping.pause(until: now + Self.pauseNanoseconds(after: now - began)) else {
                 return false
@@ -98,13 +98,13 @@ final class InitialMemberCheck: @unchecked Sendable {
         }
     }
 
-    private func tellWhatIsMissing(_ answers: [BootstrapVerdict]) {
-        if answers.contains(.runs) {
+    private func logMissingMembers(_ verdicts: [BootstrapVerdict]) {
+        if verdicts.contains(.running) {
             return logger.warning(
                 "waiting for the other initial members: the cluster is running, but has no leader to admit this member"
             )
         }
-        let agreeing = answers.count { $0 == .agrees }
+        let agreeing = verdicts.count { $0 == .agrees }
         let reason = Logger.MetadataValue.string(faults.joined(separator: "; "))
         guard !needsAll else {
             return logger.warning(
@@ -112,7 +112,7 @@ final class InitialMemberCheck: @unchecked Sendable {
                 waiting for the other initial members: all of them must be running; if any was restarted in the \
                 meantime, run "martlet bootstrap" again
                 """,
-                metadata: ["found": "\(agreeing)", "needed": "\(answers.count)", "reason": reason])
+                metadata: ["found": "\(agreeing)", "needed": "\(verdicts.count)", "reason": reason])
         }
         logger.warning(
             "waiting for the other initial members: a quorum of them must also be running without data",
@@ -122,36 +122,36 @@ final class InitialMemberCheck: @unchecked Sendable {
             ])
     }
 
-    private func ask(_ other: MemberRow) -> BootstrapVerdict {
+    private func queryVerdict(_ other: MemberRow) -> BootstrapVerdict {
         let own = stored.identity
-        let question = BootstrapRequest.with { $0.memberID = own.memberID }.encoded()
+        let request = BootstrapRequest.with { $0.memberID = own.memberID }.encoded()
         var client = client
-        client.notGreeted = { [self] url in
+        client.onHandshakeFailure = { [self] url in
             if self.client.findsEtcd(at: url) { etcdURL = url }
         }
         etcdURL = nil
         for text in other.peerURLs {
             guard let url = EndpointURL(valid: text),
-                let bytes = client.ask(
-                    url, at: nil, .bootstrapQuestion, question, failed: { faults.append($0) }),
+                let bytes = client.sendRequest(
+                    url, at: nil, .bootstrapRequest, request, failed: { faults.append($0) }),
                 let response = BootstrapResponse(valid: bytes)
             else { continue }
-            let answer = BootstrapVerdict(response, to: own)
-            if case .none = answer {
+            let verdict = BootstrapVerdict(response, to: own)
+            if case .none = verdict {
                 // Somebody else's member at that place: it says nothing of this cluster.
-                note(.otherCluster(running: response.clusterID, own: own.clusterID))
+                warnOnce(.otherCluster(running: response.clusterID, own: own.clusterID))
             }
-            return answer
+            return verdict
         }
         guard let etcdURL else { return .none }
-        note(.etcdRuns(url: "\(etcdURL)"))
-        return .runs
+        warnOnce(.etcdRunning(url: "\(etcdURL)"))
+        return .running
     }
 
     /// Tells of a fault once for as long as it stays the same.
-    private func note(_ error: BootstrapError) {
-        guard error != noted else { return }
-        noted = error
+    private func warnOnce(_ error: BootstrapError) {
+        guard error != lastWarning else { return }
+        lastWarning = error
         logger.warning("\(error)")
     }
 }
@@ -161,9 +161,9 @@ extension DataDirectory {
     ///
     /// The refusal stays in it. By the next start whoever gave it may be down, and two that lost their disks would
     /// found an empty cluster.
-    func disown(after refusal: BootstrapError, logger: Logger) {
+    func releaseIdentity(after refusal: BootstrapError, logger: Logger) {
         do throws(StorageError) {
-            try disown(because: "\(refusal)")
+            try removeIdentity(because: "\(refusal)")
         } catch {
             logger.error(
                 "cannot persist the refusal; do not restart this member while the others are down",

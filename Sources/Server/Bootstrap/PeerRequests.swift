@@ -16,29 +16,29 @@ struct PeerRequests {
     /// Who is there; nil if nobody answers.
     ///
     /// - Parameter failed: told why, with the URL.
-    func seat(at place: MemberSeeds.Place, failed: (String) -> Void) -> ParticipantResponse? {
-        let bytes = client.ask(place.url, at: place.address, .seatQuestion, [], failed: failed)
+    func probe(at target: MemberSeeds.Target, failed: (String) -> Void) -> ParticipantResponse? {
+        let bytes = client.sendRequest(target.url, at: target.address, .participantRequest, [], failed: failed)
         return bytes.flatMap { ParticipantResponse(valid: $0) }
     }
 
     /// Asks what not everybody may; nil if there is no answer.
-    func ask(
-        _ kind: PeerFrame, _ content: [UInt8], at place: MemberSeeds.Place,
-        _ seat: ParticipantResponse, failed: (String) -> Void = { _ in }
+    func sendRequest(
+        _ kind: PeerFrame, _ content: [UInt8], at target: MemberSeeds.Target,
+        _ participant: ParticipantResponse, failed: (String) -> Void = { _ in }
     ) -> [UInt8]? {
-        let question = gate.question(content, kind, to: seat.challenge)
-        return client.ask(place.url, at: place.address, kind, question.encoded(), failed: failed)
+        let request = gate.request(content, kind, to: participant.challenge)
+        return client.sendRequest(target.url, at: target.address, kind, request.encoded(), failed: failed)
     }
 
     /// Asks for something that goes through the log.
-    func change(
-        _ kind: PeerFrame, _ content: some WireMessage, at place: MemberSeeds.Place,
-        _ seat: ParticipantResponse
+    func propose(
+        _ kind: PeerFrame, _ content: some WireMessage, at target: MemberSeeds.Target,
+        _ participant: ParticipantResponse
     ) -> RequestOutcome {
-        var reason = "the response of \(place) cannot be read"
-        guard let bytes = ask(kind, content.encoded(), at: place, seat, failed: { reason = $0 }),
-            let answer = ForwardedAnswerFields(valid: bytes)?.answer
+        var reason = "the response of \(target) cannot be read"
+        guard let bytes = sendRequest(kind, content.encoded(), at: target, participant, failed: { reason = $0 }),
+            let response = ForwardedResponseFields(valid: bytes)?.response
         else { return .refused(reason) }
-        return answer.content
+        return response.content
     }
 }

@@ -9,14 +9,14 @@ internal import Transport
 
 /// The StatefulSet that this process' pod is of.
 struct StatefulSet {
-    struct Fault: Error {
+    struct RequestError: Error {
         let reason: String
     }
 
-    private static let account = "/var/run/secrets/kubernetes.io/serviceaccount"
+    private static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
     /// What Kubernetes wants.
-    struct Wish {
+    struct DesiredState {
         let request: DeclareMembersRequest
         /// Whether this pod stays.
         let keepsThisPod: Bool
@@ -28,7 +28,7 @@ struct StatefulSet {
     private let ordinal: Int64
 
     /// Nil outside of Kubernetes, and in pods that have no number.
-    static var ofThisPod: StatefulSet? {
+    static var current: StatefulSet? {
         guard let host = ServiceManager.variable("KUBERNETES_SERVICE_HOST"),
             let port = ServiceManager.variable("KUBERNETES_SERVICE_PORT").flatMap({ Int($0) }),
             let pod = ServiceManager.variable("POD_NAME") ?? ServiceManager.variable("HOSTNAME"),
@@ -36,37 +36,37 @@ struct StatefulSet {
             let ordinal = Int64(pod[pod.index(after: dash)...]), ordinal >= 0
         else { return nil }
         var tls = ClientTLS()
-        tls.trustedCAFile = "\(account)/ca.crt"
+        tls.trustedCAFile = "\(serviceAccountPath)/ca.crt"
         return StatefulSet(
             target: ClientTarget(host: host, port: port, tls: tls), name: String(pod[..<dash]),
             ordinal: ordinal)
     }
 
     /// What it says now; nil if all pods are to stop, which says nothing of members.
-    func wish() throws(Fault) -> Wish? {
+    func desiredState() throws(RequestError) -> DesiredState? {
         let (namespace, token) = (try Self.file("namespace"), try Self.file("token"))
-        let answer: HTTPClient.Answer
+        let response: HTTPClient.Response
         do throws(ClientError) {
-            answer = try HTTPClient.ask(
+            response = try HTTPClient.request(
                 target, "GET", "/apis/apps/v1/namespaces/\(namespace)/statefulsets/\(name)",
                 headers: [
                     ("Authorization", "Bearer \(token)"),
                     ("Accept", "application/json"),
                 ])
         } catch {
-            throw Fault(reason: "\(error)")
+            throw RequestError(reason: "\(error)")
         }
-        guard answer.status != 404 else { return nil }
-        guard answer.status == 200 else {
-            throw Fault(
+        guard response.status != 404 else { return nil }
+        guard response.status == 200 else {
+            throw RequestError(
                 reason:
                     """
-                    the API server returned status \(answer.status): the pod's service account needs a role that \
+                    the API server returned status \(response.status): the pod's service account needs a role that \
                     allows it to get the StatefulSet \(name)
                     """)
         }
         do throws(JSONError) {
-            let object = try JSONValue(answer.body)
+            let object = try JSONValue(response.body)
             guard let replicas = object["spec"]?["replicas"]?.integer else {
                 throw .truncated
             }
@@ -76,23 +76,23 @@ struct StatefulSet {
             let first = min(max(start, 0), Int64(Int32.max))
             // Later objects have greater versions; a number by convention.
             let version = object["metadata"]?["resourceVersion"]?.text.flatMap { Int64($0) } ?? 0
-            return Wish(
+            return DesiredState(
                 request: .with {
                     ($0.count, $0.version) = (replicas, version)
-                    ($0.statefulSet, $0.podsStart) = (name, first + 1)
+                    ($0.statefulSet, $0.firstOrdinalPlusOne) = (name, first + 1)
                 },
                 keepsThisPod: ordinal >= first && ordinal - first < replicas)
         } catch {
-            throw Fault(reason: "the API server's response is not a StatefulSet: \(error)")
+            throw RequestError(reason: "the API server's response is not a StatefulSet: \(error)")
         }
     }
 
-    private static func file(_ name: String) throws(Fault) -> String {
+    private static func file(_ name: String) throws(RequestError) -> String {
         do throws(ConfigurationError) {
-            let bytes = try ConfigurationFile.readBytes("\(account)/\(name)")
+            let bytes = try ConfigurationFile.readBytes("\(serviceAccountPath)/\(name)")
             return String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }
         } catch {
-            throw Fault(reason: "\(error)")
+            throw RequestError(reason: "\(error)")
         }
     }
 }

@@ -19,14 +19,14 @@ final class StatefulSetWatch: Sendable {
     private let logger: Logger
     private let stopping = StopSignal()
 
-    private static let pauseNanoseconds: UInt64 = 10_000_000_000
+    private static let pollNanoseconds: UInt64 = 10_000_000_000
 
     /// Nil where Kubernetes has no say.
     init?(
         _ configuration: Configuration, of identity: Identity, status: SharedStatus,
         inbox: ReplicaInbox, logger: Logger
     ) {
-        guard !configuration.martletMembers.isEmpty, let set = StatefulSet.ofThisPod else {
+        guard !configuration.martletMembers.isEmpty, let set = StatefulSet.current else {
             return nil
         }
         (self.set, ownID, self.status) = (set, identity.memberID, status)
@@ -36,33 +36,33 @@ final class StatefulSetWatch: Sendable {
     func start() {
         _ = SystemThread { [self] in
             var declared: (request: DeclareMembersRequest, term: UInt64)?
-            var told = ""
-            while stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds) {
+            var lastWarning = ""
+            while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
                 guard status.leader == ownID else { continue }
                 do throws(StatefulSet.Fault) {
-                    guard var found = try set.wish()?.request else { continue }
-                    found.isCurrent = true
+                    guard var desired = try set.desiredState()?.request else { continue }
+                    desired.isCurrent = true
                     // Each leader says it once, and again when it changes.
                     let term = status.term
-                    guard declared?.request != found || declared?.term != term else { continue }
+                    guard declared?.request != desired || declared?.term != term else { continue }
                     var request = [
                         ReplicaRequest(
-                            origin: .nobody, body: .declareMembers(found), byteCount: 64)
+                            origin: .nobody, body: .declareMembers(desired), byteCount: 64)
                     ]
                     inbox.add(&request)
-                    if request.isEmpty { declared = (found, term) }
+                    if request.isEmpty { declared = (desired, term) }
                 } catch {
-                    if error.reason != told {
+                    if error.reason != lastWarning {
                         logger.warning(
                             "cannot read the StatefulSet's replica count; surplus members will not be removed",
                             metadata: ["reason": "\(error.reason)"])
                     }
-                    told = error.reason
+                    lastWarning = error.reason
                 }
             }
         }
     }
 
     /// Has it end; nobody waits for the API server.
-    func stop() { stopping.give() }
+    func stop() { stopping.trigger() }
 }

@@ -12,7 +12,7 @@ internal import Transport
 enum CheckCommand {
     static let command = Command(
         words: ["check"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "check", purpose: "validate a configuration without starting",
             summary: """
                 Validates the flags, variables and configuration file that a member would be started with, and its
@@ -35,34 +35,34 @@ enum CheckCommand {
         } catch {
             throw .usage("\(member.source): \(error)")
         }
-        member.enter()
+        member.enterDirectory()
         var (errors, warnings) = (errors(of: loaded.configuration), loaded.warnings)
-        warnings += loaded.configuration.objections.map {
+        warnings += loaded.configuration.unsupportedSettings.map {
             "\($0.setting) is refused at a first start: \($0.reason)"
         }
         let now = WallClock.secondsSince1970
         for certificate in loaded.configuration.certificateReports() {
-            errors += [certificate.unfitText].compactMap { $0 }
+            errors += [certificate.hostMismatchText].compactMap { $0 }
             guard let text = certificate.expiryText(now: now) else { continue }
             if certificate.isValid(at: now) { warnings.append(text) } else { errors.append(text) }
         }
-        warnings += authorityWarnings(loaded.configuration)
+        warnings += caWarnings(loaded.configuration)
         if var service = ServiceCheck(member, loaded.configuration) {
             service.run()
             (errors, warnings) = (errors + service.errors, warnings + service.warnings)
         }
-        for warning in warnings { Console.say(RowText.line("warning: \(warning)")) }
-        for error in errors { Console.say(RowText.line("error: \(error)")) }
+        for warning in warnings { Console.printLine(RowText.line("warning: \(warning)")) }
+        for error in errors { Console.printLine(RowText.line("error: \(error)")) }
         guard errors.isEmpty else {
             throw .refused("\(member.source): \(Units.count(errors.count, "error"))")
         }
-        Console.say(
+        Console.printLine(
             RowText.line(
                 "the configuration of \(loaded.configuration.name) from \(member.source) is valid"))
     }
 
     private static func errors(of configuration: Configuration) -> [String] {
-        var errors = [configuration.faultOfFiles()].compactMap { $0 }
+        var errors = [configuration.credentialFilesError()].compactMap { $0 }
         do throws(ConfigurationError) {
             _ = try configuration.joinGate()
         } catch {
@@ -89,7 +89,7 @@ enum CheckCommand {
     }
 
     /// What suggests that the wrong files were copied to this host.
-    private static func authorityWarnings(_ configuration: Configuration) -> [String] {
+    private static func caWarnings(_ configuration: Configuration) -> [String] {
         let peer = configuration.peerTLS
         guard peer.isComplete, !peer.trustedCAFile.isEmpty else { return [] }
         var warnings: [String] = []
@@ -109,7 +109,7 @@ enum CheckCommand {
                         + "file reject it")
             }
         } catch {
-            // `faultOfFiles` reports a file that cannot be read.
+            // `credentialFilesError` reports a file that cannot be read.
         }
         return warnings
     }

@@ -10,9 +10,9 @@ internal import Transport
 
 /// Makes unary calls that are safe to repeat; confined to one thread.
 final class ClusterClient {
-    private static let callMilliseconds = 10_000
+    private static let callTimeoutMilliseconds = 10_000
     /// How long a call is repeated: an election and a restart fit in.
-    private static let patienceNanoseconds: UInt64 = 12_000_000_000
+    private static let retryPeriodNanoseconds: UInt64 = 12_000_000_000
     private static let pauseMicroseconds: UInt32 = 200_000
     /// After this many pipelined attempts, the remaining calls are made one at a time.
     private static let pipelineRoundsMax = 4
@@ -31,7 +31,7 @@ final class ClusterClient {
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
     ) throws(OfflineError) -> Response {
-        try EndpointFlags.asking { () throws(ClientError) in try attempt(method, request.encoded())
+        try EndpointFlags.withClientErrors { () throws(ClientError) in try attempt(method, request.encoded())
         }
     }
 
@@ -39,7 +39,7 @@ final class ClusterClient {
     func attempt<Response: WireDecodable>(
         _ method: Method, _ request: [UInt8]
     ) throws(ClientError) -> Response {
-        let deadline = MonotonicClock.nanoseconds + Self.patienceNanoseconds
+        let deadline = MonotonicClock.nanoseconds + Self.retryPeriodNanoseconds
         var attemptCount = 0
         while true {
             attemptCount += 1
@@ -48,7 +48,7 @@ final class ClusterClient {
                 connection = nil
                 do throws(ClientError) {
                     let response: Response = try client.call(
-                        method, request, token: token, timeoutMilliseconds: Self.callMilliseconds)
+                        method, request, token: token, timeoutMilliseconds: Self.callTimeoutMilliseconds)
                     connection = (client, token)
                     return response
                 } catch .refused(let status) where !Self.isTransient(.refused(status)) {
@@ -74,21 +74,21 @@ final class ClusterClient {
     /// Pipelines calls on one connection; returns each one's response, or the status with which it was refused.
     ///
     /// The server may execute them in any order. Those that fail for a transient reason are repeated.
-    func attemptTogether<Response: WireDecodable>(
+    func attemptPipelined<Response: WireDecodable>(
         _ method: Method, _ requests: [[UInt8]]
     ) throws(ClientError) -> [Result<Response, ClientError>] {
         var results = [Result<Response, ClientError>?](repeating: nil, count: requests.count)
-        var open = Array(requests.indices)
+        var pending = Array(requests.indices)
         for round in 0... {
             if round < Self.pipelineRoundsMax {
-                for (index, result) in zip(open, pipeline(method, open.map { requests[$0] })) {
-                    results[index] = Self.settled(result)
+                for (index, result) in zip(pending, pipeline(method, pending.map { requests[$0] })) {
+                    results[index] = Self.finalResult(result)
                 }
-                open.removeAll { results[$0] != nil }
+                pending.removeAll { results[$0] != nil }
             }
-            guard !open.isEmpty else { break }
+            guard !pending.isEmpty else { break }
             // A single call finds a member that works, or reports why there is none.
-            let index = open.removeFirst()
+            let index = pending.removeFirst()
             do throws(ClientError) {
                 results[index] = .success(try attempt(method, requests[index]))
             } catch .refused(let status) {
@@ -104,7 +104,7 @@ final class ClusterClient {
         guard let (client, token) = connection else { return [] }
         do throws(ClientError) {
             return try client.pipeline(
-                method.path, requests, token: token, timeoutMilliseconds: Self.callMilliseconds)
+                method.path, requests, token: token, timeoutMilliseconds: Self.callTimeoutMilliseconds)
         } catch {
             skipMember()
             return []
@@ -112,7 +112,7 @@ final class ClusterClient {
     }
 
     /// Nil if the call has to be repeated.
-    private static func settled<Response: WireDecodable>(
+    private static func finalResult<Response: WireDecodable>(
         _ result: Result<[UInt8], ClientError>
     ) -> Result<Response, ClientError>? {
         switch result {
@@ -150,7 +150,7 @@ final class ClusterClient {
     private static func isTransient(_ error: ClientError) -> Bool {
         switch error {
         case .connection: true
-        case .tls, .foreign: false
+        case .tls, .protocolError: false
         case .refused(let status):
             [.unavailable, .deadlineExceeded].contains(status.code)
                 || [EtcdError.invalidAuthToken, .authRevisionOld, .tooManyRequests].contains {

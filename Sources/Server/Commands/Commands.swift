@@ -20,7 +20,7 @@ extension Command {
 
     /// The lines of `--help` that name some commands.
     static func summary(of commands: [Command]) -> String {
-        let rows = commands.map { ["  martlet \($0.form.usage)", $0.form.purpose] }
+        let rows = commands.map { ["  martlet \($0.spec.usage)", $0.spec.purpose] }
         return (["Commands (each has its own --help):"] + TextTable.lines(rows)).joined(
             separator: "\n")
     }

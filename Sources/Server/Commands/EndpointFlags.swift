@@ -66,7 +66,7 @@ struct EndpointFlags {
             // The certificate of k8s-dqlite's nodes is its own authority.
             (tls.trustedCAFile, tls.checksHost) = (tls.certificateFile, false)
         }
-        if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() { take(member) }
+        if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() { applyDefaults(member) }
         if urls.isEmpty { urls = try parse(nodes ?? MemberSeeds.words(of: text("endpoints"))) }
         allowsPlainLogin = urls.contains { $0.scheme == .http }
         let (name, typed) = text("user").splitOnce(at: ":")
@@ -80,7 +80,7 @@ struct EndpointFlags {
         // As etcdctl: certificates mean TLS where the endpoint does not say.
         let scheme = tls.trustedCAFile.isEmpty && tls.certificateFile.isEmpty ? "http" : "https"
         return try words.map { (word) throws(OfflineError) in
-            do throws(ValueProblem) {
+            do throws(ValueError) {
                 return try EndpointURL(word.contains("://") ? word : "\(scheme)://\(word)")
             } catch {
                 throw .usage("--endpoints: \"\(word)\" is not valid: expected \(error.expected)")
@@ -89,7 +89,7 @@ struct EndpointFlags {
     }
 
     /// Takes the address of the local member, and its certificates unless others are given.
-    private mutating func take(_ member: LocalMember) {
+    private mutating func applyDefaults(_ member: LocalMember) {
         let settings: Configuration
         do throws(ConfigurationError) {
             settings = try member.load().configuration
@@ -129,19 +129,19 @@ struct EndpointFlags {
 
     private static func promptForPassword(of name: String) -> String {
         guard isatty(STDIN_FILENO) == 1, !ShellCommand.isDqlite else { return "" }
-        var usual = termios()
-        tcgetattr(STDIN_FILENO, &usual)
+        var original = termios()
+        tcgetattr(STDIN_FILENO, &original)
         // Ctrl-C ends the line instead of the process, which would leave the terminal without its echo.
         let interrupt: UInt8 = 3
-        var silent = usual
-        silent.c_lflag &= ~tcflag_t(ECHO | ISIG)
-        withUnsafeMutableBytes(of: &silent.c_cc) { $0[Int(VEOL)] = interrupt }
-        tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent)
+        var withoutEcho = original
+        withoutEcho.c_lflag &= ~tcflag_t(ECHO | ISIG)
+        withUnsafeMutableBytes(of: &withoutEcho.c_cc) { $0[Int(VEOL)] = interrupt }
+        tcsetattr(STDIN_FILENO, TCSAFLUSH, &withoutEcho)
         let prompt = Array("Password of \(RowText.line(name)): ".utf8)
         _ = write(STDERR_FILENO, prompt, prompt.count)
         var line = [UInt8](repeating: 0, count: 4096)
         let typed = line.withUnsafeMutableBytes { read(STDIN_FILENO, $0.baseAddress, $0.count) }
-        tcsetattr(STDIN_FILENO, TCSANOW, &usual)
+        tcsetattr(STDIN_FILENO, TCSANOW, &original)
         Console.warn("")
         let bytes = line.prefix(max(0, typed))
         if bytes.last == interrupt { _exit(128 + SIGINT) }
@@ -180,14 +180,14 @@ struct EndpointFlags {
             }
             guard token.isEmpty else { return (client, token) }
             return (
-                client, try Self.asking { () throws(ClientError) in try logIn(client, at: url) }
+                client, try Self.withClientErrors { () throws(ClientError) in try logIn(client, at: url) }
             )
         }
         throw .refused(reasons.joined(separator: "; "))
     }
 
     /// Runs a piece of a call.
-    static func asking<Result>(
+    static func withClientErrors<Result>(
         _ body: () throws(ClientError) -> Result
     ) throws(OfflineError) -> Result {
         do throws(ClientError) {

@@ -31,10 +31,10 @@ enum EnvironmentFile {
     /// The numbers of the lines that assign a variable for a shell or an editor, but not for systemd.
     static func linesThatSystemdIgnores(in bytes: [UInt8]) -> [Int] {
         bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated()
-            .compactMap { place, bytes in
+            .compactMap { index, bytes in
                 let line = String(decoding: bytes, as: UTF8.self).drop(while: \.isWhitespace)
                 let isSetting = assignment(line)?.name.hasPrefix("ETCD_") ?? false
-                return isSetting && !line.hasPrefix("ETCD_") ? place + 1 : nil
+                return isSetting && !line.hasPrefix("ETCD_") ? index + 1 : nil
             }
     }
 

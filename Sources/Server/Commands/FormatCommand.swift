@@ -12,7 +12,7 @@ internal import Transport
 enum FormatCommand {
     static let command = Command(
         words: ["format"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "format [VERSION]",
             purpose: "show or change the storage format",
             summary: """
@@ -34,17 +34,17 @@ enum FormatCommand {
         let wanted = try version(in: flags.files)
         let endpoints = try EndpointFlags(flags)
         let cluster = (client: ClusterClient(endpoints), endpointCount: endpoints.urls.count)
-        guard var response = try ask(wanted, cluster) else {
+        guard var response = try requestFormat(wanted, cluster) else {
             let reason =
                 "the leader or this endpoint runs Martlet 0.6.0 or earlier, or is not Martlet"
             guard wanted <= 1 else { throw .refused("\(reason): upgrade all members first") }
-            return Console.say("format 1: \(reason)")
+            return Console.printLine("format 1: \(reason)")
         }
         for _ in 1..<attemptsMax
         where wanted > response.target && response.refusing.isEmpty && !response.unreachable.isEmpty
         {
             usleep(pauseMicroseconds)
-            response = try ask(wanted, cluster) ?? response
+            response = try requestFormat(wanted, cluster) ?? response
         }
         guard wanted == 0 || response.target == wanted else {
             throw .refused(
@@ -57,13 +57,13 @@ enum FormatCommand {
             if polls % pollsPerReport == 1 { Console.warn(describe(response)) }
             polls += 1
             usleep(pauseMicroseconds)
-            guard let next = try ask(0, cluster), next.target == wanted else {
+            guard let next = try requestFormat(0, cluster), next.target == wanted else {
                 throw .refused("the format was changed again by somebody else")
             }
             response = next
         }
-        guard wanted == 1 else { return Console.say(describe(response)) }
-        Console.say("format 1")
+        guard wanted == 1 else { return Console.printLine(describe(response)) }
+        Console.printLine("format 1")
         for member in response.unreachable {
             Console.warn(
                 "\(RowText.line(member)) is not connected to the leader and may still have format 2: start it with "
@@ -85,11 +85,11 @@ enum FormatCommand {
     }
 
     /// Sends one request to the first endpoint that knows it; nil if none does, or its leader does not.
-    private static func ask(
+    private static func requestFormat(
         _ version: UInt64, _ cluster: (client: ClusterClient, endpointCount: Int)
     ) throws(OfflineError) -> FormatResponse? {
         let request = FormatRequest.with { $0.version = version }.encoded()
-        return try EndpointFlags.asking { () throws(ClientError) -> FormatResponse? in
+        return try EndpointFlags.withClientErrors { () throws(ClientError) -> FormatResponse? in
             for _ in 0..<cluster.endpointCount {
                 do throws(ClientError) {
                     return try cluster.client.attempt(.format, request)
@@ -98,12 +98,12 @@ enum FormatCommand {
                 } catch .refused(let status) where status.code == .unimplemented {
                     cluster.client.skipMember()
                 } catch .refused(EtcdError.permissionDenied.status) {
-                    throw .foreign(reason: "etcdserver: permission denied: the role root is needed")
+                    throw .protocolError(reason: "etcdserver: permission denied: the role root is needed")
                 }
             }
             // An older release that a cluster of format 2 refuses cannot serve a linearizable read.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
-            let _: HeaderAnswer = try cluster.client.attempt(.range, probe.encoded())
+            let _: DecodedHeaderResponse = try cluster.client.attempt(.range, probe.encoded())
             return nil
         }
     }

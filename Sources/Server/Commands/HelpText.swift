@@ -30,10 +30,10 @@ enum HelpText {
         let rest = FlagTable.all.filter { !common.contains($0.name) }
         var sections = [("Common flags", common.compactMap(FlagTable.flag(named:)))]
         sections += Flag.Group.allCases.map { group in
-            (group.rawValue, rest.filter { $0.group == group && $0.standing == .implemented })
+            (group.rawValue, rest.filter { $0.group == group && $0.support == .implemented })
         }
         sections.append(
-            ("Flags of etcd without effect", rest.filter { $0.standing != .implemented }))
+            ("Flags of etcd without effect", rest.filter { $0.support != .implemented }))
         return head
             + sections.filter { !$0.1.isEmpty }.map { "\n\($0):\n" + $1.map(entry).joined() }
             .joined()
@@ -59,7 +59,7 @@ enum HelpText {
             let names = flag.formerNames.map { "--\($0)" }.joined(separator: ", ")
             line += " Deprecated name: \(names)."
         }
-        switch flag.standing {
+        switch flag.support {
         case .implemented: break
         case .withoutEffect(let reason): line += " No effect: \(reason)."
         case .refused(let reason): line += " Refused: \(reason)."

@@ -1,6 +1,6 @@
 // LocalMember.swift: the configuration of the member on this machine, so that commands need no flags there.
 // Belongs here: where it is looked for. Never here: what commands take from it (EndpointFlags.swift,
-// MemberCaller.swift). Other processes than the first are not searched, because any user could name one "martlet".
+// PeerCommandClient.swift). Other processes than the first are not searched, because any user could name one "martlet".
 
 internal import Etcd
 internal import Glibc
@@ -23,7 +23,7 @@ struct LocalMember {
     static var inEnvironment: LocalMember? {
         LocalMember(
             source: "the environment", environment: ProcessArguments.environment, directory: nil
-        ).ifSet
+        ).ifConfigured
     }
 
     /// The member of this container, of this process's variables, or of a package's service; nil if there is none.
@@ -74,11 +74,11 @@ struct LocalMember {
             source: sources.joined(separator: " and "), environment: variables,
             directory: directory,
             service: (user, sources)
-        ).ifSet
+        ).ifConfigured
     }
 
     /// Nil unless a variable sets a flag; Kubernetes, for one, sets ETCD_SERVICE_HOST in unrelated pods.
-    private var ifSet: LocalMember? {
+    private var ifConfigured: LocalMember? {
         let names = FlagTable.all.map(\.name).filter { $0 != "version" }
         return names.contains { environment[Flag.variable($0)]?.isEmpty == false } ? self : nil
     }
@@ -90,7 +90,7 @@ struct LocalMember {
     }
 
     /// Makes the member's directory the current one, for commands that take no paths of their own.
-    func enter() {
+    func enterDirectory() {
         // Without it, the error names the first file that is not found.
         if let directory { _ = chdir(directory) }
     }

@@ -40,22 +40,22 @@ final class MemberConnection {
     func call(
         _ method: Method, _ request: some WireMessage, _ body: ([UInt8]) throws(WireError) -> Void
     ) throws(OfflineError) {
-        let (open, valid) =
+        let (activeClient, currentToken) =
             if let kept = client.take() { (kept, token) } else {
                 try endpoints.connect(token: token)
             }
         token = ""
-        if isCancelable { Self.cancelable.store(open.descriptor, ordering: .relaxed) }
+        if isCancelable { Self.cancelable.store(activeClient.descriptor, ordering: .relaxed) }
         var failure: OfflineError?
         do throws(OfflineError) {
-            try EndpointFlags.asking { () throws(ClientError) in
-                try open.begin(
-                    method.path, request.encoded(), token: valid, timeoutMilliseconds: timeout)
-                while let message = try open.next() {
+            try EndpointFlags.withClientErrors { () throws(ClientError) in
+                try activeClient.begin(
+                    method.path, request.encoded(), token: currentToken, timeoutMilliseconds: timeout)
+                while let message = try activeClient.next() {
                     do throws(WireError) {
                         try body(message)
                     } catch {
-                        throw .foreign(reason: "the response cannot be read: \(error)")
+                        throw .protocolError(reason: "the response cannot be read: \(error)")
                     }
                 }
             }
@@ -63,10 +63,10 @@ final class MemberConnection {
             failure = error
         }
         let wasCanceled = isCancelable && Self.cancelable.exchange(-1, ordering: .relaxed) < 0
-        withExtendedLifetime(open) {}
+        withExtendedLifetime(activeClient) {}
         if let failure { throw wasCanceled ? .refused("canceled") : failure }
         guard !wasCanceled else { return }
-        (client, token) = (open, valid)
+        (client, token) = (activeClient, currentToken)
     }
 
     /// Makes a call that has one response.
@@ -108,12 +108,12 @@ extension GRPCClient {
     /// Waits for the one response of the call that was begun.
     func response<Response: WireDecodable>(to method: Method) throws(ClientError) -> Response {
         guard let message = try next(), try next() == nil else {
-            throw .foreign(reason: "there is not exactly one response to \(method.path)")
+            throw .protocolError(reason: "there is not exactly one response to \(method.path)")
         }
         do throws(WireError) {
             return try Response(decoding: message)
         } catch {
-            throw .foreign(reason: "the response cannot be read: \(error)")
+            throw .protocolError(reason: "the response cannot be read: \(error)")
         }
     }
 }

@@ -31,7 +31,7 @@ enum MembersCommand {
 
     private static let bootstrap = Command(
         words: ["bootstrap"], aliases: ["found"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "bootstrap [--members=HOST,...]",
             purpose: "create a cluster of the waiting members",
             summary: """
@@ -52,63 +52,63 @@ enum MembersCommand {
         run: bootstrapCluster)
 
     private static func bootstrapCluster(_ flags: CommandFlags) throws(OfflineError) {
-        let caller = try MemberCaller(flags)
+        let client = try PeerCommandClient(flags)
         let words =
             flags.isGiven("members")
             ? MemberSeeds.words(of: flags.text("members"))
-            : caller.configuration.martletMembers.words
+            : client.configuration.martletMembers.words
         guard !words.isEmpty, words.count <= ClusterLimits.membersMax else {
             throw .usage("--members must list the initial members: HOST:PORT,HOST:PORT,HOST:PORT")
         }
         let seeds = try words.map { word throws(OfflineError) in try MemberSeeds(command: word) }
-        var told = ""
+        var lastReason = ""
         var isBootstrapping = false
         while true {
             var faults: [String: String] = [:]
             let round = try zip(words, seeds).map { word, seed throws(OfflineError) in
-                (word, try caller.answer(of: seed, calledBy: word, fault: &faults[word]))
+                (word, try client.probe(of: seed, named: word, fault: &faults[word]))
             }
             let step = BootstrapStep(
-                round.map { (place: $0, answer: $1?.seat) },
-                token: caller.configuration.initialClusterToken, faults: faults)
-            let seats = round.compactMap { $1?.seat }
+                round.map { (address: $0, response: $1?.participant) },
+                token: client.configuration.initialClusterToken, errors: faults)
+            let participants = round.compactMap { $1?.participant }
             switch step {
             case .done:
-                let cluster = seats.map(\.clusterID).first { $0 != 0 } ?? 0
+                let cluster = participants.map(\.clusterID).first { $0 != 0 } ?? 0
                 guard isBootstrapping else {
-                    return Console.say(
+                    return Console.printLine(
                         "cluster \(cluster.idText) is already running: nothing was bootstrapped")
                 }
-                return Console.say(
-                    "bootstrapped cluster \(cluster.idText) with \(seats.map(\.name).joined(separator: ", "))"
+                return Console.printLine(
+                    "bootstrapped cluster \(cluster.idText) with \(participants.map(\.name).joined(separator: ", "))"
                 )
             case .refuse(let reason): throw .refused(reason)
-            case .order(let letters):
-                for letter in letters {
-                    guard let (at, seat) = round[letter.place].1 else { continue }
-                    if let refusal = caller.order(letter.order, at: at, seat) {
-                        say(refusal, &told)
+            case .propose(let deliveries):
+                for delivery in deliveries {
+                    guard let (target, participant) = round[delivery.index].1 else { continue }
+                    if let refusal = client.sendBootstrapRequest(delivery.proposal, at: target, participant) {
+                        reportWaiting(refusal, &lastReason)
                     } else {
                         isBootstrapping = true
                     }
                 }
-            case .wait(let reason), .noQuorum(let reason): say(reason, &told)
+            case .wait(let reason), .noQuorum(let reason): reportWaiting(reason, &lastReason)
             }
-            try caller.pause(step)
+            try client.pause(step)
         }
     }
 
     /// Tells why it takes longer, once for each reason.
-    private static func say(_ reason: String, _ told: inout String) {
-        if reason != told { Console.warn("martlet: waiting: \(reason)") }
-        told = reason
+    private static func reportWaiting(_ reason: String, _ lastReason: inout String) {
+        if reason != lastReason { Console.warn("martlet: waiting: \(reason)") }
+        lastReason = reason
     }
 
     // MARK: leave
 
     private static let leave = Command(
         words: ["leave"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "leave --if-beyond",
             purpose: "leave a StatefulSet that is scaled down",
             summary: """
@@ -130,31 +130,31 @@ enum MembersCommand {
             throw .usage(
                 "leave needs --if-beyond: a member leaves only when the cluster is scaled down")
         }
-        let caller = try MemberCaller(flags)
+        let client = try PeerCommandClient(flags)
         // Less than nothing only asks.
         var request = DeclareMembersRequest.with { $0.count = -1 }
-        if let set = StatefulSet.ofThisPod {
+        if let set = StatefulSet.current {
             do throws(StatefulSet.Fault) {
                 // Nobody leaves where all stop, nor in a rolling update: then the cluster is not even asked.
-                guard let wish = try set.wish(), !wish.keepsThisPod else { return }
-                request = wish.request
+                guard let desired = try set.desiredState(), !desired.keepsThisPod else { return }
+                request = desired.request
             } catch {
                 // The cluster may know more, and its leader goes on looking.
                 Console.warn(
                     "martlet: cannot read the StatefulSet's replica count: \(error.reason)")
             }
         }
-        let name = caller.configuration.name
+        let name = client.configuration.name
         while true {
-            let answer = try caller.declare(request)
-            switch LeavingStep(answer, to: request, of: name) {
+            let response = try client.declareDesiredSize(request)
+            switch LeavingStep(response, to: request, of: name) {
             case .done: return
             case .stays(let reason): return Console.warn("martlet: \(name) stays: \(reason)")
-            case .wait(let reason): try caller.pause(.wait(reason))
+            case .wait(let reason): try client.pause(.wait(reason))
             case .leaving:
                 Console.warn(
-                    "martlet: \(name) is outside the desired size of \(answer.count): leaving")
-                try caller.pause(.wait("the others have to catch up first"))
+                    "martlet: \(name) is outside the desired size of \(response.count): leaving")
+                try client.pause(.wait("the others have to catch up first"))
             }
         }
     }
@@ -163,7 +163,7 @@ enum MembersCommand {
 extension MemberSeeds {
     /// Reads a word of a command line.
     fileprivate init(command word: String) throws(OfflineError) {
-        do throws(ValueProblem) {
+        do throws(ValueError) {
             try self.init(word)
         } catch {
             throw .usage("--members: \"\(word)\" is not valid: expected \(error.expected)")

@@ -17,13 +17,13 @@ final class Parallel<Output: Sendable>: Sendable {
     var results: [Output?] { slots.withLock { $0 } }
 
     func start(_ work: @escaping @Sendable () -> Output) {
-        let place = slots.withLock { slots in
+        let index = slots.withLock { slots in
             slots.append(nil)
             return slots.count - 1
         }
         _ = SystemThread { [self] in
             let output = work()
-            slots.withLock { $0[place] = output }
+            slots.withLock { $0[index] = output }
             monitor.lock()
             finished.signal()
             monitor.unlock()

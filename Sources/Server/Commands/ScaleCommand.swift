@@ -9,7 +9,7 @@ internal import Storage
 enum ScaleCommand {
     static let command = Command(
         words: ["scale"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "scale N", purpose: "set the desired cluster size",
             summary: """
                 Sets the desired cluster size; 0 clears it. Surplus members leave one at a time: first those that are
@@ -27,10 +27,10 @@ enum ScaleCommand {
         guard let count = Int(flags.files[0]), (0...ClusterLimits.membersMax).contains(count) else {
             throw .usage("N must be a number of members, at most \(ClusterLimits.membersMax)")
         }
-        let isDry = try flags.boolean("dry-run")
-        let caller = try MemberCaller(flags)
-        let members = try caller.members()
-        let plan = ScalePlan(members: members, down: caller.down(among: members), count: count)
+        let isDryRun = try flags.boolean("dry-run")
+        let client = try PeerCommandClient(flags)
+        let members = try client.members()
+        let plan = ScalePlan(members: members, down: client.unavailableMembers(among: members), count: count)
         for member in plan.stayingDown {
             Console.warn("martlet: warning: \(label(member)) is down, and stays a member")
         }
@@ -38,19 +38,19 @@ enum ScaleCommand {
             Console.warn("martlet: warning: the result tolerates no failure")
         }
         var leaving = plan.dead.map { "\(label($0)) (down)" } + plan.surplus.map(label)
-        if !isDry {
-            for member in plan.dead { try remove(member, among: members, by: caller) }
-            let answer = try caller.declare(.with { $0.count = Int64(count) })
-            leaving = leaving.prefix(plan.dead.count) + answer.beyond.map(RowText.line)
+        if !isDryRun {
+            for member in plan.dead { try remove(member, among: members, by: client) }
+            let response = try client.declareDesiredSize(.with { $0.count = Int64(count) })
+            leaving = leaving.prefix(plan.dead.count) + response.surplus.map(RowText.line)
         }
-        Console.say(
+        Console.printLine(
             "\(Units.count(members.count, "member")), desired size \(count == 0 ? "not set" : "\(count)")"
                 + (leaving.isEmpty ? "" : "; to leave: \(leaving.joined(separator: ", "))")
-                + (isDry ? "; dry run: nothing was changed" : ""))
+                + (isDryRun ? "; dry run: nothing was changed" : ""))
     }
 
     private static func remove(
-        _ member: MemberRow, among members: [MemberRow], by caller: MemberCaller
+        _ member: MemberRow, among members: [MemberRow], by client: PeerCommandClient
     )
         throws(OfflineError)
     {
@@ -59,11 +59,11 @@ enum ScaleCommand {
         let urls = members.filter { $0.id != member.id }.flatMap(\.peerURLs).compactMap(
             EndpointURL.init(valid:))
         while true {
-            let outcome = caller.change(.declareQuestion, request, at: urls)
-            guard try caller.members().contains(where: { $0.id == member.id }) else { return }
+            let outcome = client.propose(.declareRequest, request, at: urls)
+            guard try client.members().contains(where: { $0.id == member.id }) else { return }
             let reason =
                 outcome.refusal ?? "a member runs an older release; use \"etcdctl member remove\""
-            try caller.pause(
+            try client.pause(
                 .wait(
                     "the size is unchanged, because \(label(member)) could not be removed: \(reason)"
                 ))

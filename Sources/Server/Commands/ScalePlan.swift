@@ -18,17 +18,17 @@ struct ScalePlan {
 
     /// - Parameter count: the desired size; 0 for any.
     init(members: [MemberRow], down: [UInt64], count: Int) {
-        func beyond(_ members: [MemberRow], keeping count: Int) -> [MemberRow] {
+        func surplusMembers(_ members: [MemberRow], keeping count: Int) -> [MemberRow] {
             count == 0
                 ? members
                 : DesiredMembership(members: members, declared: DeclaredMembers(count: count))
-                    .beyond
+                    .surplus
         }
         let excess = count == 0 ? 0 : max(0, members.count - count)
         let allDown = members.filter { down.contains($0.id) }
-        let dead = beyond(allDown, keeping: max(0, allDown.count - excess))
+        let dead = surplusMembers(allDown, keeping: max(0, allDown.count - excess))
         let rest = members.filter { !dead.contains($0) }
-        let surplus = excess == 0 ? [] : beyond(rest, keeping: count)
+        let surplus = excess == 0 ? [] : surplusMembers(rest, keeping: count)
         let staying = rest.filter { !surplus.contains($0) }
         let (voters, learners) = (staying.filter { !$0.isLearner }, staying.filter(\.isLearner))
         // Learners that are up, and members that are yet to join, are promoted as far as that makes an odd number.

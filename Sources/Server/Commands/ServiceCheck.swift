@@ -32,7 +32,7 @@ struct ServiceCheck {
         let urls =
             configuration.listenClientURLs + configuration.listenPeerURLs
             + configuration.listenMetricsURLs
-        for host in Set(urls.map(\.host)).sorted() where Self.isForeign(host) {
+        for host in Set(urls.map(\.host)).sorted() where Self.isNonLocalAddress(host) {
             errors.append(
                 "this host does not have the address \(host): are these the files of another member?"
             )
@@ -44,7 +44,7 @@ struct ServiceCheck {
         else { return }
         for file in present where access(file, R_OK) != 0 {
             let text = "the user \(user) cannot read \(file)"
-            if user == "martlet", Self.preparedFiles.contains(file), Self.isRoots(file) {
+            if user == "martlet", Self.preparedFiles.contains(file), Self.isOwnedByRoot(file) {
                 warnings.append(
                     "\(text) until the service starts, or you run: chown \(user) \(file)")
             } else {
@@ -85,13 +85,13 @@ struct ServiceCheck {
         }
     }
 
-    private static func isRoots(_ file: String) -> Bool {
+    private static func isOwnedByRoot(_ file: String) -> Bool {
         var status = stat()
         return lstat(file, &status) == 0 && status.st_uid == 0
     }
 
     /// Whether a host is an IP address that cannot be bound here.
-    private static func isForeign(_ host: String) -> Bool {
+    private static func isNonLocalAddress(_ host: String) -> Bool {
         do {
             return try SocketAddress(ipAddress: host, port: 0).withSockAddr { address, size in
                 let probe = socket(Int32(address.pointee.sa_family), Int32(SOCK_DGRAM.rawValue), 0)

@@ -12,7 +12,7 @@ internal import Transport
 enum SnapshotSaveCommand {
     static let command = Command(
         words: ["snapshot", "save"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "snapshot save FILE",
             purpose: "save a running member's database",
             summary: """
@@ -29,7 +29,7 @@ enum SnapshotSaveCommand {
         let path = flags.files[0]
         let size = try save(path, from: EndpointFlags(flags))
         let kind = try SnapshotFile(path: path).kind
-        Console.say(
+        Console.printLine(
             "saved \(path): \(size) bytes and their checksum"
                 + (kind == .etcd
                     ? "; the server is not Martlet, so the file is in etcd's format" : ""))
@@ -40,7 +40,7 @@ enum SnapshotSaveCommand {
         let output = try OutputFile(path, disk: PosixDisk())
         let (client, token) = try endpoints.connect()
         let request = SnapshotRequest.with { $0.wantsSQLite = true }
-        try EndpointFlags.asking { () throws(ClientError) in
+        try EndpointFlags.withClientErrors { () throws(ClientError) in
             try client.begin(Method.snapshot.path, request.encoded(), token: token)
         }
         let size = try receive(from: client, into: output)
@@ -57,7 +57,7 @@ enum SnapshotSaveCommand {
         var progress: Progress?
         // The last part is the checksum: one is written once another one follows.
         var last: [UInt8] = []
-        while let message = try EndpointFlags.asking({ () throws(ClientError) in try client.next() }
+        while let message = try EndpointFlags.withClientErrors({ () throws(ClientError) in try client.next() }
         ) {
             let part: SnapshotPart
             do throws(WireError) {
@@ -66,7 +66,7 @@ enum SnapshotSaveCommand {
                 throw .refused("cannot decode the server's response: \(error)")
             }
             if !last.isEmpty {
-                try reading(output.path) { () throws(BoltError) in
+                try withFileErrors(output.path) { () throws(BoltError) in
                     try output.write(last, at: size)
                 }
             }

@@ -20,7 +20,7 @@ extension Configuration {
         var uses: [(use: String, file: String, urls: [EndpointURL])] = []
         let listening = listenClientURLs + listenClientHTTPURLs + listenMetricsURLs
         if listening.contains(where: \.scheme.isSecure) {
-            if !isOwnCertificate { uses.append(("server", certFile, advertiseClientURLs)) }
+            if !isSelfSigned { uses.append(("server", certFile, advertiseClientURLs)) }
             uses.append(("client-ca", trustedCAFile, []))
         }
         if listenPeerURLs.contains(where: \.scheme.isSecure), peerTLS.verifiesServers {
@@ -47,18 +47,18 @@ extension CertificateReport {
 
     /// - Parameter urls: where others expect the certificate.
     init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
-        let unfit = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
+        let mismatched = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
         self.init(
             use: use, file: file, notBefore: certificate.notBefore, notAfter: certificate.notAfter,
             hosts: Array(certificate.hosts.prefix(Self.hostsMax)),
-            unfitURLs: unfit.map(\.description))
+            mismatchedURLs: mismatched.map(\.description))
     }
 
     /// Why others reject it at its own URLs; nil if it fits them.
-    var unfitText: String? {
-        guard !unfitURLs.isEmpty else { return nil }
+    var hostMismatchText: String? {
+        guard !mismatchedURLs.isEmpty else { return nil }
         let names = hosts.isEmpty ? "no host" : hosts.joined(separator: ", ")
         return
-            "the \(use) certificate \(file) is for \(names), not for \(unfitURLs.joined(separator: ", "))"
+            "the \(use) certificate \(file) is for \(names), not for \(mismatchedURLs.joined(separator: ", "))"
     }
 }

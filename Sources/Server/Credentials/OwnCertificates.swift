@@ -15,23 +15,23 @@ extension Configuration {
     mutating func makeCertificates(
         in directory: DataDirectory, logger: Logger
     ) throws(NodeError) {
-        tellOfExpiry(logger)
+        warnOfExpiry(logger)
         if autoTLS, certFile.isEmpty {
             let urls = listenClientURLs + listenClientHTTPURLs + advertiseClientURLs
-            let made = try make("client", for: urls, in: directory, logger)
-            (certFile, keyFile) = (made.certificateFile, made.keyFile)
-            isOwnCertificate = true
+            let certificate = try makeSelfSigned("client", for: urls, in: directory, logger)
+            (certFile, keyFile) = (certificate.certificateFile, certificate.keyFile)
+            isSelfSigned = true
         }
         if peerTLS.autoTLS, peerTLS.certFile.isEmpty {
             let urls = listenPeerURLs + initialAdvertisePeerURLs
-            let made = try make("peer", for: urls, in: directory, logger)
-            (peerTLS.certFile, peerTLS.keyFile) = (made.certificateFile, made.keyFile)
+            let certificate = try makeSelfSigned("peer", for: urls, in: directory, logger)
+            (peerTLS.certFile, peerTLS.keyFile) = (certificate.certificateFile, certificate.keyFile)
             peerTLS.verifiesServers = false
         }
     }
 
     /// Warns of certificates given that others refuse, or soon will: a client only says that its handshake failed.
-    private func tellOfExpiry(_ logger: Logger) {
+    private func warnOfExpiry(_ logger: Logger) {
         var files: [String] = []
         for file in [certFile, peerTLS.certFile, peerTLS.outgoingCertFile]
         where !file.isEmpty && !files.contains(file) {
@@ -40,12 +40,12 @@ extension Configuration {
         for text in files.compactMap({ CertificateExpiry.warning(file: $0) }) {
             logger.warning("\(text)")
         }
-        for text in certificateReports().compactMap(\.unfitText) {
+        for text in certificateReports().compactMap(\.hostMismatchText) {
             logger.warning("others will reject this member: \(text)")
         }
     }
 
-    private func make(
+    private func makeSelfSigned(
         _ kind: String, for urls: [EndpointURL], in directory: DataDirectory, _ logger: Logger
     ) throws(NodeError) -> SelfSignedCertificate {
         var hosts = ["localhost", "127.0.0.1"]
@@ -54,13 +54,13 @@ extension Configuration {
             hosts.append(String(url.host.prefix { $0 != "%" }))
         }
         do throws(TransportError) {
-            let made = try SelfSignedCertificate(
+            let certificate = try SelfSignedCertificate(
                 in: try directory.makeFixtures(kind), hosts: hosts,
                 days: selfSignedCertValidityYears * 365)
             logger.info(
-                made.isNew ? "made a self-signed certificate" : "found a self-signed certificate",
-                metadata: ["for": "\(kind)", "file": "\(made.certificateFile)"])
-            return made
+                certificate.isNew ? "made a self-signed certificate" : "found a self-signed certificate",
+                metadata: ["for": "\(kind)", "file": "\(certificate.certificateFile)"])
+            return certificate
         } catch {
             throw .transport(explain(error))
         }

@@ -28,10 +28,10 @@ final class Gateway {
     ///
     /// - Parameters:
     ///   - headers: what every answer on this port carries.
-    ///   - takesCookie: whether `--cors` names the page's origin.
+    ///   - acceptsCookie: whether `--cors` names the page's origin.
     func open(
         _ request: HTTPRequest, _ stream: HTTPStream, headers: [(String, String)],
-        takesCookie: Bool
+        acceptsCookie: Bool
     ) {
         func refuse(_ status: RPCStatus) { stream.respond(Self.refusal(status, headers)) }
         guard let route = GatewayRoutes.route(request.path) else {
@@ -49,7 +49,7 @@ final class Gateway {
                 RPCStatus(.invalidArgument, "invalid grpc-timeout: \(timeout ?? "")"))
         }
         let metadata = Self.metadata(
-            request, isWebSocket: stream.isWebSocket, takesCookie: takesCookie)
+            request, isWebSocket: stream.isWebSocket, acceptsCookie: acceptsCookie)
         let call = GatewayCall(
             stream, method: method, route: route, peer: request.peer,
             credentials: Credentials(token: metadata.token ?? metadata.authorization),
@@ -64,7 +64,7 @@ final class Gateway {
         call.sent = { [calls] in calls.sent(method) }
         call.finished = { [calls, unowned call] code in calls.finished(call, method, code) }
         calls.start(call, method, metadata: metadata)
-        if timeout != nil { limit(session, nanoseconds: nanoseconds) }
+        if timeout != nil { setTimeout(session, nanoseconds: nanoseconds) }
         guard call.isOpen, !stream.isWebSocket else { return }
         session.add(request.body)
         session.isComplete = true
@@ -72,7 +72,7 @@ final class Gateway {
     }
 
     /// The answer to a request whose body is larger than that of any message.
-    func refusalOfTooLarge(headers: [(String, String)]) -> HTTPResponse {
+    func tooLargeResponse(headers: [(String, String)]) -> HTTPResponse {
         let text = "grpc: received message larger than max (\(messageBytesMax))"
         return Self.refusal(RPCStatus(.resourceExhausted, text), headers)
     }
@@ -95,7 +95,7 @@ final class Gateway {
         // Else the other connections have their turn first.
         if !session.isScheduled { advance(session) }
         charge(session)
-        if session.waitingBytes > Gateway.waitingBytesMax { session.call.isHeld = true }
+        if session.waitingBytes > Gateway.waitingBytesMax { session.call.isThrottled = true }
     }
 
     func halfClosed(_ stream: HTTPStream) {
@@ -103,9 +103,9 @@ final class Gateway {
         guard stream.isWebSocket else {
             // The keepalives of a body have an end. etcd ends all calls, also those that will soon be answered.
             let method = session.call.method
-            guard method.isEndless, method != .leaseKeepAlive else {
+            guard method.isLongLived, method != .leaseKeepAlive else {
                 // The client may be gone: nobody else should wait for long behind what it has asked.
-                return limit(session, milliseconds: Self.halfClosedMillisecondsMax)
+                return setTimeout(session, milliseconds: Self.halfClosedMillisecondsMax)
             }
             return end(session.call, RPCStatus(.cancelled, "context canceled"))
         }
@@ -120,7 +120,7 @@ final class Gateway {
     }
 
     func stopping(_ stream: HTTPStream) {
-        guard let session = stream.context as? GatewaySession, session.call.method.isEndless else {
+        guard let session = stream.context as? GatewaySession, session.call.method.isLongLived else {
             return
         }
         end(session.call, EtcdError.stopped.status)
@@ -129,7 +129,7 @@ final class Gateway {
     func closed(_ stream: HTTPStream) {
         guard let session = stream.context as? GatewaySession else { return }
         stream.context = nil
-        calls.cancelled(session.call.work)
+        calls.canceled(session.call.work)
         session.call.abandon()
     }
 
@@ -137,16 +137,16 @@ final class Gateway {
 
     /// Hands messages to the service until it, or the client, has to catch up.
     private func advance(_ session: GatewaySession) {
-        handOver(session)
+        deliverMessages(session)
         charge(session)
-        if session.waitingBytes < Gateway.waitingBytesMax / 2 { session.call.isHeld = false }
+        if session.waitingBytes < Gateway.waitingBytesMax / 2 { session.call.isThrottled = false }
     }
 
     private func charge(_ session: GatewaySession) {
         session.charge = context.charge(request: session.waitingBytes + session.sourceBytes)
     }
 
-    private func handOver(_ session: GatewaySession) {
+    private func deliverMessages(_ session: GatewaySession) {
         let call = session.call
         var left = Gateway.messagesPerTurn
         while call.isOpen, !session.isHalfClosed {
@@ -201,19 +201,19 @@ final class Gateway {
     }
 
     /// Ends the call when its time is over.
-    private func limit(_ session: GatewaySession, nanoseconds: UInt64) {
+    private func setTimeout(_ session: GatewaySession, nanoseconds: UInt64) {
         let milliseconds = nanoseconds / 1_000_000 + (nanoseconds % 1_000_000 == 0 ? 0 : 1)
         session.call.expires = environment.now.advanced(milliseconds: milliseconds)
-        limit(session, milliseconds: milliseconds)
+        setTimeout(session, milliseconds: milliseconds)
     }
 
     /// A timer stays when its call has ended: so none lasts long.
-    private func limit(_ session: GatewaySession, milliseconds: UInt64) {
+    private func setTimeout(_ session: GatewaySession, milliseconds: UInt64) {
         let step = min(milliseconds, Self.timerMillisecondsMax)
         environment.after(milliseconds: step) { [weak self, weak session] in
             guard let self, let session, session.call.isOpen else { return }
             guard milliseconds == step else {
-                return self.limit(session, milliseconds: milliseconds - step)
+                return self.setTimeout(session, milliseconds: milliseconds - step)
             }
             self.end(session.call, EtcdError.contextDeadlineExceeded.status)
         }
@@ -223,18 +223,18 @@ final class Gateway {
     private func end(_ call: GatewayCall, _ status: RPCStatus) {
         let work = call.work
         call.finish(status)
-        calls.cancelled(work)
+        calls.canceled(work)
     }
 
     /// The metadata that gRPC would carry: `Authorization` as it is, and `Grpc-Metadata-NAME`.
     static func metadata(
-        _ request: HTTPRequest, isWebSocket: Bool, takesCookie: Bool
+        _ request: HTTPRequest, isWebSocket: Bool, acceptsCookie: Bool
     ) -> CallMetadata {
         func value(_ name: String) -> String? { request.header("grpc-metadata-" + name) }
         var metadata = CallMetadata()
         metadata.token = value("token")
         metadata.authorization =
-            (isWebSocket ? pageToken(request, takesCookie: takesCookie) : nil)
+            (isWebSocket ? browserToken(request, acceptsCookie: acceptsCookie) : nil)
             ?? request.header("authorization") ?? value("authorization")
         metadata.hasLeader = value("hasleader") == "true"
         metadata.clientAPIVersion = value("client-api-version")
@@ -246,8 +246,8 @@ final class Gateway {
     ///
     /// A browser sends the cookie for every page that its user visits, whoever made that: so it counts only for those
     /// that the operator has named.
-    private static func pageToken(_ request: HTTPRequest, takesCookie: Bool) -> String? {
-        let cookies = takesCookie ? request.header("cookie") : nil
+    private static func browserToken(_ request: HTTPRequest, acceptsCookie: Bool) -> String? {
+        let cookies = acceptsCookie ? request.header("cookie") : nil
         for cookie in (cookies ?? "").split(separator: ";") {
             let pair = cookie.drop { $0 == " " }
             if pair.hasPrefix("token=") { return String(pair.dropFirst("token=".count)) }

@@ -12,7 +12,7 @@ internal import Transport
 
 /// One call over HTTP; confined to its event loop.
 final class GatewayCall: ClientCall {
-    let began: Int64
+    let startNanoseconds: Int64
     let remoteAddress: String
     let certificateCommonName: String?
     /// The name in a client's certificate is no part of it: it is the HTTP client's, and the gateway asks for
@@ -44,14 +44,14 @@ final class GatewayCall: ClientCall {
         didSet { if isPaused != oldValue { updateReading() } }
     }
     /// Whether the gateway wants no more, because too many wait.
-    var isHeld = false {
-        didSet { if isHeld != oldValue { updateReading() } }
+    var isThrottled = false {
+        didSet { if isThrottled != oldValue { updateReading() } }
     }
 
     private let stream: HTTPStream
     private let headers: [(String, String)]
     /// The answer of a unary call, until the call ends.
-    private var answer: [UInt8] = []
+    private var response: [UInt8] = []
     /// A message that the service gives in parts.
     private var parts: MessageToJSON?
     private var partBytesLeft = 0
@@ -63,7 +63,7 @@ final class GatewayCall: ClientCall {
         _ stream: HTTPStream, method: Method, route: GatewayRoute, peer: PeerInfo,
         credentials: Credentials, headers: [(String, String)], now: Int64
     ) {
-        began = now
+        startNanoseconds = now
         remoteAddress = peer.address
         certificateCommonName = peer.certificateCommonName
         self.credentials = credentials
@@ -96,12 +96,12 @@ final class GatewayCall: ClientCall {
         text.reserveCapacity(message.count * 3 / 2 + 64)
         if !isUnary { text.append(contentsOf: #"{"result":"#.utf8) }
         do throws(WireError) {
-            try MessageToJSON.whole(message, route.response, into: &text)
+            try MessageToJSON.convert(message, route.response, into: &text)
         } catch {
-            return finish(Self.unwritable(error))
+            return finish(Self.encodingFailure(error))
         }
         if isUnary {
-            answer = text
+            response = text
         } else {
             text.append(contentsOf: "}\n".utf8)
             sent?()
@@ -130,7 +130,7 @@ final class GatewayCall: ClientCall {
             try parts?.add(bytes, to: &text)
             if isLast { try parts?.finish(&text) }
         } catch {
-            return finish(Self.unwritable(error))
+            return finish(Self.encodingFailure(error))
         }
         if isLast {
             parts = nil
@@ -140,7 +140,7 @@ final class GatewayCall: ClientCall {
         stream.write(text, endsMessage: isLast)
     }
 
-    private static func unwritable(_ error: WireError) -> RPCStatus {
+    private static func encodingFailure(_ error: WireError) -> RPCStatus {
         RPCStatus(.internal, "the response cannot be encoded as JSON: \(error)")
     }
 
@@ -163,7 +163,7 @@ final class GatewayCall: ClientCall {
             begin()
             return stream.end()
         }
-        guard parts != nil else { return respond(200, exchange(&answer, with: [])) }
+        guard parts != nil else { return respond(200, exchange(&response, with: [])) }
         var text: [UInt8] = []
         do throws(WireError) {
             try parts?.finish(&text)
@@ -218,7 +218,7 @@ final class GatewayCall: ClientCall {
 
     /// Reads from the client only if neither the service nor the gateway has enough.
     private func updateReading() {
-        if isPaused || isHeld { stream.pauseReceiving() } else { stream.resumeReceiving() }
+        if isPaused || isThrottled { stream.pauseReceiving() } else { stream.resumeReceiving() }
     }
 
     func pauseReceiving() { isPaused = true }

@@ -14,7 +14,7 @@ internal import Transport
 
 /// Serves tokens on one event loop.
 final class DiscoveryEndpoints {
-    private let front: RequestRouter
+    private let router: RequestRouter
     private let statistics: V2Statistics
     private let observer: CallObserver
     private let logins: V2Logins
@@ -22,24 +22,24 @@ final class DiscoveryEndpoints {
     private let ticker: V2Ticker?
 
     /// Founders of a cluster; more make it slower, not safer.
-    private static let sizes = 1...9
-    private static let sizeWithout = 3
+    private static let sizeRange = 1...9
+    private static let defaultSize = 3
     /// Tokens that live at a time.
     private static let tokensMax = 1000
     /// Members that may register with a token, most of them too late.
     private static let registrationsMax = 100
     private static let registrationBytesMax = 16 << 10
     /// A day: who has not founded by then asks for a new one.
-    private static let lifeSeconds: Int64 = 86_400
+    private static let tokenTTLSeconds: Int64 = 86_400
     /// A token that ends sooner takes nobody: what is written behind its end would live for ever.
-    private static let restSecondsMin: Int64 = 60
+    private static let remainingSecondsMin: Int64 = 60
 
-    init(front: RequestRouter, statistics: V2Statistics, observer: CallObserver, servesTime: Bool) {
-        self.front = front
+    init(router: RequestRouter, statistics: V2Statistics, observer: CallObserver, expiresKeys: Bool) {
+        self.router = router
         self.statistics = statistics
         self.observer = observer
-        logins = V2Logins(front: front)
-        ticker = servesTime ? V2Ticker(front: front) { _ in } : nil
+        logins = V2Logins(router: router)
+        ticker = expiresKeys ? V2Ticker(router: router) { _ in } : nil
         ticker?.run()
     }
 
@@ -61,14 +61,14 @@ final class DiscoveryEndpoints {
         let token = Self.token(of: request.path)
         // A token is a secret, which no log has.
         let exchange = V2Exchange(
-            request, stream, front: front, statistics: statistics, headers: headers,
+            request, stream, router: router, statistics: statistics, headers: headers,
             observer: token == nil ? observer : nil)
-        guard let token else { return admit(exchange) { [self] in make(exchange, $0) } }
-        let client = V2Client(knowing: token, load: request.peer.load)
+        guard let token else { return admit(exchange) { [self] in createToken(exchange, $0) } }
+        let client = V2Client(discoveryToken: token, load: request.peer.load)
         let name = request.path.dropFirst(1 + token.text.utf8.count)
         let path = String(decoding: token.path.text, as: UTF8.self) + name
         switch request.method {
-        case "GET" where Self.isRead(name): read(exchange, path, token, client)
+        case "GET" where Self.isReadable(name): read(exchange, path, token, client)
         case "GET": exchange.respond(404, text: "404 page not found")
         case "PUT" where Self.isMember(name): register(exchange, path, token, client)
         default: exchange.respond(405, text: "Method Not Allowed", [("allow", "GET, PUT")])
@@ -76,7 +76,7 @@ final class DiscoveryEndpoints {
     }
 
     /// Whether what follows a token may be read: nothing that leads elsewhere.
-    private static func isRead(_ name: Substring) -> Bool {
+    private static func isReadable(_ name: Substring) -> Bool {
         ["", "/", "/_config", "/_config/size"].contains(name) || isMember(name)
     }
 
@@ -90,47 +90,47 @@ final class DiscoveryEndpoints {
     /// Goes on if nobody is checked, or if the client is somebody: what he may do is then held against the paths.
     private func admit(_ exchange: V2Exchange, _ next: @escaping (V2Client) -> Void) {
         exchange.admit(
-            by: logins, isOpen: false,
+            by: logins, isPublic: false,
             refuse: { refusal in
                 switch refusal {
                 case .failure(let status): exchange.respond(503, text: status.message)
-                case .credentials, .password: exchange.respond(401, text: Self.needsUser)
+                case .credentials, .password: exchange.respond(401, text: Self.authenticationRequiredMessage)
                 }
             }, next)
     }
 
-    private static let needsUser =
+    private static let authenticationRequiredMessage =
         "authentication is enabled: send the request as root (curl -u root:PASSWORD). The URL then needs no user"
 
-    private static let tooManyTokens =
+    private static let tooManyTokensMessage =
         "there are \(tokensMax) tokens: try again once some have expired"
-    private static let tooManyMembers = "too many members have registered"
+    private static let tooManyMembersMessage = "too many members have registered"
 
-    private func make(_ exchange: V2Exchange, _ client: V2Client) {
+    private func createToken(_ exchange: V2Exchange, _ client: V2Client) {
         guard exchange.isAllowed("GET", "PUT", "POST") else { return }
-        let text = exchange.request.query.first { $0.0 == "size" }?.1 ?? "\(Self.sizeWithout)"
-        guard let size = Int(text), Self.sizes.contains(size) else {
+        let text = exchange.request.query.first { $0.0 == "size" }?.1 ?? "\(Self.defaultSize)"
+        guard let size = Int(text), Self.sizeRange.contains(size) else {
             return exchange.respond(
                 400,
-                text: "size is the number of initial members, \(Self.sizes.lowerBound) to "
-                    + "\(Self.sizes.upperBound)")
+                text: "size is the number of initial members, \(Self.sizeRange.lowerBound) to "
+                    + "\(Self.sizeRange.upperBound)")
         }
         list(exchange, V2Token.registry, client) { [self] directory in
             guard (directory?["nodes"]?.elements ?? []).count < Self.tokensMax else {
-                return exchange.respond(503, text: Self.tooManyTokens)
+                return exchange.respond(503, text: Self.tooManyTokensMessage)
             }
             var generator = SystemRandomNumberGenerator()
             let token = V2Token(
                 bytes: (0..<V2Token.byteCount).map { _ in
                     UInt8.random(in: .min ... .max, using: &generator)
                 })
-            var begin = Self.creation(token.path)
-            begin.isDirectory = true
-            begin.entriesMax = UInt64(Self.tokensMax)
-            begin.timeToLive = UInt64(Self.lifeSeconds)
-            var config = Self.creation(V2Path(.keys, token.path.text + "/_config/size".utf8))
+            var createDirectory = Self.createCommand(token.path)
+            createDirectory.isDirectory = true
+            createDirectory.entriesMax = UInt64(Self.tokensMax)
+            createDirectory.timeToLive = UInt64(Self.tokenTTLSeconds)
+            var config = Self.createCommand(V2Path(.keys, token.path.text + "/_config/size".utf8))
             config.value = Bytes(Array("\(size)".utf8))
-            change(exchange, begin, client) { [self] in
+            change(exchange, createDirectory, client) { [self] in
                 change(exchange, config, client) {
                     let request = exchange.request
                     let scheme = request.peer.isTLS ? "https" : "http"
@@ -143,7 +143,7 @@ final class DiscoveryEndpoints {
         }
     }
 
-    private static func creation(_ path: V2Path) -> V2Command {
+    private static func createCommand(_ path: V2Path) -> V2Command {
         var command = V2Command(.put, path)
         command.previousExists = false
         return command
@@ -154,12 +154,12 @@ final class DiscoveryEndpoints {
         _ exchange: V2Exchange, _ command: V2Command, _ client: V2Client,
         _ next: @escaping () -> Void
     ) {
-        exchange.call = front.changeV2(command, by: client) { result in
+        exchange.call = router.changeV2(command, by: client) { result in
             switch result {
-            case .success(let answer) where answer.refusal == .directoryFull:
-                exchange.respond(503, text: Self.tooManyTokens)
-            case .success(let answer) where answer.error == nil: next()
-            case .success(let answer): exchange.refuse(answer.error ?? V2Error(.raftInternal))
+            case .success(let response) where response.refusal == .directoryFull:
+                exchange.respond(503, text: Self.tooManyTokensMessage)
+            case .success(let response) where response.error == nil: next()
+            case .success(let response): exchange.refuse(response.error ?? V2Error(.raftInternal))
             case .failure(let status): exchange.respond(503, text: status.message)
             }
         }
@@ -200,21 +200,21 @@ final class DiscoveryEndpoints {
             return exchange.refuse(error)
         }
         list(exchange, token.path, client) { directory in
-            guard let directory, let rest = directory["ttl"]?.integer, rest >= Self.restSecondsMin
+            guard let directory, let remainingSeconds = directory["ttl"]?.integer, remainingSeconds >= Self.remainingSecondsMin
             else { return exchange.refuse(V2Error(.keyNotFound, "/\(token.text)")) }
             guard (directory["nodes"]?.elements ?? []).count < Self.registrationsMax else {
-                return exchange.respond(403, text: Self.tooManyMembers)
+                return exchange.respond(403, text: Self.tooManyMembersMessage)
             }
-            var command = Self.creation(V2Path(.keys, path.utf8))
+            var command = Self.createCommand(V2Path(.keys, path.utf8))
             command.value = given
             (exchange.keys, exchange.client) = (.change(command), client)
             // The check above only saves a write; the leader's is the one that holds. One entry is _config.
             command.entriesMax = UInt64(Self.registrationsMax + 1)
-            exchange.call = self.front.changeV2(command, by: client) { result in
-                if case .success(let answer) = result, answer.refusal == .directoryFull {
-                    return exchange.respond(403, text: Self.tooManyMembers)
+            exchange.call = self.router.changeV2(command, by: client) { result in
+                if case .success(let response) = result, response.refusal == .directoryFull {
+                    return exchange.respond(403, text: Self.tooManyMembersMessage)
                 }
-                exchange.answer(result, to: .create)
+                exchange.respond(result, to: .create)
             }
         }
     }
@@ -224,18 +224,18 @@ final class DiscoveryEndpoints {
         _ exchange: V2Exchange, _ path: V2Path, _ client: V2Client,
         _ next: @escaping (JSONValue?) -> Void
     ) {
-        let need = V2Need(path, endsWithSlash: false, isWriting: false, isRecursive: false)
-        exchange.call = front.readV2(
+        let need = V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false)
+        exchange.call = router.readV2(
             path, need, isRecursive: false, isLinearizable: true, by: client
         ) { result in
             switch result {
             case .failure(let status): exchange.respond(503, text: status.message)
-            case .success(let answer):
-                if let error = answer.error {
+            case .success(let response):
+                if let error = response.error {
                     return error.code == .keyNotFound ? next(nil) : exchange.refuse(error)
                 }
                 do throws(JSONError) {
-                    next(try JSONValue(answer.body.array)["node"])
+                    next(try JSONValue(response.body.array)["node"])
                 } catch {
                     exchange.respond(500, text: "\(error)")
                 }

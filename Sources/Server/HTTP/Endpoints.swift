@@ -23,7 +23,7 @@ enum EndpointSet: Sendable {
 /// Answers HTTP requests on one event loop.
 final class Endpoints {
     private let set: EndpointSet
-    private let front: RequestRouter
+    private let router: RequestRouter
     /// JSON over HTTP; nil where it is not served.
     let gateway: Gateway?
     /// API v2; nil where it is not served.
@@ -37,22 +37,22 @@ final class Endpoints {
     private let metrics: Metrics
     private let corsOrigins: [String]
     /// What each answer carries where pages of all origins may ask.
-    private let headersForAll: [(String, String)]?
+    private let wildcardCORSHeaders: [(String, String)]?
     private let hostWhitelist: [String]
 
     init(
-        set: EndpointSet, front: RequestRouter, gateway: Gateway?, v2: V2Endpoints? = nil,
+        set: EndpointSet, router: RequestRouter, gateway: Gateway?, v2: V2Endpoints? = nil,
         discovery: DiscoveryEndpoints? = nil, metrics: Metrics, corsOrigins: [String],
         hostWhitelist: [String]
     ) {
         self.set = set
-        self.front = front
+        self.router = router
         self.gateway = gateway
         self.v2 = v2
         self.discovery = discovery
         self.metrics = metrics
         self.corsOrigins = corsOrigins
-        headersForAll = corsOrigins.contains("*") ? Self.corsHeaders(for: "*") : nil
+        wildcardCORSHeaders = corsOrigins.contains("*") ? Self.corsHeaders(for: "*") : nil
         self.hostWhitelist = hostWhitelist
     }
 
@@ -76,7 +76,7 @@ final class Endpoints {
         let origin = request.header("origin")
         gateway.open(
             request, stream, headers: corsHeaders(request),
-            takesCookie: origin.map { corsOrigins.contains($0) } ?? false)
+            acceptsCookie: origin.map { corsOrigins.contains($0) } ?? false)
         return true
     }
 
@@ -94,7 +94,7 @@ final class Endpoints {
 
     /// The client of an answer in parts is gone.
     func closed(_ stream: HTTPStream) {
-        (stream.context as? V2Exchange)?.leave()
+        (stream.context as? V2Exchange)?.clientDisconnected()
         gateway?.closed(stream)
     }
 
@@ -103,7 +103,7 @@ final class Endpoints {
         guard let gateway, GatewayRoutes.owns(request.path), isHostAllowed(request) else {
             return Endpoints.text(413, "Request Entity Too Large\n")
         }
-        return gateway.refusalOfTooLarge(headers: corsHeaders(request))
+        return gateway.tooLargeResponse(headers: corsHeaders(request))
     }
 
     /// Whether a request may become a WebSocket: on the gateway's paths.
@@ -138,11 +138,11 @@ final class Endpoints {
         let (path, client) = (request.path, request.peer.address)
         if path == "/health" { return health(request, respond) }
         if path == "/metrics" {
-            guard front.context.admits(report: Self.metricsBytes, client: client) else {
+            guard router.context.admits(report: Self.metricsBytes, client: client) else {
                 return respond(Self.overloaded)
             }
-            metrics.v2?.noteExpired(front)
-            return KeyCount(front: front, metrics: metrics.mvcc).refresh { [metrics] in
+            metrics.v2?.noteExpired(router)
+            return KeyCount(router: router, metrics: metrics.mvcc).refresh { [metrics] in
                 let type = ("content-type", Metrics.contentType)
                 respond(HTTPResponse(status: 200, headers: [type], body: metrics.exposition()))
             }
@@ -151,15 +151,15 @@ final class Endpoints {
             return getOnly(request, respond) { respond(Endpoints.version) }
         }
         if path == "/debug/vars", set == .client {
-            return getOnly(request, respond) { respond(variables) }
+            return getOnly(request, respond) { respond(debugVariables) }
         }
         for probe in Probe.allCases where path == probe.path || path.hasPrefix(probe.path + "/") {
             return run(probe, request, respond)
         }
         if let page, StatusPage.owns(path) {
             return getOnly(request, respond) {
-                page.respond(to: path) { [front] response in
-                    let fits = front.context.admits(report: response.body.count, client: client)
+                page.respond(to: path) { [router] response in
+                    let fits = router.context.admits(report: response.body.count, client: client)
                     respond(fits ? response : Self.overloaded)
                 }
             }
@@ -196,7 +196,7 @@ final class Endpoints {
                 (reason == nil
                     ? self.metrics.server.healthSuccesses
                     : self.metrics.server.healthFailures).increment()
-                respond(Endpoints.healthAnswer(reason))
+                respond(Endpoints.healthResponse(reason))
             }
         }
     }
@@ -206,7 +206,7 @@ final class Endpoints {
         request.query.contains { $0.0 == "serializable" && $0.1 == "true" }
     }
 
-    private static func healthAnswer(_ reason: String?) -> HTTPResponse {
+    private static func healthResponse(_ reason: String?) -> HTTPResponse {
         let type = ("content-type", "text/plain; charset=utf-8")
         guard let reason else {
             return HTTPResponse(
@@ -220,13 +220,13 @@ final class Endpoints {
     private func checkHealth(
         excluded: [String], isLocal: Bool, _ report: @escaping (String?) -> Void
     ) {
-        let kinds = front.context.status.alarmKinds
+        let kinds = router.context.status.alarmKinds
         for (kind, name) in [(AlarmType.noSpace, "NOSPACE"), (AlarmType.corrupt, "CORRUPT")]
         where kinds & 1 << UInt8(kind.rawValue) != 0 && !excluded.contains(name) {
             return report("ALARM \(name)")
         }
-        if !isLocal, front.context.status.leader == 0 { return report("RAFT NO LEADER") }
-        front.probeRead(linearizable: !isLocal) { error in
+        if !isLocal, router.context.status.leader == 0 { return report("RAFT NO LEADER") }
+        router.probeRead(linearizable: !isLocal) { error in
             report(error.map { "RANGE ERROR:\($0)" })
         }
     }
@@ -267,7 +267,7 @@ final class Endpoints {
                         String(probe.path.dropFirst()),
                     ]).increment()
                 }
-                respond(Endpoints.probeAnswer(results, isVerbose: isVerbose))
+                respond(Endpoints.probeResponse(results, isVerbose: isVerbose))
             }
         }
     }
@@ -287,22 +287,22 @@ final class Endpoints {
     private func run(check name: String, _ report: @escaping (String?) -> Void) {
         switch name {
         case "data_corruption":
-            let isCorrupt = front.context.status.isCorrupt
+            let isCorrupt = router.context.status.isCorrupt
             // The others go on: a balancer takes this member out until it is repaired.
-            let isDamaged = front.context.status.isDamaged
+            let isDatabaseCorrupt = router.context.status.hasLocalCorruption
             report(
                 isCorrupt
                     ? "alarm activated: CORRUPT"
-                    : isDamaged ? "the database is corrupt: it is being repaired" : nil)
-        case "linearizable_read": front.probeRead(linearizable: true, report)
-        case "serializable_read": front.probeRead(linearizable: false, report)
+                    : isDatabaseCorrupt ? "the database is corrupt: it is being repaired" : nil)
+        case "linearizable_read": router.probeRead(linearizable: true, report)
+        case "serializable_read": router.probeRead(linearizable: false, report)
         case "non_learner":
-            report(front.context.status.refusesAsLearner ? "not supported for learner" : nil)
+            report(router.context.status.refusesAsLearner ? "not supported for learner" : nil)
         default: report(nil)
         }
     }
 
-    private static func probeAnswer(_ results: [CheckResult], isVerbose: Bool) -> HTTPResponse {
+    private static func probeResponse(_ results: [CheckResult], isVerbose: Bool) -> HTTPResponse {
         var body = ""
         var isFailed = false
         for result in results {
@@ -327,11 +327,11 @@ final class Endpoints {
     /// The answer of a member that has no store yet, or no more: it lives, and can't serve.
     ///
     /// kubeadm's liveness probe is `/health?serializable=true`, in newer releases `/livez`.
-    static func answer(withoutStore request: HTTPRequest) -> HTTPResponse {
+    static func response(withoutStore request: HTTPRequest) -> HTTPResponse {
         let reason = "the member is starting or stopping"
         switch request.path {
         case "/livez": return text(200, "ok\n")
-        case "/health": return healthAnswer(isLocal(request) ? nil : reason)
+        case "/health": return healthResponse(isLocal(request) ? nil : reason)
         default: return text(503, "\(reason)\n")
         }
     }
@@ -339,18 +339,18 @@ final class Endpoints {
     // MARK: pieces
 
     /// What Go programs publish under this path, as far as it has a meaning here.
-    private var variables: HTTPResponse {
-        let status = front.context.status
+    private var debugVariables: HTTPResponse {
+        let status = router.context.status
         let process = ProcessStatistics.read()
         let arguments = Flag.redacting(ProcessArguments.all).map(JSONText.quoted)
             .joined(separator: ",")
-        let isLeading = status.leader == front.context.identity.memberID
+        let isLeading = status.leader == router.context.identity.memberID
         let role = isLeading ? "StateLeader" : "StateFollower"
         let text = """
             {"cmdline":[\(arguments)],\
             "file_descriptor_limit":\(UInt64(process.maxFiles)),\
             "memstats":{"Sys":\(UInt64(process.residentBytes))},\
-            "raft.status":{"id":"\(String(front.context.identity.memberID, radix: 16))",\
+            "raft.status":{"id":"\(String(router.context.identity.memberID, radix: 16))",\
             "term":\(status.term),"lead":"\(String(status.leader, radix: 16))",\
             "commit":\(status.committed),"applied":\(status.applied),"raftState":"\(role)"}}
 
@@ -379,9 +379,9 @@ final class Endpoints {
     }
 
     private func corsHeaders(_ request: HTTPRequest) -> [(String, String)] {
-        if let headersForAll { return headersForAll }
-        guard let asked = request.header("origin"), corsOrigins.contains(asked) else { return [] }
-        return Self.corsHeaders(for: asked)
+        if let wildcardCORSHeaders { return wildcardCORSHeaders }
+        guard let origin = request.header("origin"), corsOrigins.contains(origin) else { return [] }
+        return Self.corsHeaders(for: origin)
     }
 
     private static func corsHeaders(for origin: String) -> [(String, String)] {
@@ -420,7 +420,7 @@ extension RequestRouter {
         let call = ProbeCall(report)
         do throws(CallFailure) {
             if linearizable {
-                try desk.whenLinearizable(call) { () throws(CallFailure) in try self.probe(call) }
+                try replicaClient.whenLinearizable(call) { () throws(CallFailure) in try self.probe(call) }
             } else {
                 try probe(call)
             }

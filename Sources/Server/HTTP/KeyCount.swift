@@ -13,30 +13,30 @@ internal import Synchronization
 final class KeyCountState: Sendable {
     fileprivate let revision = Atomic<Int64>(0)
     fileprivate let countedAt = Atomic<UInt64>(0)
-    fileprivate let tookMilliseconds = Atomic<UInt64>(0)
+    fileprivate let durationMilliseconds = Atomic<UInt64>(0)
     fileprivate let isCounting = Atomic<Bool>(false)
 }
 
 /// Keeps the count on one event loop.
 struct KeyCount {
-    let front: RequestRouter
+    let router: RequestRouter
     let metrics: MVCCMetrics
 
-    private static let freeMilliseconds: UInt64 = 20
+    private static let cheapCountMillisecondsMax: UInt64 = 20
     private static let intervalMilliseconds: UInt64 = 30_000
     /// A scrape waits no longer for the count; the next shows it.
-    private static let patienceMilliseconds: UInt64 = 1_000
+    private static let timeoutMilliseconds: UInt64 = 1_000
 
     /// Counts if need be, and then calls `then`.
     func refresh(_ then: @escaping () -> Void) {
         let state = metrics.keyCount
-        let now = front.context.environment.now
-        let revision = front.context.status.revision
+        let now = router.context.environment.now
+        let revision = router.context.status.revision
         let age = now.since(Tick(milliseconds: state.countedAt.load(ordering: .relaxed)))
         let isCheap =
-            state.tookMilliseconds.load(ordering: .relaxed) <= Self.freeMilliseconds
+            state.durationMilliseconds.load(ordering: .relaxed) <= Self.cheapCountMillisecondsMax
         guard revision != state.revision.load(ordering: .relaxed),
-            front.context.status.totalBytes > 0,
+            router.context.status.totalBytes > 0,
             isCheap || age >= Self.intervalMilliseconds,
             !state.isCounting.exchange(true, ordering: .relaxed)
         else { return then() }
@@ -47,19 +47,19 @@ struct KeyCount {
             then()
         }
         let gauge = metrics.keys
-        let environment = front.context.environment
-        front.countKeys { count in
+        let environment = router.context.environment
+        router.countKeys { count in
             let done = environment.now
             if let count {
                 gauge.set(count)
                 state.revision.store(revision, ordering: .relaxed)
                 state.countedAt.store(done.milliseconds, ordering: .relaxed)
-                state.tookMilliseconds.store(done.since(now), ordering: .relaxed)
+                state.durationMilliseconds.store(done.since(now), ordering: .relaxed)
             }
             state.isCounting.store(false, ordering: .relaxed)
             finish()
         }
-        if isWaiting { environment.after(milliseconds: Self.patienceMilliseconds, finish) }
+        if isWaiting { environment.after(milliseconds: Self.timeoutMilliseconds, finish) }
     }
 }
 
@@ -71,7 +71,7 @@ extension RequestRouter {
         }
         let call = CountingCall(report)
         do throws(CallFailure) {
-            try reads.begin(LongRead(call: call, work: .range(request), isOwn: true))
+            try reads.begin(LongRead(call: call, work: .range(request), isInternal: true))
         } catch {
             call.finish(error.status)
         }
@@ -91,7 +91,7 @@ private final class CountingCall: ServiceCall {
 
     func send(_ message: consuming [UInt8]) {
         do throws(WireError) {
-            count = try RangeAnswer(decoding: message).count
+            count = try DecodedRangeResponse(decoding: message).count
         } catch {
             count = nil
         }

@@ -4,13 +4,13 @@
 
 extension String {
     /// The text with each byte as `%2F` that is no letter, no digit and none of the spared signs.
-    func percentEncoded(sparing spared: String) -> String {
+    func percentEncoded(allowing allowed: String) -> String {
         utf8.map { byte in
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
                 UInt8(ascii: "0")...UInt8(ascii: "9"):
                 String(UnicodeScalar(byte))
-            case _ where spared.utf8.contains(byte): String(UnicodeScalar(byte))
+            case _ where allowed.utf8.contains(byte): String(UnicodeScalar(byte))
             default: "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16, uppercase: true)
             }
         }.joined()

@@ -11,10 +11,10 @@ internal import Transport
 extension V2Endpoints {
     /// - Parameter path: what follows /v2/auth, decoded.
     func serveAccounts(_ exchange: V2Exchange, path: [UInt8]) {
-        let place = V2Path(.auth, path)
-        let names = place.names.map { String(decoding: $0, as: UTF8.self) }
-        switch (names.first, V2Account(place)) {
-        case ("enable", _) where path == Array("/enable".utf8): serve(exchange, .checks)
+        let authPath = V2Path(.auth, path)
+        let names = authPath.names.map { String(decoding: $0, as: UTF8.self) }
+        switch (names.first, V2Account(authPath)) {
+        case ("enable", _) where path == Array("/enable".utf8): serve(exchange, .authEnabled)
         case ("users", let account?), ("roles", let account?): serve(exchange, account)
         case ("users", nil), ("roles", nil): exchange.respond(400, message: "Invalid path")
         default: exchange.respond(404, text: "404 page not found")
@@ -27,13 +27,13 @@ extension V2Endpoints {
         else { return }
         let (method, body) = (exchange.request.method, exchange.request.body)
         let isRead = method == "GET"
-        admit(exchange, isOpen: isRead && account == .checks) { [self] client in
+        admit(exchange, isPublic: isRead && account == .authEnabled) { [self] client in
             guard !isRead else {
-                exchange.call = front.readV2(account, by: client) { exchange.answer($0) }
+                exchange.call = router.readV2(account, by: client) { exchange.respond($0) }
                 return
             }
-            exchange.call = front.changeV2(account, method == "PUT" ? body : nil, by: client) {
-                exchange.answer($0)
+            exchange.call = router.changeV2(account, method == "PUT" ? body : nil, by: client) {
+                exchange.respond($0)
             }
         }
     }
@@ -42,11 +42,11 @@ extension V2Endpoints {
     func admitRoot(
         _ exchange: V2Exchange, _ client: V2Client, _ next: @escaping () -> Void
     ) {
-        let check = front.checkV2(.root, by: client) { result in
+        let check = router.checkV2(.root, by: client) { result in
             guard exchange.isOpen else { return }
             switch result {
-            case .success(let answer):
-                guard let refusal = answer.refusal else { return next() }
+            case .success(let response):
+                guard let refusal = response.refusal else { return next() }
                 exchange.respond(refusal.status, message: refusal.text)
             case .failure(let status): exchange.respond(500, message: status.message)
             }
@@ -57,17 +57,17 @@ extension V2Endpoints {
 
 extension V2Exchange {
     /// Answers as users and roles have it.
-    fileprivate func answer(_ result: Result<V2Answer, RPCStatus>) {
+    fileprivate func respond(_ result: Result<V2Response, RPCStatus>) {
         guard isOpen else { return }
         switch result {
         case .failure(let status):
             respond(status.code == .invalidArgument ? 400 : 500, message: status.message)
-        case .success(let answer):
-            if let refusal = answer.refusal {
+        case .success(let response):
+            if let refusal = response.refusal {
                 return respond(refusal.status, message: refusal.text)
             }
-            if let error = answer.error { return refuse(error) }
-            respond(answer.isCreated ? 201 : 200, answer.body.array, [clusterHeader])
+            if let error = response.error { return refuse(error) }
+            respond(response.isCreated ? 201 : 200, response.body.array, [clusterHeader])
         }
     }
 }

@@ -20,11 +20,11 @@ extension V2Endpoints {
         case "GET": listMembers(exchange, name: name)
         case "POST":
             guard let request = memberRequest(exchange) else { return }
-            exchange.call = front.askV3(.memberAdd, request, by: client) {
+            exchange.call = router.callV3(.memberAdd, request, by: client) {
                 (result: Result<MemberAddResponse, RPCStatus>) in
                 switch result {
-                case .success(let answer):
-                    exchange.respond(201, json: Self.json(answer.added), [exchange.clusterHeader])
+                case .success(let response):
+                    exchange.respond(201, json: Self.json(response.added), [exchange.clusterHeader])
                 case .failure(let status): Self.refuse(exchange, status, name: "")
                 }
             }
@@ -34,7 +34,7 @@ extension V2Endpoints {
                 return exchange.respond(404, message: "No such member: \(name)")
             }
             guard exchange.request.method == "PUT" else {
-                return end(
+                return changeMember(
                     exchange, name: id.idText, .memberRemove,
                     MemberRemoveRequest.with { $0.id = id }, client)
             }
@@ -43,17 +43,17 @@ extension V2Endpoints {
                 $0.id = id
                 $0.peerURLs = request.peerURLs
             }
-            end(exchange, name: id.idText, .memberUpdate, update, client)
+            changeMember(exchange, name: id.idText, .memberUpdate, update, client)
         }
     }
 
     /// Makes a change of which nothing but its success is told.
-    private func end(
+    private func changeMember(
         _ exchange: V2Exchange, name: String, _ method: Method, _ request: some WireMessage,
         _ client: V2Client
     ) {
-        exchange.call = front.askV3(method, request, by: client) {
-            [self] (result: Result<HeaderAnswer, RPCStatus>) in
+        exchange.call = router.callV3(method, request, by: client) {
+            [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
             switch result {
             case .success: exchange.respond(204, [], [exchange.clusterHeader])
             case .failure(EtcdError.memberNotFound.status) where isRemoved(name):
@@ -95,7 +95,7 @@ extension V2Endpoints {
 
     private func listMembers(_ exchange: V2Exchange, name: String) {
         guard let members = members(exchange) else { return }
-        let leader = front.context.status.leader
+        let leader = router.context.status.leader
         switch name {
         case "":
             let list = members.map(Self.json).joined(separator: ",")
@@ -111,7 +111,7 @@ extension V2Endpoints {
     /// The members in etcd's order; nil if they can't be read, which is answered.
     private func members(_ exchange: V2Exchange) -> [WireMember]? {
         do throws(CallFailure) {
-            let rows = try front.context.reading { (reader, _) throws(StorageError) in
+            let rows = try router.context.reading { (reader, _) throws(StorageError) in
                 try MemberTable(connection: reader.connection).all()
             }
             return rows.map(WireMember.init).sorted { $0.id < $1.id }
@@ -123,7 +123,7 @@ extension V2Endpoints {
 
     private func isRemoved(_ name: String) -> Bool {
         do throws(CallFailure) {
-            return try front.context.reading { (reader, _) throws(StorageError) in
+            return try router.context.reading { (reader, _) throws(StorageError) in
                 try RemovedMemberTable.all(on: reader.connection).contains { $0.idText == name }
             }
         } catch {
@@ -154,7 +154,7 @@ extension V2Endpoints {
     func serveStoreStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET") else { return }
         do throws(CallFailure) {
-            let expired = try front.expiredV2()
+            let expired = try router.expiredKeyCountV2()
             exchange.respond(200, Array(statistics.json(expired: expired).utf8))
         } catch {
             exchange.respond(500, message: error.status.message)
@@ -164,8 +164,8 @@ extension V2Endpoints {
     /// What this member is at.
     func serveOwnStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET"), let members = members(exchange) else { return }
-        let id = front.context.identity.memberID
-        let leader = front.context.status.leader
+        let id = router.context.identity.memberID
+        let leader = router.context.status.leader
         let name = members.first { $0.id == id }?.name ?? ""
         let now = WallClock.nanosecondsSince1970
         let since = statistics.leaderSince(leader)
@@ -176,8 +176,8 @@ extension V2Endpoints {
             "leaderInfo":{"leader":"\(leader == 0 ? "" : leader.idText)",\
             "uptime":"\(Self.goText(nanoseconds: now - since))",\
             "startTime":"\(UTCTime(nanoseconds: since))"},\
-            "recvAppendRequestCnt":\(leader == id ? 0 : front.context.status.applied),\
-            "sendAppendRequestCnt":\(leader == id ? front.context.status.applied : 0)}
+            "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.applied),\
+            "sendAppendRequestCnt":\(leader == id ? router.context.status.applied : 0)}
             """
         exchange.respond(200, Array(text.utf8))
     }
@@ -185,8 +185,8 @@ extension V2Endpoints {
     /// How long messages to the others take.
     func serveLeaderStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET") else { return }
-        let id = front.context.identity.memberID
-        guard front.context.status.leader == id else {
+        let id = router.context.identity.memberID
+        guard router.context.status.leader == id else {
             return exchange.respond(403, message: "not current leader")
         }
         let followers = peers.all.map { member, counts in

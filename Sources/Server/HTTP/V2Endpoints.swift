@@ -10,38 +10,38 @@ internal import Transport
 
 /// Serves the paths of API v2 on one event loop.
 final class V2Endpoints {
-    let front: RequestRouter
+    let router: RequestRouter
     let statistics: V2Statistics
     let peers: PeerMetrics
     private let observer: CallObserver
     private let logins: V2Logins
     private let ticker: V2Ticker?
 
-    /// - Parameter servesTime: whether this loop looks for keys whose time is over; one of a member does.
+    /// - Parameter expiresKeys: whether this loop looks for keys whose time is over; one of a member does.
     init(
-        front: RequestRouter, statistics: V2Statistics, peers: PeerMetrics, observer: CallObserver,
-        servesTime: Bool
+        router: RequestRouter, statistics: V2Statistics, peers: PeerMetrics, observer: CallObserver,
+        expiresKeys: Bool
     ) {
-        self.front = front
+        self.router = router
         self.observer = observer
         self.peers = peers
         self.statistics = statistics
-        logins = V2Logins(front: front)
+        logins = V2Logins(router: router)
         ticker =
-            servesTime
-            ? V2Ticker(front: front) { [statistics] in _ = statistics.leaderSince($0) } : nil
+            expiresKeys
+            ? V2Ticker(router: router) { [statistics] in _ = statistics.leaderSince($0) } : nil
         ticker?.run()
     }
 
     /// Whether a path belongs to API v2.
-    static func owns(_ path: String) -> Bool { lies(path, in: "/v2") }
+    static func owns(_ path: String) -> Bool { isPath(path, in: "/v2") }
 
     /// Serves a request, whose path is one of these.
     ///
     /// - Parameter headers: what every answer on this port carries.
     func open(_ request: HTTPRequest, _ stream: HTTPStream, headers: [(String, String)]) {
         let exchange = V2Exchange(
-            request, stream, front: front, statistics: statistics, headers: headers,
+            request, stream, router: router, statistics: statistics, headers: headers,
             observer: observer)
         let path: [UInt8]
         do throws(V2Form.Malformed) {
@@ -51,31 +51,31 @@ final class V2Endpoints {
         }
         let (keys, members, accounts) = ("/v2/keys", "/v2/members", "/v2/auth")
         switch request.path {
-        case let text where Self.lies(text, in: keys):
+        case let text where Self.isPath(text, in: keys):
             serveKeys(exchange, path: Array(path.dropFirst(keys.utf8.count)))
-        case let text where Self.lies(text, in: members):
+        case let text where Self.isPath(text, in: members):
             let isRead = ["GET", "HEAD"].contains(request.method)
-            admit(exchange, isOpen: isRead) { [self] client in
+            admit(exchange, isPublic: isRead) { [self] client in
                 let name = String(
                     decoding: path.dropFirst(members.utf8.count + 1), as: UTF8.self)
                 guard !isRead else { return serveMembers(exchange, client, name: name) }
                 admitRoot(exchange, client) { [self] in serveMembers(exchange, client, name: name) }
             }
-        case let text where Self.lies(text, in: accounts):
+        case let text where Self.isPath(text, in: accounts):
             serveAccounts(exchange, path: Array(path.dropFirst(accounts.utf8.count)))
         case "/v2/machines":
-            admit(exchange, isOpen: true) { [self] _ in serveMachines(exchange) }
+            admit(exchange, isPublic: true) { [self] _ in serveMachines(exchange) }
         case "/v2/stats/store":
-            admit(exchange, isOpen: true) { [self] _ in serveStoreStatistics(exchange) }
+            admit(exchange, isPublic: true) { [self] _ in serveStoreStatistics(exchange) }
         case "/v2/stats/self":
-            admit(exchange, isOpen: true) { [self] _ in serveOwnStatistics(exchange) }
+            admit(exchange, isPublic: true) { [self] _ in serveOwnStatistics(exchange) }
         case "/v2/stats/leader":
-            admit(exchange, isOpen: true) { [self] _ in serveLeaderStatistics(exchange) }
+            admit(exchange, isPublic: true) { [self] _ in serveLeaderStatistics(exchange) }
         default: exchange.respond(404, text: "404 page not found")
         }
     }
 
-    private static func lies(_ path: String, in directory: String) -> Bool {
+    private static func isPath(_ path: String, in directory: String) -> Bool {
         guard path.hasPrefix(directory) else { return false }
         let next = path.utf8.dropFirst(directory.utf8.count).first
         return next == nil || next == UInt8(ascii: "/")
@@ -94,15 +94,15 @@ final class V2Endpoints {
 
     /// Goes on with a request if its client has proven to be who it says.
     ///
-    /// - Parameter isOpen: whether v2's own users keep it from nobody.
+    /// - Parameter isPublic: whether v2's own users keep it from nobody.
     func admit(
-        _ exchange: V2Exchange, isOpen: Bool = false, _ next: @escaping (V2Client) -> Void
+        _ exchange: V2Exchange, isPublic: Bool = false, _ next: @escaping (V2Client) -> Void
     ) {
-        exchange.admit(by: logins, isOpen: isOpen, refuse: { Self.refuse(exchange, $0) }, next)
+        exchange.admit(by: logins, isPublic: isPublic, refuse: { Self.refuse(exchange, $0) }, next)
     }
 
     private static func refuse(_ exchange: V2Exchange, _ refusal: V2Refusal) {
-        let isForKeys = lies(exchange.request.path, in: "/v2/keys")
+        let isForKeys = isPath(exchange.request.path, in: "/v2/keys")
         switch refusal {
         case .credentials where isForKeys, .password where isForKeys:
             exchange.refuse(V2Error.credentials)

@@ -13,7 +13,7 @@ internal import Transport
 final class V2Exchange {
     let request: HTTPRequest
     private let stream: HTTPStream
-    private let front: RequestRouter
+    private let router: RequestRouter
     private let statistics: V2Statistics
     /// What every answer on this port carries.
     private let headers: [(String, String)]
@@ -33,26 +33,26 @@ final class V2Exchange {
     /// Bytes of the answer's body, and what it says of an error.
     private var sentBytes = 0
     private var error = ""
-    private var isOver = false
+    private var isFinished = false
 
     /// Bytes that a client may leave unread before its watch is ended.
     private static let bufferedBytesMax = 1 << 20
     /// In the place of a status: its client hung up.
-    static let clientGone = 499
+    static let clientClosedStatus = 499
 
     init(
-        _ request: HTTPRequest, _ stream: HTTPStream, front: RequestRouter,
+        _ request: HTTPRequest, _ stream: HTTPStream, router: RequestRouter,
         statistics: V2Statistics,
         headers: [(String, String)], observer: CallObserver? = nil
     ) {
         self.request = request
         self.stream = stream
-        self.front = front
+        self.router = router
         self.statistics = statistics
         self.headers = headers
         self.observer = observer
         stream.context = self
-        charge = front.context.charge(request: requestBytes)
+        charge = router.context.charge(request: requestBytes)
     }
 
     /// The memory of the request, with the decoded copies of its path.
@@ -65,12 +65,12 @@ final class V2Exchange {
     ///
     /// - Parameter isOpen: whether v2's own users keep it from nobody.
     func admit(
-        by logins: V2Logins, isOpen: Bool, refuse: @escaping (V2Refusal) -> Void,
+        by logins: V2Logins, isPublic: Bool, refuse: @escaping (V2Refusal) -> Void,
         _ next: @escaping (V2Client) -> Void
     ) {
         let login = logins.admit(
             authorization: request.header("authorization"),
-            commonName: request.peer.certificateCommonName, isOpen: isOpen,
+            commonName: request.peer.certificateCommonName, isPublic: isPublic,
             from: request.peer.address, load: request.peer.load
         ) { [self] result in
             switch result {
@@ -94,28 +94,28 @@ final class V2Exchange {
 
     /// Answers in whole.
     func respond(
-        _ status: Int, _ body: [UInt8], _ others: [(String, String)] = [],
+        _ status: Int, _ body: [UInt8], _ extraHeaders: [(String, String)] = [],
         type: String = "application/json"
     ) {
-        var all = others
-        all.reserveCapacity(others.count + headers.count + 1)
+        var all = extraHeaders
+        all.reserveCapacity(extraHeaders.count + headers.count + 1)
         all.append(("content-type", type))
         all += headers
         stream.respond(HTTPResponse(status: status, headers: all, body: body))
         stream.context = nil
         sentBytes = body.count
-        conclude(status)
+        recordCompletion(status)
     }
 
     private var record: AuditRecord {
-        AuditRecord(request, keys, user: client.flatMap(front.userName))
+        AuditRecord(request, keys, user: client.flatMap(router.userName))
     }
 
     /// The request is over: the audit log is told, if there is one, and its time counts.
-    private func conclude(_ status: Int) {
+    private func recordCompletion(_ status: Int) {
         // Whoever hung up may be answered all the same.
-        guard !isOver else { return }
-        isOver = true
+        guard !isFinished else { return }
+        isFinished = true
         let nanoseconds = max(0, Int64(MonotonicClock.nanoseconds) - began)
         if let keys, client != nil {
             statistics.requests.count(
@@ -132,14 +132,14 @@ final class V2Exchange {
     }
 
     /// Answers with a line of JSON.
-    func respond(_ status: Int, json: String, _ others: [(String, String)] = []) {
-        respond(status, Array("\(json)\n".utf8), others)
+    func respond(_ status: Int, json: String, _ extraHeaders: [(String, String)] = []) {
+        respond(status, Array("\(json)\n".utf8), extraHeaders)
     }
 
     /// Answers with a text for people.
-    func respond(_ status: Int, text: String, _ others: [(String, String)] = []) {
+    func respond(_ status: Int, text: String, _ extraHeaders: [(String, String)] = []) {
         respond(
-            status, Array("\(text)\n".utf8), [("x-content-type-options", "nosniff")] + others,
+            status, Array("\(text)\n".utf8), [("x-content-type-options", "nosniff")] + extraHeaders,
             type: "text/plain; charset=utf-8")
     }
 
@@ -160,14 +160,14 @@ final class V2Exchange {
 
     /// Which cluster answers.
     var clusterHeader: (String, String) {
-        ("x-etcd-cluster-id", front.context.clusterIDText)
+        ("x-etcd-cluster-id", router.context.clusterIDText)
     }
 
     private func headers(at index: Int64) -> [(String, String)] {
         [
             clusterHeader, ("x-etcd-index", String(index)),
-            ("x-raft-index", String(front.context.status.committed)),
-            ("x-raft-term", String(front.context.status.term)),
+            ("x-raft-index", String(router.context.status.committed)),
+            ("x-raft-term", String(router.context.status.term)),
         ]
     }
 
@@ -190,37 +190,37 @@ final class V2Exchange {
         (keys, self.client) = (request, client)
         switch request {
         case .read(let path, let need, let isRecursive, let isLinearizable):
-            call = front.readV2(
+            call = router.readV2(
                 path, need, isRecursive: isRecursive, isLinearizable: isLinearizable, by: client
-            ) { self.answer($0, to: nil) }
+            ) { self.respond($0, to: nil) }
         case .change(let command):
-            call = front.changeV2(command, by: client) { self.answer($0, to: command.operation) }
+            call = router.changeV2(command, by: client) { self.respond($0, to: command.operation) }
         case .watch(let interest, let need, let index, let isStream):
             watch(interest, need, by: client, from: index, isStream: isStream)
         }
     }
 
     /// Responds with the result of a read, or of an operation.
-    func answer(_ result: Result<V2Answer, RPCStatus>, to operation: V2Command.Operation?) {
+    func respond(_ result: Result<V2Response, RPCStatus>, to operation: V2Command.Operation?) {
         guard stream.isOpen else { return }
         switch result {
         case .failure(let status): refuse(status)
-        case .success(let answer):
-            statistics.count(operation, succeeded: answer.error == nil)
-            if let error = answer.error { return refuse(error) }
-            respond(answer.isCreated ? 201 : 200, answer.body.array, headers(at: answer.index))
+        case .success(let response):
+            statistics.count(operation, succeeded: response.error == nil)
+            if let error = response.error { return refuse(error) }
+            respond(response.isCreated ? 201 : 200, response.body.array, headers(at: response.index))
         }
     }
 
     // MARK: watches
 
     private func watch(
-        _ interest: V2Interest, _ need: V2Need, by client: V2Client, from index: Int64,
+        _ interest: V2WatchFilter, _ need: V2AccessRequirement, by client: V2Client, from index: Int64,
         isStream: Bool
     ) {
         do throws(CallFailure) {
-            charge = try front.context.charge(lasting: requestBytes, client: request.peer.address)
-            let refusal = try front.v2.begin(
+            charge = try router.context.charge(longLived: requestBytes, client: request.peer.address)
+            let refusal = try router.v2.begin(
                 interest, need, by: client, from: index, isStream: isStream,
                 begin: { [self] index, watch in
                     self.watch = watch
@@ -234,7 +234,7 @@ final class V2Exchange {
                     let type = ("content-type", "application/json")
                     stream.begin(status: 200, headers: [type] + headers(at: index) + headers)
                 },
-                tell: { [self] event in
+                send: { [self] event in
                     sentBytes += event.count
                     stream.write(event)
                     return stream.bufferedBytes < Self.bufferedBytesMax
@@ -247,17 +247,17 @@ final class V2Exchange {
     }
 
     private func end(_ status: Int = 200) {
-        forget()
+        removeWatch()
         stream.end()
         stream.context = nil
-        conclude(status)
+        recordCompletion(status)
     }
 
-    private func forget() {
+    private func removeWatch() {
         guard let watch else { return }
         self.watch = nil
         statistics.watches.add(-1)
-        front.v2.remove(watch)
+        router.v2.remove(watch)
     }
 
     /// The port is about to close: what has no end of its own has one now.
@@ -268,18 +268,18 @@ final class V2Exchange {
     /// The client sends no more, and may be gone: it gets an answer, but no events.
     func halfClosed() {
         isHalfClosed = true
-        if watch != nil { end(Self.clientGone) }
+        if watch != nil { end(Self.clientClosedStatus) }
     }
 
     /// The client is gone.
-    func leave() {
+    func clientDisconnected() {
         stream.context = nil
-        forget()
+        removeWatch()
         // Before the call, whose end is an answer.
-        conclude(Self.clientGone)
+        recordCompletion(Self.clientClosedStatus)
         guard let call else { return }
         self.call = nil
-        front.cancel(call.work)
+        router.cancel(call.work)
         call.finish(EtcdError.canceled.status)
     }
 }

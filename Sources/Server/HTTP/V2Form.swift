@@ -58,8 +58,8 @@ struct V2Form {
 
     /// The first value of a field; nil if there is none of that name.
     func first(_ name: StaticString) -> [UInt8]? {
-        let letters = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
-        return fields.first { $0.name.count == letters.count && $0.name.elementsEqual(letters) }?
+        let nameBytes = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+        return fields.first { $0.name.count == nameBytes.count && $0.name.elementsEqual(nameBytes) }?
             .value
     }
 

@@ -8,9 +8,9 @@ internal import Transport
 
 /// A request under /v2/keys.
 enum V2KeysRequest {
-    case read(V2Path, V2Need, isRecursive: Bool, isLinearizable: Bool)
+    case read(V2Path, V2AccessRequirement, isRecursive: Bool, isLinearizable: Bool)
     /// Waits for changes from an index on; 0 is whatever comes next.
-    case watch(V2Interest, V2Need, from: Int64, isStream: Bool)
+    case watch(V2WatchFilter, V2AccessRequirement, from: Int64, isStream: Bool)
     case change(V2Command)
 
     /// Reads a request.
@@ -41,7 +41,7 @@ enum V2KeysRequest {
             }
             command.previousValue = Bytes(previousValue)
         }
-        command.isTerse = try form.flag("noValueOnSuccess") ?? false
+        command.omitsNodes = try form.flag("noValueOnSuccess") ?? false
         command.timeToLive = try form.seconds("ttl")
         command.previousExists = try form.flag("prevExist", "invalid value for prevExist")
         command.isRefresh = try form.flag("refresh", "invalid value for refresh") ?? false
@@ -58,12 +58,12 @@ enum V2KeysRequest {
             self = .change(command)
             return
         }
-        let need = V2Need(
+        let need = V2AccessRequirement(
             path, endsWithSlash: endsWithSlash, isWriting: false, isRecursive: isRecursive)
         self =
             isWaiting && !isLinearizable
             ? .watch(
-                V2Interest(path, isRecursive: isRecursive), need, from: Int64(clamping: waitIndex),
+                V2WatchFilter(path, isRecursive: isRecursive), need, from: Int64(clamping: waitIndex),
                 isStream: isStream)
             : .read(path, need, isRecursive: isRecursive, isLinearizable: isLinearizable)
     }

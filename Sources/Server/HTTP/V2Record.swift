@@ -56,7 +56,7 @@ extension GRPCCode {
             case 401: .permissionDenied
             case 403, 409, 410, 412: .failedPrecondition
             case 404: .notFound
-            case V2Exchange.clientGone: .cancelled
+            case V2Exchange.clientClosedStatus: .cancelled
             case ..<500: .invalidArgument
             case 503: .unavailable
             default: .unknown

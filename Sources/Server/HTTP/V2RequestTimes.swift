@@ -13,7 +13,7 @@ struct V2RequestTimes: Sendable {
     private let seconds = methods.map { _ in
         Histogram(.doubling(from: 0.0005, count: 13), unit: .seconds)
     }
-    private let failed = LabelledCounter(["method", "code"])
+    private let failed = LabeledCounter(["method", "code"])
 
     /// Counts a request that has ended.
     func count(_ method: String, _ request: V2KeysRequest, status: Int, nanoseconds: UInt64) {
@@ -23,10 +23,10 @@ struct V2RequestTimes: Sendable {
         case .read(_, _, _, isLinearizable: true) where method == "GET": name = "QGET"
         case .read, .change: break
         }
-        guard let place = Self.methods.firstIndex(of: name) else { return }
-        received[place].increment()
+        guard let index = Self.methods.firstIndex(of: name) else { return }
+        received[index].increment()
         if status < 400 {
-            seconds[place].observe(nanoseconds: nanoseconds)
+            seconds[index].observe(nanoseconds: nanoseconds)
         } else {
             failed.counter([name, "\(status)"]).increment()
         }

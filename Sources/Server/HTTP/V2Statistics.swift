@@ -21,7 +21,7 @@ final class V2Statistics: Sendable {
     let watchRequests = Counter()
     /// Keys whose time was over, as of the last scrape.
     private let expired = Counter()
-    private let expiredShown = Mutex<UInt64>(0)
+    private let expiredReported = Mutex<UInt64>(0)
     let requests = V2RequestTimes()
     /// When this member started, in nanoseconds since 1970.
     let started = WallClock.nanosecondsSince1970
@@ -41,7 +41,7 @@ final class V2Statistics: Sendable {
     ///
     /// - Parameter operation: nil for one that reads.
     func count(_ operation: V2Command.Operation?, succeeded: Bool) {
-        let counts = operation.map { changes[Self.place(of: $0)] } ?? reads
+        let counts = operation.map { changes[Self.index(of: $0)] } ?? reads
         (succeeded ? counts.successes : counts.failures).increment()
     }
 
@@ -75,20 +75,20 @@ final class V2Statistics: Sendable {
     }
 
     /// Takes how many keys have ended, as the tree knows it, for the next scrape.
-    func noteExpired(_ front: RequestRouter) {
+    func noteExpired(_ router: RequestRouter) {
         do throws(CallFailure) {
-            let total = UInt64(clamping: try front.expiredV2())
-            expiredShown.withLock { shown in
-                guard total > shown else { return }
-                expired.increment(by: total - shown)
-                shown = total
+            let total = UInt64(clamping: try router.expiredKeyCountV2())
+            expiredReported.withLock { reported in
+                guard total > reported else { return }
+                expired.increment(by: total - reported)
+                reported = total
             }
         } catch {
             // The last figure stands.
         }
     }
 
-    private static func place(of operation: V2Command.Operation) -> Int {
+    private static func index(of operation: V2Command.Operation) -> Int {
         V2Command.Operation.allCases.firstIndex(of: operation) ?? 0
     }
 
@@ -101,7 +101,7 @@ final class V2Statistics: Sendable {
             ("sets", .set), ("delete", .delete), ("update", .update), ("create", .create),
             ("compareAndSwap", .compareAndSwap), ("compareAndDelete", .compareAndDelete),
         ]
-        for (name, operation) in names { fields.append((name, changes[Self.place(of: operation)])) }
+        for (name, operation) in names { fields.append((name, changes[Self.index(of: operation)])) }
         let counts = fields.map { name, counts in
             "\"\(name)Success\":\(counts.successes.value),\"\(name)Fail\":\(counts.failures.value)"
         }

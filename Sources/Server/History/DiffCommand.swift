@@ -8,7 +8,7 @@ internal import Offline
 enum DiffCommand {
     static let command = Command(
         words: ["diff"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "diff PREFIX --from T",
             purpose: "list the keys that were created, changed or deleted",
             summary: """
@@ -17,7 +17,7 @@ enum DiffCommand {
                 """,
             fileCount: 1, takesMoreFiles: true,
             flags: [
-                CommandFlag("from", default: "", "The earlier point: \(HistoryPoint.forms)."),
+                CommandFlag("from", default: "", "The earlier point: \(HistoryPoint.acceptedFormats)."),
                 CommandFlag(
                     "to", default: "", "The later point. Defaults to the cluster's present state."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
@@ -30,7 +30,7 @@ enum DiffCommand {
         let output = try OutputFormat(flags)
         let session = try HistorySession(flags, sourceFlag: "source")
         guard from != nil || session.hasSource else {
-            throw .usage("--from is missing: expected \(HistoryPoint.forms)")
+            throw .usage("--from is missing: expected \(HistoryPoint.acceptedFormats)")
         }
         let isOffline = session.hasSource && to != nil
         let earlier = try session.state(at: from, isOffline: isOffline)
@@ -53,7 +53,7 @@ enum DiffCommand {
             if output.isJSON {
                 entries.append(KeyOutput.entry($0.key, $0.object, [("change", JSON(change))]))
             } else {
-                Console.say(KeyOutput.line(change, $0.key, $0.object))
+                Console.printLine(KeyOutput.line(change, $0.key, $0.object))
             }
         }
         Console.warn(

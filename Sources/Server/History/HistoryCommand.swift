@@ -10,7 +10,7 @@ internal import Storage
 struct HistoryCommand {
     static let command = Command(
         words: ["history"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "history PREFIX",
             purpose: "list what changed and when, and point out mass deletions",
             summary: """
@@ -20,7 +20,7 @@ struct HistoryCommand {
             fileCount: 1, takesMoreFiles: true,
             flags: [
                 CommandFlag(
-                    "since", default: "1h", "Where the list starts: \(HistoryPoint.forms)."),
+                    "since", default: "1h", "Where the list starts: \(HistoryPoint.acceptedFormats)."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + EndpointFlags.all, shared: [])
@@ -36,7 +36,7 @@ struct HistoryCommand {
     private let since: HistoryPoint
     private var listing: HistoryListing
     /// The changes up to this revision are listed, or not wanted.
-    private var done: Int64 = 1
+    private var listedRevision: Int64 = 1
     /// Changes before this second are not wanted.
     private var second: Int64 = 0
 
@@ -44,7 +44,7 @@ struct HistoryCommand {
         (self.session, self.since) = (session, since)
         listing = HistoryListing(output)
         switch since.kind {
-        case .revision(let revision): done = max(1, revision - 1)
+        case .revision(let revision): listedRevision = max(1, revision - 1)
         case .time(let time): second = time
         }
     }
@@ -60,11 +60,11 @@ struct HistoryCommand {
         } else {
             let file = try PastDatabase.open(source, for: session.bounds)
             let read = { [session] (request: ChangesRequest) throws(OfflineError) in
-                try reading(source) { () throws(StorageError) in
+                try withFileErrors(source) { () throws(StorageError) in
                     try session.scan(request, file.reader)
                 }
             }
-            announce(try read(.with { $0.second = second }).earliest)
+            announceStart(try read(.with { $0.second = second }).earliest)
             try list(through: file.revision, read)
         }
         try listing.finish(
@@ -77,9 +77,9 @@ struct HistoryCommand {
                 + flags.repeated(["timeline"] + EndpointFlags.repeatable))
     }
 
-    private mutating func announce(_ revision: Int64) {
-        done = max(done, revision)
-        Console.warn("changes after \(since.explanation(revision: done))")
+    private mutating func announceStart(_ revision: Int64) {
+        listedRevision = max(listedRevision, revision)
+        Console.warn("changes after \(since.explanation(revision: listedRevision))")
     }
 
     private mutating func listCluster() throws(OfflineError) {
@@ -87,11 +87,11 @@ struct HistoryCommand {
             throw .refused(
                 "this server is etcd, or Martlet 0.9.0 or earlier: name a backup with --source")
         }
-        announce(live.earliest)
+        announceStart(live.earliest)
         if second > 0, !session.namesTimeline, let reason = live.discardedPeriod(at: second) {
             Console.warn("martlet: \(reason). To list those, name the archive with --source")
         }
-        if done < live.compacted, !live.archive.isEmpty {
+        if listedRevision < live.compacted, !live.archive.isEmpty {
             do throws(OfflineError) {
                 let (catalog, timeline) = try session.archive(
                     of: live, reaching: HistoryPoint(revision: live.compacted))
@@ -113,15 +113,15 @@ struct HistoryCommand {
         let chains = catalog.chains(of: timeline)
         var start: Int64 = 1
         for (chain, _) in chains where second > 0 {
-            guard let moment = try catalog.lookUp(second, in: chain) else { continue }
-            start = moment.lookup.revisions.lowerBound
+            guard let point = try catalog.lookUp(second, in: chain) else { continue }
+            start = point.lookup.revisions.lowerBound
             break
         }
-        if announces { announce(start) }
-        done = max(done, start)
-        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        if announces { announceStart(start) }
+        listedRevision = max(listedRevision, start)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
         for (chain, revisionMax) in chains.reversed() {
-            try catalog.checkRivals(of: chain)
+            try catalog.checkConcurrentChains(of: chain)
             let shared = catalog.lastSharedRevision(of: chain, on: timeline) ?? .max
             if let last = chain.end, last.revision > shared, last.second >= second {
                 listing.note(
@@ -132,8 +132,8 @@ struct HistoryCommand {
             for window in chain.windows {
                 let last = min(end, revisionMax, shared, window.end.revision)
                 skip(through: min(window.base.end.revision, last), "are not in the archive")
-                guard done < last else { continue }
-                try rebuild.visit(chain, after: done, through: last) {
+                guard listedRevision < last else { continue }
+                try rebuild.visit(chain, after: listedRevision, through: last) {
                     (reader, revision) throws(StorageError) in
                     try list(through: revision) { [session] (request) throws(StorageError) in
                         try session.scan(request, reader)
@@ -143,26 +143,26 @@ struct HistoryCommand {
         }
     }
 
-    /// Lists the changes after `done`, page by page.
+    /// Lists the changes after `listedRevision`, page by page.
     private mutating func list<Failure: Error>(
         through end: Int64, _ read: (ChangesRequest) throws(Failure) -> ChangesResponse
     ) throws(Failure) {
-        var position = PackedRevision(main: done + 1).rawValue
-        while position > 0, done < end {
+        var position = PackedRevision(main: listedRevision + 1).rawValue
+        while position > 0, listedRevision < end {
             let page = try read(.with { ($0.position, $0.through) = (position, end) })
             skip(through: min(page.compacted, end), "are compacted")
             for change in page.changes where change.second == 0 || change.second >= second {
                 listing.add(change)
             }
             position = page.position
-            done = max(done, position > 0 ? PackedRevision(rawValue: position).main - 1 : end)
+            listedRevision = max(listedRevision, position > 0 ? PackedRevision(rawValue: position).main - 1 : end)
         }
     }
 
     private mutating func skip(through revision: Int64, _ reason: String) {
-        guard revision > done else { return }
-        listing.note("revisions \(done + 1) to \(revision) \(reason)")
-        done = revision
+        guard revision > listedRevision else { return }
+        listing.note("revisions \(listedRevision + 1) to \(revision) \(reason)")
+        listedRevision = revision
     }
 }
 

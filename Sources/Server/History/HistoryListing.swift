@@ -108,7 +108,7 @@ struct HistoryListing {
         let padded = zip(cells, [26, 15, 7, 7, 7]).map {
             $0 + String(repeating: " ", count: max(0, $1 - $0.count) + 2)
         }
-        Console.say(padded.joined() + rest)
+        Console.printLine(padded.joined() + rest)
     }
 
     /// Says something between the lines.

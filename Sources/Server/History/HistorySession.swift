@@ -27,7 +27,7 @@ final class HistorySession {
         "namespace", short: "n", default: "",
         "Only this Kubernetes namespace, and the objects in it.")
     /// How long the archive is given to catch up with a compaction.
-    private static let archiveWaits = 15
+    private static let archivePollsMax = 15
     /// The tolerance of the members' clocks, and a second each for rounding and for the request.
     private static let skewSecondsMax = ClockReading.toleranceMilliseconds / 1000 + 2
 
@@ -76,7 +76,7 @@ final class HistorySession {
     {
         var request = ChangesRequest.with(fill)
         (request.key, request.rangeEnd) = range
-        return try EndpointFlags.asking { () throws(ClientError) -> ChangesResponse? in
+        return try EndpointFlags.withClientErrors { () throws(ClientError) -> ChangesResponse? in
             do throws(ClientError) {
                 return try client.attempt(.changes, request.encoded())
             } catch .refused(let status) where status.code == .unimplemented {
@@ -88,7 +88,7 @@ final class HistorySession {
     /// The cluster's ID and revision.
     func header() throws(OfflineError) -> ResponseHeader {
         let request = RangeRequest.with { ($0.key, $0.countOnly) = (range.key, true) }
-        return (try client.call(.range, request) as HeaderAnswer).header
+        return (try client.call(.range, request) as DecodedHeaderResponse).header
     }
 
     /// The keys that the cluster has at a revision, read in pages of about 4 MiB.
@@ -99,24 +99,24 @@ final class HistorySession {
         var (page, isLast): ([WireKeyValue], Bool) = ([], false)
         return { [client] () throws(OfflineError) in
             while page.isEmpty, !isLast {
-                let answer = try EndpointFlags.asking { () throws(ClientError) -> RangeAnswer? in
+                let response = try EndpointFlags.withClientErrors { () throws(ClientError) -> DecodedRangeResponse? in
                     do throws(ClientError) {
                         return try client.attempt(.range, request.encoded())
-                    } catch .foreign where request.limit > 1 {
+                    } catch .protocolError where request.limit > 1 {
                         return nil
                     } catch .refused(EtcdError.compacted.status) {
-                        throw .foreign(
+                        throw .protocolError(
                             reason:
                                 "revision \(revision) is compacted. Run the command again, or name a backup"
                         )
                     }
                 }
-                guard let answer else {
+                guard let response else {
                     // The response was too large.
                     request.limit = max(1, request.limit / 16)
                     continue
                 }
-                (page, isLast) = (answer.kvs.reversed(), answer.kvs.count < request.limit)
+                (page, isLast) = (response.kvs.reversed(), response.kvs.count < request.limit)
                 request.key = Bytes((page.first?.key.array ?? []) + [0])
                 let bytes = page.reduce(1) { $0 + $1.key.count + $1.value.count }
                 request.limit = max(
@@ -180,7 +180,7 @@ final class HistorySession {
         let target = try catalog.resolve(
             own == nil ? point : exact ?? point, on: timeline, notAfter: own?.latest)
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
-        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemPlace)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
         return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
     }
 
@@ -280,7 +280,7 @@ final class HistorySession {
         guard let live, !hasSource || catalog.timelines.contains(live.timeline) else {
             return (catalog, nil)
         }
-        for _ in 0..<Self.archiveWaits where !live.archive.isEmpty {
+        for _ in 0..<Self.archivePollsMax where !live.archive.isEmpty {
             let newest = catalog.ownChains(of: live.timeline).first?.end?.revision
             guard case .revision(let revision) = point?.kind, revision > newest ?? .max,
                 revision <= live.revision

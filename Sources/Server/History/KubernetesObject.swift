@@ -124,7 +124,7 @@ struct KubernetesObject: Equatable {
     }
 
     /// Whether other objects need it to exist; by its key, which an encrypted one has too.
-    static func isFoundation(key: Bytes) -> Bool {
+    static func isPrerequisite(key: Bytes) -> Bool {
         let parts = segments(of: key).dropLast()
         return parts.last == "namespaces"
             || parts.suffix(2) == ["apiextensions.k8s.io", "customresourcedefinitions"]

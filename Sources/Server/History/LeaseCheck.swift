@@ -7,10 +7,10 @@ internal import Offline
 
 /// Tells which leases the cluster still has.
 final class LeaseCheck {
-    private static let knownMax = 100_000
+    private static let cacheEntriesMax = 100_000
 
     /// What is needed of a LeaseTimeToLiveResponse.
-    private struct Remaining: FieldMessage {
+    private struct DecodedTimeToLiveResponse: FieldMessage {
         var seconds: Int64 = 0
 
         static var empty: Self { Self() }
@@ -21,18 +21,18 @@ final class LeaseCheck {
     }
 
     private let client: ClusterClient
-    private var known: [Int64: Bool] = [:]
+    private var cache: [Int64: Bool] = [:]
 
     init(_ client: ClusterClient) { self.client = client }
 
     /// True also for 0, which is no lease.
     func exists(_ lease: Int64) throws(OfflineError) -> Bool {
         guard lease != 0 else { return true }
-        if let exists = known[lease] { return exists }
-        if known.count >= Self.knownMax { known = [:] }
-        let remaining: Remaining = try client.call(
+        if let exists = cache[lease] { return exists }
+        if cache.count >= Self.cacheEntriesMax { cache = [:] }
+        let remaining: DecodedTimeToLiveResponse = try client.call(
             .leaseTimeToLive, LeaseTimeToLiveRequest.with { $0.id = lease })
-        known[lease] = remaining.seconds >= 0
+        cache[lease] = remaining.seconds >= 0
         return remaining.seconds >= 0
     }
 }

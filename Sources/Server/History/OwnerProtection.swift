@@ -39,7 +39,7 @@ final class OwnerProtection {
     private var heldCount: Int64 = 0
 
     init() throws(OfflineError) {
-        let connection = try ScratchTables(for: "the plan", beside: ScratchFile.systemPlace)
+        let connection = try ScratchTables(for: "the plan", beside: ScratchFile.systemSiblingPath)
             .openConnection()
         try Self.storing { () throws(StorageError) in
             try connection.execute(

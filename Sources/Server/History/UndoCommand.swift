@@ -10,7 +10,7 @@ internal import Offline
 struct UndoCommand {
     static let command = Command(
         words: ["undo"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "undo PREFIX --to T",
             purpose: "put keys back as they were, on a running cluster",
             summary: """
@@ -24,7 +24,7 @@ struct UndoCommand {
             flags: [
                 CommandFlag(
                     "to", default: "",
-                    "The point to return to: \(HistoryPoint.forms). Optional for a file."),
+                    "The point to return to: \(HistoryPoint.acceptedFormats). Optional for a file."),
                 CommandFlag("from", default: "", HistorySession.sourceHelp),
                 CommandFlag(
                     "deleted-only", default: "false", "Only recreate keys that do not exist now."),
@@ -71,7 +71,7 @@ struct UndoCommand {
         let session = try HistorySession(flags, sourceFlag: "from")
         guard point != nil || session.hasSource && !ArchiveCatalog.isArchive(flags.text("from"))
         else {
-            throw .usage("--to is missing: expected \(HistoryPoint.forms)")
+            throw .usage("--to is missing: expected \(HistoryPoint.acceptedFormats)")
         }
         let namespace = flags.text("namespace")
         // An unset variable must not widen the undo to all namespaces.
@@ -176,7 +176,7 @@ struct UndoCommand {
     private func openPlan(_ path: String) throws(OfflineError) -> (UndoPlan, ClusterClient) {
         let plan = try UndoPlan(resuming: path)
         let client = ClusterClient(try EndpointFlags(flags))
-        let cluster = (try client.call(.memberList, MemberListRequest.empty) as HeaderAnswer).header
+        let cluster = (try client.call(.memberList, MemberListRequest.empty) as DecodedHeaderResponse).header
             .clusterID
         guard cluster == plan.header.clusterID else {
             throw .refused(
@@ -189,7 +189,7 @@ struct UndoCommand {
     /// False if nothing is to be written.
     private func confirmAndSave(_ plan: UndoPlan) throws(OfflineError) -> Bool {
         guard plan.header.stepCount > 0, !report.isDryRun else { return false }
-        guard isConfirmed || Console.confirms("Write these changes?") else {
+        guard isConfirmed || Console.confirm("Write these changes?") else {
             throw .refused("nothing was changed: answer \"yes\", or pass --yes")
         }
         try plan.save()

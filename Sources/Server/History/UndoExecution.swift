@@ -49,7 +49,7 @@ final class UndoExecution {
         if !isRepeated {
             // If the cluster cannot be reached, this fails before anything is in doubt.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (steps[0].key, true) }
-            pending.sentRevision = (try client.call(.range, probe) as HeaderAnswer).header.revision
+            pending.sentRevision = (try client.call(.range, probe) as DecodedHeaderResponse).header.revision
             pending.sentCount = plan.header.doneCount
         }
         (plan.header.sentCount, plan.header.sentRevision) = (
@@ -77,20 +77,20 @@ final class UndoExecution {
 
     private func apply(_ steps: [UndoStep]) throws(OfflineError) {
         let requests = steps.map(request)
-        let results = try EndpointFlags.asking {
-            () throws(ClientError) -> [Result<TxnAnswer, ClientError>] in
-            try client.attemptTogether(.txn, requests)
+        let results = try EndpointFlags.withClientErrors {
+            () throws(ClientError) -> [Result<DecodedTxnResponse, ClientError>] in
+            try client.attemptPipelined(.txn, requests)
         }
         var detached: [UndoStep] = []
         var matching: [UndoStep] = []
         var failure: (error: ClientError, key: Bytes)?
         for (var step, result) in zip(steps, results) {
-            if case .success(let answer) = result {
-                plan.header.doneRevision = max(plan.header.doneRevision, answer.header.revision)
+            if case .success(let response) = result {
+                plan.header.doneRevision = max(plan.header.doneRevision, response.header.revision)
             }
             switch result {
-            case .success(let answer) where answer.succeeded: plan.header.written.add(step.action)
-            case .success(let answer) where hasResult(step, answer): matching.append(step)
+            case .success(let response) where response.succeeded: plan.header.written.add(step.action)
+            case .success(let response) where hasResult(step, response): matching.append(step)
             case .success: skip(step, because: .changed)
             case .failure(.refused(EtcdError.leaseNotFound.status)) where step.lease != 0:
                 step.lease = 0
@@ -122,14 +122,14 @@ final class UndoExecution {
             RangeRequest.with { ($0.key, $0.revision, $0.keysOnly) = (step.key, revision, true) }
                 .encoded()
         }
-        let results = try EndpointFlags.asking {
-            () throws(ClientError) -> [Result<RangeAnswer, ClientError>] in
-            try client.attemptTogether(.range, requests)
+        let results = try EndpointFlags.withClientErrors {
+            () throws(ClientError) -> [Result<DecodedRangeResponse, ClientError>] in
+            try client.attemptPipelined(.range, requests)
         }
         for (step, result) in zip(steps, results) {
             // After a compaction this cannot be told, and the step counts as applied.
-            if case .success(let answer) = result,
-                answer.kvs.first?.modRevision ?? 0 != step.expected
+            if case .success(let response) = result,
+                response.kvs.first?.modRevision ?? 0 != step.expected
             {
                 unwritten.append((step, nil))
             } else {
@@ -157,8 +157,8 @@ final class UndoExecution {
     }
 
     /// Whether the key of a failed transaction is already as the step would leave it.
-    private func hasResult(_ step: UndoStep, _ answer: TxnAnswer) -> Bool {
-        guard let operation = answer.operations.first else { return false }
+    private func hasResult(_ step: UndoStep, _ response: DecodedTxnResponse) -> Bool {
+        guard let operation = response.operations.first else { return false }
         guard let found = operation.kvs.first else { return step.isDeletion }
         return !step.isDeletion && found.value == step.value
             && (found.lease == step.lease || found.lease == 0 && plan.header.detachesLeases)
@@ -170,7 +170,7 @@ final class UndoExecution {
                 "permission denied: this user may not write \(RowText.readable(key, keepsLines: false))"
             )
         }
-        try EndpointFlags.asking { () throws(ClientError) in throw error }
+        try EndpointFlags.withClientErrors { () throws(ClientError) in throw error }
     }
 
     private func skip(_ step: UndoStep, because reason: UndoProtection) {

@@ -26,7 +26,7 @@ final class UndoPlan {
     /// Starts a plan in a file without a name.
     init() throws(OfflineError) {
         path = "the plan"
-        connection = try ScratchTables(for: path, beside: ScratchFile.systemPlace).openConnection()
+        connection = try ScratchTables(for: path, beside: ScratchFile.systemSiblingPath).openConnection()
         try storing { () throws(StorageError) in
             try connection.execute(
                 """
@@ -48,7 +48,7 @@ final class UndoPlan {
             throw .refused("\(path) is not a file: name the plan file that martlet undo printed")
         }
         self.path = path
-        connection = try reading(path) { () throws(StorageError) in try Connection(path: path) }
+        connection = try withFileErrors(path) { () throws(StorageError) in try Connection(path: path) }
         try lock()
         header = try storing { () throws(StorageError) in
             let row = connection.statement("SELECT checksum, message FROM header")
@@ -73,11 +73,11 @@ final class UndoPlan {
         guard let insertStep, let insertOwner else { preconditionFailure("the plan is saved") }
         header.stepCount += 1
         let isOpaque = object == nil && KubernetesObject.isUnreadable(step.value)
-        let isFoundation =
-            (object != nil || isOpaque) && KubernetesObject.isFoundation(key: step.key)
+        let isPrerequisite =
+            (object != nil || isOpaque) && KubernetesObject.isPrerequisite(key: step.key)
         let rank =
             step.isDeletion
-            ? Self.deletionRank : isFoundation ? 0 : isOpaque ? Self.opaqueRank : 1
+            ? Self.deletionRank : isPrerequisite ? 0 : isOpaque ? Self.opaqueRank : 1
         try storing { () throws(StorageError) in
             bind(step, to: insertStep)
             insertStep.bind(3, header.stepCount)
@@ -118,7 +118,7 @@ final class UndoPlan {
 
     private func copyToNamedFile() throws(OfflineError) {
         let (descriptor, name) = try ScratchFile.create(
-            for: path, beside: ScratchFile.systemPlace, stem: "martlet-undo")
+            for: path, beside: ScratchFile.systemSiblingPath, stem: "martlet-undo")
         defer { close(descriptor) }
         do throws(OfflineError) {
             connection = try storing { () throws(StorageError) in

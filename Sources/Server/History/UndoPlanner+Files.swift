@@ -53,12 +53,12 @@ extension UndoPlanner {
             !steps.isEmpty
         {
             let requests = steps.map { step in RangeRequest.with { $0.key = step.key }.encoded() }
-            let answers = try EndpointFlags.asking { () throws(ClientError) -> [RangeAnswer] in
-                let results: [Result<RangeAnswer, ClientError>] = try client.attemptTogether(
+            let responses = try EndpointFlags.withClientErrors { () throws(ClientError) -> [DecodedRangeResponse] in
+                let results: [Result<DecodedRangeResponse, ClientError>] = try client.attemptPipelined(
                     .range, requests)
                 return try results.map { (result) throws(ClientError) in try result.get() }
             }
-            for (step, answer) in zip(steps, answers) { try body(step, answer.kvs.first) }
+            for (step, response) in zip(steps, responses) { try body(step, response.kvs.first) }
         }
     }
 }

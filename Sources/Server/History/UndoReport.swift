@@ -30,7 +30,7 @@ final class UndoReport {
         isDryRun = try flags.boolean("dry-run")
     }
 
-    func say(_ text: String) { output.say(text) }
+    func say(_ text: String) { output.printLine(text) }
 
     func addPlanned(_ step: UndoStep, _ object: KubernetesObject?) {
         planned.add(step.action)
@@ -94,8 +94,8 @@ final class UndoReport {
 
     func summarize(detachesLeases: Bool, isForced: Bool) {
         if !listsAll, lineCount > Self.listedMax {
-            let place = output.isJSON ? "the JSON document" : "--dry-run"
-            say("  and \(lineCount - Self.listedMax) more, which \(place) lists")
+            let fullListing = output.isJSON ? "the JSON document" : "--dry-run"
+            say("  and \(lineCount - Self.listedMax) more, which \(fullListing) lists")
         }
         say(
             planned == UndoCounts()

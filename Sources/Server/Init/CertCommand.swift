@@ -16,7 +16,7 @@ enum CertCommand {
 
     private static let list = Command(
         words: ["cert", "list"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "cert list", purpose: "list certificates and their expiry dates",
             summary: """
                 Lists the certificates in the directory that "martlet init" wrote. The exit status is 1 if one of them
@@ -30,22 +30,22 @@ enum CertCommand {
         let folder = ClusterFolder(flags.text("dir"))
         let holders = try folder.holders()
         // The CA's key may be kept elsewhere until it is needed.
-        let authority =
+        let ca =
             InputFile.isFile("\(folder.path)/ca/ca.key")
-            ? try folder.authority().certificate
-            : try issuing { () throws(TransportError) in
-                try Certificate.first(in: folder.authorityFile)
+            ? try folder.ca().certificate
+            : try withCertificateErrors { () throws(TransportError) in
+                try Certificate.first(in: folder.caFile)
             }
         var rows = [["NAME", "KIND", "EXPIRES", "STATE", "HOSTS"]]
         var due: [String] = []
         for holder in [nil] + holders.map(Optional.some) {
-            let start = [holder?.name ?? ClusterFolder.authorityName, holder?.stem ?? "CA"]
+            let start = [holder?.name ?? ClusterFolder.caName, holder?.stem ?? "CA"]
             do throws(TransportError) {
-                var (certificate, fault) = (authority, String?.none)
+                var (certificate, fault) = (ca, String?.none)
                 if let holder {
                     certificate = try Certificate.first(in: folder.certificateFile(of: holder))
                     let key = try PrivateKey(in: folder.keyFile(of: holder))
-                    fault = Self.fault(of: certificate, key, holder, authority)
+                    fault = Self.fault(of: certificate, key, holder, ca)
                 }
                 let left = Double(certificate.notAfter - WallClock.secondsSince1970)
                 let state =
@@ -59,7 +59,7 @@ enum CertCommand {
                 due.append(start[0])
             }
         }
-        Console.say(TextTable.lines(rows).joined(separator: "\n"))
+        Console.printLine(TextTable.lines(rows).joined(separator: "\n"))
         guard due.isEmpty else {
             throw .refused(
                 "renew \(due.joined(separator: ", ")): martlet cert renew --dir \(folder.path.shellWord)"
@@ -69,9 +69,9 @@ enum CertCommand {
 
     private static func fault(
         of certificate: Certificate, _ key: PrivateKey, _ holder: ClusterFolder.Holder,
-        _ authority: Certificate
+        _ ca: Certificate
     ) -> String? {
-        if !certificate.isSigned(by: authority) { return "from another CA" }
+        if !certificate.isSigned(by: ca) { return "from another CA" }
         if certificate.commonName != holder.commonName {
             return "issued to \(certificate.commonName)"
         }
@@ -82,7 +82,7 @@ enum CertCommand {
 
     private static let renew = Command(
         words: ["cert", "renew"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "cert renew [NAME...]", purpose: "renew certificates, also expired ones",
             summary: """
                 Renews the certificates of the named members and clients, or of all. It needs no running cluster, and
@@ -98,35 +98,35 @@ enum CertCommand {
     private static func renewSome(_ flags: CommandFlags) throws(OfflineError) {
         let folder = ClusterFolder(flags.text("dir"))
         let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
-        var authority = try folder.authority()
+        var ca = try folder.ca()
         var holders = try folder.holders()
         if let unknown = flags.files.first(where: { name in !holders.contains { $0.name == name } })
         {
             throw .refused(
                 "\(folder.path) has no member or client named \"\(RowText.line(unknown))\"")
         }
-        if flags.files.isEmpty { try folder.share(hosts) }
-        let renewsAuthority = !authority.lasts(days: days)
-        if renewsAuthority { try authority.renew(days: days) }
-        if !renewsAuthority, !flags.files.isEmpty {
+        if flags.files.isEmpty { try folder.addSharedHosts(hosts) }
+        let renewsCA = !ca.isValid(days: days)
+        if renewsCA { try ca.renew(days: days) }
+        if !renewsCA, !flags.files.isEmpty {
             holders.removeAll { !flags.files.contains($0.name) }
         }
-        for holder in holders { try folder.renew(holder, authority, hosts: hosts, days: days) }
+        for holder in holders { try folder.renew(holder, ca, hosts: hosts, days: days) }
         // Last, so that a second run after an interruption renews all of them again.
-        if renewsAuthority { try folder.store(authority) }
+        if renewsCA { try folder.store(ca) }
         try folder.updateLists()
-        let names = (renewsAuthority ? ["the CA"] : []) + holders.map(\.name)
-        Console.say("Renewed \(names.joined(separator: ", ")) for \(Units.count(days, "day")).")
+        let names = (renewsCA ? ["the CA"] : []) + holders.map(\.name)
+        Console.printLine("Renewed \(names.joined(separator: ", ")) for \(Units.count(days, "day")).")
         let members = holders.compactMap(\.member)
         if !members.isEmpty {
-            Console.say(
+            Console.printLine(
                 "Copy the files over the old ones. Running members reload them without a restart:")
             for member in members {
-                Console.say("    \(InitCommand.copyCommand(folder, member, files: "*.{key,pem}"))")
+                Console.printLine("    \(InitCommand.copyCommand(folder, member, files: "*.{key,pem}"))")
             }
         }
         if members.count < holders.count {
-            Console.say("Give each client the files of its folder.")
+            Console.printLine("Give each client the files of its folder.")
         }
     }
 
@@ -134,7 +134,7 @@ enum CertCommand {
 
     private static let addMember = Command(
         words: ["cert", "add-member"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "cert add-member NAME=HOST", purpose: "write a folder for another member",
             summary: """
                 Writes the folder of another member, and adds its address to the settings in all other folders. The
@@ -148,7 +148,7 @@ enum CertCommand {
         let folder = ClusterFolder(flags.text("dir"))
         let member = try MemberPlan(flags.files[0])
         let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
-        let authority = try validAuthority(of: folder)
+        let ca = try validCA(of: folder)
         let holders = try folder.holders().filter { $0.member != nil }
         let known = holders.compactMap(\.member)
         // An interrupted run may have written the folder already.
@@ -158,12 +158,12 @@ enum CertCommand {
                 try folder.token(of: holder)
             }
             try folder.add(
-                ClusterFolder.Holder(name: member.name, member: member), authority,
+                ClusterFolder.Holder(name: member.name, member: member), ca,
                 among: known + [member],
                 token: token ?? "", hosts: hosts, days: days)
         }
         try folder.updateLists()
-        Console.say(
+        Console.printLine(
             """
             Wrote \(folder.path.shellWord)/\(member.name). Copy its files, and start the service on that host:
                 \(InitCommand.copyCommand(folder, member, files: "*"))
@@ -174,7 +174,7 @@ enum CertCommand {
 
     private static let addClient = Command(
         words: ["cert", "add-client"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "cert add-client NAME", purpose: "write a folder for another client",
             summary: """
                 Writes a folder with a client certificate and the variables for etcdctl. If authentication is enabled,
@@ -188,23 +188,23 @@ enum CertCommand {
         let client = ClusterFolder.Holder(name: flags.files[0], member: nil)
         try MemberPlan.check(name: client.name)
         let days = try InitCommand.days(flags)
-        let authority = try validAuthority(of: folder)
+        let ca = try validCA(of: folder)
         try folder.add(
-            client, authority, among: try folder.holders().compactMap(\.member), days: days)
+            client, ca, among: try folder.holders().compactMap(\.member), days: days)
         let path = "\(folder.path.shellWord)/\(client.name)"
-        Console.say(
+        Console.printLine(
             "Wrote \(path) for the user \(client.commonName). To use it, run: . \(path)/env")
     }
 
-    private static func validAuthority(of folder: ClusterFolder) throws(OfflineError)
-        -> ClusterAuthority
+    private static func validCA(of folder: ClusterFolder) throws(OfflineError)
+        -> ClusterCA
     {
-        let authority = try folder.authority()
-        guard authority.lasts(days: 0) else {
+        let ca = try folder.ca()
+        guard ca.isValid(days: 0) else {
             throw .refused(
                 "the CA is not valid now: run \"martlet cert renew --dir \(folder.path.shellWord)\" first"
             )
         }
-        return authority
+        return ca
     }
 }

@@ -26,7 +26,7 @@ extension ClusterFolder {
                 try onDisk { () throws(DiskError) in try disk.createDirectory("\(scratch)/\(name)")
                 }
                 // Copying a folder may copy its mode to /etc/martlet, which the service has to enter.
-                if name != Self.authorityName { chmod("\(scratch)/\(name)", 0o755) }
+                if name != Self.caName { chmod("\(scratch)/\(name)", 0o755) }
             }
             for (name, text) in files { try write("\(scratch)/\(name)", text) }
             try onDisk { () throws(DiskError) in try disk.syncDirectory(scratch) }

@@ -1,6 +1,6 @@
 // ClusterFolder.swift: the directory that `martlet init` writes: the CA, and a folder for each member and client.
 // Belongs here: its layout. Never here: what settings and certificates say (MemberPlan.swift,
-// ClusterAuthority.swift), writing files atomically (ClusterFolder+Files.swift).
+// ClusterCA.swift), writing files atomically (ClusterFolder+Files.swift).
 //
 //   ca/      ca.pem  ca.key  san (further hosts for all members, one per line)
 //   MEMBER/  ca.pem  member.pem  member.key  martlet.env
@@ -31,7 +31,7 @@ struct ClusterFolder {
     }
 
     static let administrator = "admin"
-    static let authorityName = "ca"
+    static let caName = "ca"
     private static let settingsName = "martlet.env"
 
     let path: String
@@ -43,7 +43,7 @@ struct ClusterFolder {
         self.path = String(trimmed)
     }
 
-    var authorityFile: String { "\(path)/ca/ca.pem" }
+    var caFile: String { "\(path)/ca/ca.pem" }
 
     private var hostsFile: String { "\(path)/ca/san" }
 
@@ -55,19 +55,19 @@ struct ClusterFolder {
 
     // MARK: reading
 
-    func authority() throws(OfflineError) -> ClusterAuthority {
+    func ca() throws(OfflineError) -> ClusterCA {
         try checkExists()
-        let authority = try ClusterAuthority(
-            certificateFile: authorityFile, keyFile: "\(path)/ca/ca.key")
+        let ca = try ClusterCA(
+            certificateFile: caFile, keyFile: "\(path)/ca/ca.key")
         let trusted = try holders().flatMap {
             readableCertificates(in: "\(path)/\($0.name)/ca.pem")
         }
-        guard trusted.isEmpty || trusted.contains(where: { $0.belongs(to: authority.key) }) else {
+        guard trusted.isEmpty || trusted.contains(where: { $0.belongs(to: ca.key) }) else {
             throw .refused(
                 "\(path)/ca holds a CA that no other folder trusts, so nothing was changed: put this cluster's "
                     + "CA back, or see \"Rotate the CA\" in Certificates.md")
         }
-        return authority
+        return ca
     }
 
     /// The hosts that the certificates of all members have, such as a load balancer's.
@@ -119,9 +119,9 @@ struct ClusterFolder {
     }
 
     private func checkExists() throws(OfflineError) {
-        guard access(authorityFile, R_OK) != 0 else { return }
+        guard access(caFile, R_OK) != 0 else { return }
         throw .refused(
-            "\(authorityFile): \(String(cString: strerror(errno))). --dir must be the directory that "
+            "\(caFile): \(String(cString: strerror(errno))). --dir must be the directory that "
                 + "\"martlet init\" wrote")
     }
 
@@ -137,17 +137,17 @@ struct ClusterFolder {
 
     /// Creates the directory, whole or not at all.
     func create(_ members: [MemberPlan], hosts: [String], days: Int) throws(OfflineError) {
-        let authority = try ClusterAuthority(days: days)
-        var files = ["ca/ca.pem": authority.certificate.pem, "ca/ca.key": authority.key.pem]
+        let ca = try ClusterCA(days: days)
+        var files = ["ca/ca.pem": ca.certificate.pem, "ca/ca.key": ca.key.pem]
         if !hosts.isEmpty { files["ca/san"] = hosts.map { "\($0)\n" }.joined() }
-        let token = authority.certificate.commonName.replacing("-ca-", with: "-")
+        let token = ca.certificate.commonName.replacing("-ca-", with: "-")
         let holders =
             members.map { Holder(name: $0.name, member: $0) } + [
                 Holder(name: Self.administrator, member: nil)
             ]
         for holder in holders {
             let own = try self.files(
-                of: holder, authority, among: members, token: token, hosts: hosts, days: days)
+                of: holder, ca, among: members, token: token, hosts: hosts, days: days)
             for (name, text) in own { files["\(holder.name)/\(name)"] = text }
         }
         try createFolder(path, mode: 0o700, files)
@@ -155,24 +155,24 @@ struct ClusterFolder {
 
     /// Adds the folder of a member or client, whole or not at all.
     func add(
-        _ holder: Holder, _ authority: ClusterAuthority, among members: [MemberPlan],
+        _ holder: Holder, _ ca: ClusterCA, among members: [MemberPlan],
         token: String = "",
         hosts: [String] = [], days: Int
     ) throws(OfflineError) {
         var files = try files(
-            of: holder, authority, among: members, token: token, hosts: try sharedHosts() + hosts,
+            of: holder, ca, among: members, token: token, hosts: try sharedHosts() + hosts,
             days: days)
-        files["ca.pem"] = authority.bundle(keepingOthersIn: [authorityFile])
+        files["ca.pem"] = ca.bundle(keepingOthersIn: [caFile])
         try createFolder("\(path)/\(holder.name)", mode: 0o755, files)
     }
 
     /// Issues a new certificate; the key stays unless it was deleted, so that copying half of the files does no harm.
-    func renew(_ holder: Holder, _ authority: ClusterAuthority, hosts: [String], days: Int)
+    func renew(_ holder: Holder, _ ca: ClusterCA, hosts: [String], days: Int)
         throws(OfflineError)
     {
         let keyFile = keyFile(of: holder)
         let hasKey = InputFile.isFile(keyFile)
-        let key = try issuing { () throws(TransportError) in
+        let key = try withCertificateErrors { () throws(TransportError) in
             try hasKey ? PrivateKey(in: keyFile) : PrivateKey()
         }
         var kept: [String] = []
@@ -184,19 +184,19 @@ struct ClusterFolder {
             Console.warn("martlet: \(error); it is replaced")
         }
         let certificate = try issue(
-            holder, key, authority, hosts: try kept + sharedHosts() + hosts, days: days)
+            holder, key, ca, hosts: try kept + sharedHosts() + hosts, days: days)
         let trusted = "\(path)/\(holder.name)/ca.pem"
         if !hasKey { try write(keyFile, key.pem) }
-        try write(trusted, authority.bundle(keepingOthersIn: [trusted, authorityFile]))
+        try write(trusted, ca.bundle(keepingOthersIn: [trusted, caFile]))
         try write(certificateFile(of: holder), certificate.pem)
     }
 
-    func store(_ authority: ClusterAuthority) throws(OfflineError) {
-        try write(authorityFile, authority.bundle(keepingOthersIn: [authorityFile]))
+    func store(_ ca: ClusterCA) throws(OfflineError) {
+        try write(caFile, ca.bundle(keepingOthersIn: [caFile]))
     }
 
     /// Adds to `sharedHosts`.
-    func share(_ hosts: [String]) throws(OfflineError) {
+    func addSharedHosts(_ hosts: [String]) throws(OfflineError) {
         let known = try sharedHosts()
         let all = known + hosts.filter { !known.contains($0) }
         if all != known { try write(hostsFile, all.map { "\($0)\n" }.joined()) }
@@ -226,19 +226,19 @@ struct ClusterFolder {
                 lists[0].contains(where: lists[1].contains)
             else { continue }
             try write("\(path)/\(file)", updated)
-            Console.say("Updated \(variable) in \(path.shellWord)/\(file).")
+            Console.printLine("Updated \(variable) in \(path.shellWord)/\(file).")
         }
     }
 
     private func files(
-        of holder: Holder, _ authority: ClusterAuthority, among members: [MemberPlan],
+        of holder: Holder, _ ca: ClusterCA, among members: [MemberPlan],
         token: String,
         hosts: [String], days: Int
     ) throws(OfflineError) -> [String: String] {
-        let key = try issuing { () throws(TransportError) in try PrivateKey() }
+        let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey() }
         var files = [
-            "ca.pem": authority.certificate.pem, "\(holder.stem).key": key.pem,
-            "\(holder.stem).pem": try issue(holder, key, authority, hosts: hosts, days: days).pem,
+            "ca.pem": ca.certificate.pem, "\(holder.stem).key": key.pem,
+            "\(holder.stem).pem": try issue(holder, key, ca, hosts: hosts, days: days).pem,
         ]
         if let member = holder.member {
             files[Self.settingsName] = member.settings(among: members, token: token)
@@ -249,14 +249,14 @@ struct ClusterFolder {
     }
 
     private func issue(
-        _ holder: Holder, _ key: PrivateKey, _ authority: ClusterAuthority, hosts: [String],
+        _ holder: Holder, _ key: PrivateKey, _ ca: ClusterCA, hosts: [String],
         days: Int
     ) throws(OfflineError) -> Certificate {
         var all: [String] = []
         for host in (holder.member?.hosts ?? []) + hosts where !all.contains(host) {
             all.append(host)
         }
-        return try authority.issue(
+        return try ca.issue(
             holder.commonName, holder.member == nil ? .client : .member(hosts: all), for: key,
             days: days)
     }

@@ -9,7 +9,7 @@ internal import Settings
 enum InitCommand {
     static let command = Command(
         words: ["init"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "init --members=NAME=HOST,... --out DIR",
             purpose: "write certificates and settings for a cluster",
             summary: """
@@ -51,7 +51,7 @@ enum InitCommand {
             throw .usage("a cluster has at most \(ClusterLimits.membersMax) members")
         }
         // A member's certificate is also that of a client, and must not be the user root.
-        let reserved = [ClusterFolder.authorityName, ClusterFolder.administrator, "root"]
+        let reserved = [ClusterFolder.caName, ClusterFolder.administrator, "root"]
         if let member = members.first(where: { reserved.contains($0.name.lowercased()) }) {
             throw .usage("a member cannot be named \"\(member.name)\"")
         }
@@ -85,7 +85,7 @@ enum InitCommand {
         let path = folder.path.shellWord
         let copies = members.map { "       \(copyCommand(folder, $0, files: "*"))" }.joined(
             separator: "\n")
-        Console.say(
+        Console.printLine(
             """
             Wrote \(path). It holds the CA's key: keep it safe, and never copy \(path)/ca to a member.
 

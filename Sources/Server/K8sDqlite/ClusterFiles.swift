@@ -36,7 +36,7 @@ final class ClusterFiles: @unchecked Sendable {
         (self.member, self.inbox, self.disk, self.logger) = (member, inbox, disk, logger)
         thread = SystemThread { [self] in
             while let rows = next() {
-                if !moves(rows) { write(rows) }
+                if !updateAddressIfMoved(rows) { write(rows) }
             }
         }
     }
@@ -68,13 +68,13 @@ final class ClusterFiles: @unchecked Sendable {
 
     /// Whether this node has moved and the members do not know yet: then they are told, and `update.yaml` stays until
     /// they do.
-    private func moves(_ rows: [MemberRow]) -> Bool {
+    private func updateAddressIfMoved(_ rows: [MemberRow]) -> Bool {
         guard let known = rows.first(where: { $0.id == member.id }),
             known.peerURLs != member.peerURLs
         else { return false }
         guard rows.count == 1 else {
             logger.warning(
-                "this node's listen address differs from the one that the others dial: \(K8sDqliteSettings.howToMove)",
+                "this node's listen address differs from the one that the others dial: \(K8sDqliteSettings.addressChangeAdvice)",
                 metadata: ["listens": "\(member.peerURLs)", "they call": "\(known.peerURLs)"])
             return false
         }
@@ -82,7 +82,7 @@ final class ClusterFiles: @unchecked Sendable {
         (change.id, change.peerURLs) = (member.id, member.peerURLs)
         var batch = [
             ReplicaRequest(
-                origin: .nobody, body: .memberUpdate(change), byteCount: 256, authority: .member)
+                origin: .nobody, body: .memberUpdate(change), byteCount: 256, principal: .member)
         ]
         inbox.add(&batch)
         return true

@@ -15,7 +15,7 @@ struct ClusterJoin {
     let logger: Logger
 
     private static let pauseMilliseconds = 500
-    private static let reportNanoseconds: UInt64 = 5_000_000_000
+    private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
     /// The settings of a member that was added; blocks until it is.
     func run() throws(NodeError) -> Configuration {
@@ -28,7 +28,7 @@ struct ClusterJoin {
                 guard let url = configuration.k8sDqlite.peerURL(of: node) else { continue }
                 let target = configuration.k8sDqlite.target(url)
                 do throws(ClientError) {
-                    return joined(try place(at: target))
+                    return joined(try addMember(at: target))
                 } catch {
                     reasons.append("\(node): \(error)")
                     // Who refuses a call knows calls, and would take the next question for a stranger's.
@@ -44,7 +44,7 @@ struct ClusterJoin {
                 }
             }
             if MonotonicClock.nanoseconds >= nextReport {
-                nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+                nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
                 logger.warning(
                     "the cluster has not accepted this node yet",
                     metadata: ["reason": "\(reasons.joined(separator: "; "))"])
@@ -55,19 +55,19 @@ struct ClusterJoin {
     }
 
     /// The members, this one among them; it is added unless an earlier start did that.
-    private func place(at target: ClientTarget) throws(ClientError) -> [WireMember] {
+    private func addMember(at target: ClientTarget) throws(ClientError) -> [WireMember] {
         let client = try GRPCClient(to: target)
         let urls = configuration.initialAdvertisePeerURLs.map(\.description)
         var list = MemberListRequest.empty
         list.linearizable = true
-        let known = try ask(client, .memberList, list.encoded())
+        let known = try requestMembers(client, .memberList, list.encoded())
         guard !known.contains(where: { $0.peerURLs == urls }) else { return known }
         var addition = MemberAddRequest.empty
         addition.peerURLs = urls
-        return try ask(client, .memberAdd, addition.encoded())
+        return try requestMembers(client, .memberAdd, addition.encoded())
     }
 
-    private func ask(
+    private func requestMembers(
         _ client: GRPCClient, _ method: Method, _ request: [UInt8]
     ) throws(ClientError) -> [WireMember] {
         try client.begin(method.path, request)
@@ -80,7 +80,7 @@ struct ClusterJoin {
                     ? try MemberAddResponse(decoding: message).members
                     : try BootstrapResponse(decoding: message).members
             } catch {
-                throw .foreign(reason: "cannot decode its response: \(error)")
+                throw .protocolError(reason: "cannot decode its response: \(error)")
             }
         }
         return members

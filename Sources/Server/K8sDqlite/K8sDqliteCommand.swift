@@ -10,14 +10,14 @@ enum K8sDqliteCommand: Equatable {
     /// Serve, with these flags.
     case serve([String])
     /// Only say something.
-    case answer(String)
+    case output(String)
     /// What is not there, and what to do instead.
     case refuse(String)
 
     init(_ arguments: [String]) {
         switch arguments.first {
-        case "version": self = .answer(versionText(calledBy: "martlet"))
-        case "help": self = .answer(HelpText.k8sDqlite())
+        case "version": self = .output(versionText(calledBy: "martlet"))
+        case "help": self = .output(HelpText.k8sDqlite())
         case "migrator":
             self = .refuse(
                 """

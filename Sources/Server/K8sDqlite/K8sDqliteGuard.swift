@@ -21,11 +21,11 @@ struct K8sDqliteGuard {
     let directory: String
     let disk: any Disk
 
-    private static let markName = K8sDqliteSettings.migratedName
-    private static let target = "\(markName)/k8s-dqlite-must-not-start-here"
+    private static let markerName = K8sDqliteSettings.migratedName
+    private static let target = "\(markerName)/k8s-dqlite-must-not-start-here"
 
     /// The file with the term and index of dqlite's last entry at the migration; zeros if there was none.
-    var mark: String { "\(directory)/\(Self.markName)" }
+    var markerPath: String { "\(directory)/\(Self.markerName)" }
 
     private var link: String { "\(directory)/join" }
 
@@ -35,7 +35,7 @@ struct K8sDqliteGuard {
     func install(logger: Logger) {
         let problem: String?
         do throws(DiskError) {
-            if try !disk.exists(mark) { try disk.replace(mark, with: "0 0\n") }
+            if try !disk.exists(markerPath) { try disk.replace(markerPath, with: "0 0\n") }
             problem = try makeLink()
             try disk.syncDirectory(directory)
         } catch {

@@ -39,7 +39,7 @@ struct K8sDqliteStart {
 
     private func prepare() throws(NodeError) -> Configuration {
         do throws(OfflineError) {
-            let owner = try storing(in: directory.path) { () throws(StorageError) in
+            let owner = try withStorageErrors(in: directory.path) { () throws(StorageError) in
                 try directory.identity()
             }
             guard owner == nil else {
@@ -58,7 +58,7 @@ struct K8sDqliteStart {
                 )
             }
             if let node {
-                try takeOver(node)
+                try performMigration(node)
                 return configuration
             }
             guard settings.folder.initialAddress != nil else {
@@ -69,7 +69,7 @@ struct K8sDqliteStart {
                     """)
             }
         } catch {
-            throw .takeover(error)
+            throw .offline(error)
         }
         guard !settings.folder.cluster.isEmpty else { return configuration }
         return try ClusterJoin(configuration: configuration, logger: logger).run()
@@ -78,7 +78,7 @@ struct K8sDqliteStart {
     /// Refuses to choose between two servers' data.
     private func checkUnchanged() throws(OfflineError) {
         defer { dropImages() }
-        let state = try storing(in: directory.path) { () throws(StorageError) in
+        let state = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try files.state()
         }
         guard let state,
@@ -89,7 +89,7 @@ struct K8sDqliteStart {
             """
             k8s-dqlite has run in \(settings.directory) since the migration to Martlet, and both now have data. To \
             keep Martlet's data, move dqlite's files away: metadata1, metadata2, snapshot-* and all files whose \
-            names are numbers or begin with open-. To keep k8s-dqlite's data, remove \(directory.path) and \(mark) \
+            names are numbers or begin with open-. To keep k8s-dqlite's data, remove \(directory.path) and \(markerPath) \
             on every node
             """
         )
@@ -104,7 +104,7 @@ struct K8sDqliteStart {
         }
     }
 
-    private func takeOver(_ node: K8sDqliteNode) throws(OfflineError) {
+    private func performMigration(_ node: K8sDqliteNode) throws(OfflineError) {
         let agreement = MigrationAgreement(
             configuration, directory, from: .k8sDqlite(settings), logger)
         let identity = Identity(clusterID: try clusterID(), memberID: try ownID(in: node))
@@ -119,29 +119,29 @@ struct K8sDqliteStart {
                 "last entry": "\(node.outline.last)", "keys": "\(node.keyCount)",
                 "revision": "\(node.revision)",
             ])
-        for remark in node.remarks { logger.warning("\(remark)") }
+        for message in node.notes { logger.warning("\(message)") }
         let stored = try agreement.earlierState(node.outline)
-        try checkNotTaken(node, isGoingOn: stored != nil)
-        let took = try agreement.run(
+        try checkNotMigrated(node, isResuming: stored != nil)
+        let duration = try agreement.run(
             identity, members: rows, from: stored ?? MigrationState(node.outline)
         ) { () throws(OfflineError) in
             try files.makeImage(of: node)
-        } founded: { () throws(OfflineError) in
+        } bootstrapped: { () throws(OfflineError) in
             try onDisk { () throws(DiskError) in
-                try directory.disk.replace(mark, with: Self.end(of: node))
+                try directory.disk.replace(markerPath, with: Self.end(of: node))
             }
         }
         dropImages()
         logger.info(
             "migrated the data of k8s-dqlite; its own files are unchanged",
             metadata: [
-                "took": "\(took)",
+                "took": "\(duration)",
                 "rollback, without the writes made from now on":
-                    "stop Martlet, remove \(directory.path) and \(mark), start k8s-dqlite",
+                    "stop Martlet, remove \(directory.path) and \(markerPath), start k8s-dqlite",
             ])
     }
 
-    private var mark: String { startGuard.mark }
+    private var markerPath: String { startGuard.markerPath }
 
     private static func end(of node: K8sDqliteNode) -> String {
         "\(node.outline.lastTerm) \(node.outline.last)\n"
@@ -149,19 +149,19 @@ struct K8sDqliteStart {
 
     /// Refuses to take the same data over a second time: what was written since would be gone, and the other members
     /// would count on this one for it.
-    private func checkNotTaken(
-        _ node: K8sDqliteNode, isGoingOn: Bool
+    private func checkNotMigrated(
+        _ node: K8sDqliteNode, isResuming: Bool
     ) throws(OfflineError) {
-        let taken = try onDisk { () throws(DiskError) in
-            guard try directory.disk.exists(mark) else { return "" }
-            return try directory.disk.text(of: mark, bytesMax: 64)
+        let markerText = try onDisk { () throws(DiskError) in
+            guard try directory.disk.exists(markerPath) else { return "" }
+            return try directory.disk.text(of: markerPath, bytesMax: 64)
         }
-        guard taken == Self.end(of: node), !isGoingOn else { return }
+        guard markerText == Self.end(of: node), !isResuming else { return }
         throw .refused(
             """
             the data in \(settings.directory) was already migrated, and \(directory.path), which holds all later \
             writes, is gone: mount or move back that directory. If other nodes are serving, remove everything here \
-            except cluster.crt and cluster.key, and write init.yaml. To continue with the old data, remove \(mark) \
+            except cluster.crt and cluster.key, and write init.yaml. To continue with the old data, remove \(markerPath) \
             and \(directory.path) on every node
             """
         )

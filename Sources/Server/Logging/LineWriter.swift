@@ -19,42 +19,42 @@ final class LineWriter: @unchecked Sendable {
     private var waiting: [[UInt8]] = []
     private var waitingBytes = 0
     /// Lines that did not fit since the thread last took what waits.
-    private var missing: UInt64 = 0
+    private var recentDrops: UInt64 = 0
     /// Told why the file could not be opened anew; nil if nobody asked for that.
-    private var reopening: (@Sendable (String) -> Void)?
+    private var reopenFailureHandler: (@Sendable (String) -> Void)?
     private var isStopping = false
     private var hasEnded = false
     private let dropped = Atomic<UInt64>(0)
     private let waitingBytesMax: Int
     /// What one call writes at most, unless a line is longer.
-    private let pieceBytesMax: Int
+    private let chunkBytesMax: Int
     private let descriptor: Int32
     private let file: RotatingFile?
-    private let missingLine: @Sendable (UInt64) -> [UInt8]
+    private let makeDropNotice: @Sendable (UInt64) -> [UInt8]
     private let failed: @Sendable (String) -> Void
 
     /// Opens the output and starts the thread, which runs until `finish`.
     ///
     /// - Parameters:
     ///   - waitingBytesMax: how many bytes may wait; one line may, however long it is.
-    ///   - missingLine: the line in place of so many others.
+    ///   - makeDropNotice: the line in place of so many others.
     ///   - failed: told, on the thread, why lines are lost; once until it works again.
     init(
         _ output: LogOutput, rotation: Rotation, waitingBytesMax: Int,
-        missingLine: @escaping @Sendable (UInt64) -> [UInt8],
+        makeDropNotice: @escaping @Sendable (UInt64) -> [UInt8],
         failed: @escaping @Sendable (String) -> Void
     ) throws(FileFailure) {
         self.waitingBytesMax = waitingBytesMax
-        self.missingLine = missingLine
+        self.makeDropNotice = makeDropNotice
         self.failed = failed
         switch output {
         case .standardError:
-            (descriptor, file, pieceBytesMax) = (STDERR_FILENO, nil, Self.pipeBytesMax)
+            (descriptor, file, chunkBytesMax) = (STDERR_FILENO, nil, Self.pipeBytesMax)
         case .standardOutput:
-            (descriptor, file, pieceBytesMax) = (STDOUT_FILENO, nil, Self.pipeBytesMax)
+            (descriptor, file, chunkBytesMax) = (STDOUT_FILENO, nil, Self.pipeBytesMax)
         case .file(let path):
             (descriptor, file) = (-1, try RotatingFile(path, rotation: rotation))
-            pieceBytesMax = min(Self.fileBytesMax, rotation.bytesMax ?? .max)
+            chunkBytesMax = min(Self.fileBytesMax, rotation.bytesMax ?? .max)
         }
         // Nobody joins it: one that hangs in a call must not keep the process.
         _ = SystemThread { [self] in run() }
@@ -72,7 +72,7 @@ final class LineWriter: @unchecked Sendable {
             waiting.append(line)
             waitingBytes += line.count
         } else {
-            missing += 1
+            recentDrops += 1
         }
         monitor.unlock()
         if !fits { dropped.wrappingAdd(1, ordering: .relaxed) }
@@ -84,7 +84,7 @@ final class LineWriter: @unchecked Sendable {
     /// - Parameter failed: told, on the thread, why that is impossible; the old file stays open then.
     func reopen(failed: @escaping @Sendable (String) -> Void) {
         monitor.lock()
-        reopening = failed
+        reopenFailureHandler = failed
         monitor.unlock()
         arrived.signal()
     }
@@ -99,26 +99,26 @@ final class LineWriter: @unchecked Sendable {
 
     /// Waits until the thread has ended after `finish`; one caller at a time.
     ///
-    /// - Parameter moment: of the monotonic clock, in nanoseconds.
+    /// - Parameter deadline: of the monotonic clock, in nanoseconds.
     /// - Returns: false if lines still waited at that moment.
-    func waitForEnd(until moment: UInt64) -> Bool {
+    func waitForEnd(until deadline: UInt64) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        while !hasEnded, MonotonicClock.nanoseconds < moment {
-            ended.wait(monitor, untilNanoseconds: moment)
+        while !hasEnded, MonotonicClock.nanoseconds < deadline {
+            ended.wait(monitor, untilNanoseconds: deadline)
         }
         return hasEnded
     }
 
     private func run() {
         var lines: [[UInt8]] = []
-        var untold: UInt64 = 0
+        var unreportedDrops: UInt64 = 0
         var isFailing = false
         while true {
             lines.removeAll(keepingCapacity: true)
             monitor.lock()
-            while waiting.isEmpty, reopening == nil, !isStopping { arrived.wait(monitor) }
-            if waiting.isEmpty, reopening == nil {
+            while waiting.isEmpty, reopenFailureHandler == nil, !isStopping { arrived.wait(monitor) }
+            if waiting.isEmpty, reopenFailureHandler == nil {
                 hasEnded = true
                 monitor.unlock()
                 ended.signal()
@@ -126,13 +126,13 @@ final class LineWriter: @unchecked Sendable {
             }
             swap(&lines, &waiting)
             waitingBytes = 0
-            untold += missing
-            missing = 0
-            let reopenFailed = reopening
-            reopening = nil
+            unreportedDrops += recentDrops
+            recentDrops = 0
+            let reopenFailed = reopenFailureHandler
+            reopenFailureHandler = nil
             monitor.unlock()
             if let reopenFailed { reopenFile(reopenFailed) }
-            isFailing = !output(lines, untold: &untold, wasFailing: isFailing)
+            isFailing = !output(lines, unreportedDrops: &unreportedDrops, wasFailing: isFailing)
         }
     }
 
@@ -145,25 +145,25 @@ final class LineWriter: @unchecked Sendable {
     }
 
     /// Writes lines, then how many are missing; false if the output did not take everything.
-    private func output(_ lines: [[UInt8]], untold: inout UInt64, wasFailing: Bool) -> Bool {
+    private func output(_ lines: [[UInt8]], unreportedDrops: inout UInt64, wasFailing: Bool) -> Bool {
         var failure: Int32?
         var start = 0
         while start < lines.count {
-            var piece = lines[start]
+            var chunk = lines[start]
             var end = start + 1
-            while end < lines.count, piece.count + lines[end].count <= pieceBytesMax {
-                piece += lines[end]
+            while end < lines.count, chunk.count + lines[end].count <= chunkBytesMax {
+                chunk += lines[end]
                 end += 1
             }
-            if !put(piece) {
+            if !put(chunk) {
                 failure = errno
-                untold += UInt64(end - start)
+                unreportedDrops += UInt64(end - start)
                 dropped.wrappingAdd(UInt64(end - start), ordering: .relaxed)
             }
             start = end
         }
-        if untold > 0 {
-            if put(missingLine(untold)) { untold = 0 } else { failure = errno }
+        if unreportedDrops > 0 {
+            if put(makeDropNotice(unreportedDrops)) { unreportedDrops = 0 } else { failure = errno }
         }
         if let failure, !wasFailing { failed(String(cString: strerror(failure))) }
         return failure == nil

@@ -14,5 +14,5 @@ enum LogLimits {
     /// How long a log may take for its last lines when the process ends.
     ///
     /// A reader that works needs milliseconds; one that hangs must not keep the process.
-    static let endNanosecondsMax: UInt64 = 2_000_000_000
+    static let flushTimeoutNanoseconds: UInt64 = 2_000_000_000
 }

@@ -31,8 +31,8 @@ enum LogLine {
             escape(message, to: &line)
             if !fields.isEmpty {
                 append("\t{", to: &line)
-                for (place, field) in fields.prefix(LogLimits.fieldsMax).enumerated() {
-                    if place > 0 { append(", ", to: &line) }
+                for (index, field) in fields.prefix(LogLimits.fieldsMax).enumerated() {
+                    if index > 0 { append(", ", to: &line) }
                     append(field, reserving: [], to: &line)
                 }
                 line.append(UInt8(ascii: "}"))
@@ -79,16 +79,16 @@ enum LogLine {
             quote(value.description, to: &line)
         case .array(let values):
             line.append(UInt8(ascii: "["))
-            for (place, value) in values.prefix(LogLimits.fieldsMax).enumerated() {
-                if place > 0 { line.append(UInt8(ascii: ",")) }
+            for (index, value) in values.prefix(LogLimits.fieldsMax).enumerated() {
+                if index > 0 { line.append(UInt8(ascii: ",")) }
                 append(value, to: &line)
             }
             line.append(UInt8(ascii: "]"))
         case .dictionary(let members):
             line.append(UInt8(ascii: "{"))
             let sorted = members.sorted { $0.key < $1.key }.prefix(LogLimits.fieldsMax)
-            for (place, member) in sorted.enumerated() {
-                if place > 0 { line.append(UInt8(ascii: ",")) }
+            for (index, member) in sorted.enumerated() {
+                if index > 0 { line.append(UInt8(ascii: ",")) }
                 append((member.key, member.value), reserving: [], to: &line)
             }
             line.append(UInt8(ascii: "}"))

@@ -22,15 +22,15 @@ final class LogSink: Sendable {
     ///
     /// - Parameter format: of the line that tells of dropped ones.
     init(
-        _ places: [LogOutput], format: LogFormat = .json, rotation: Rotation = .never
+        _ outputs: [LogOutput], format: LogFormat = .json, rotation: Rotation = .never
     ) throws(ConfigurationError) {
         var opened: [LineWriter] = []
         do throws(FileFailure) {
-            for place in places {
+            for output in outputs {
                 // Why an output takes nothing is not told: it would be told to that very output.
                 let writer = try LineWriter(
-                    place, rotation: rotation, waitingBytesMax: LogLimits.waitingBytesMax,
-                    missingLine: { count in LogSink.missingLine(count, format) },
+                    output, rotation: rotation, waitingBytesMax: LogLimits.waitingBytesMax,
+                    makeDropNotice: { count in LogSink.dropNotice(count, format) },
                     failed: { _ in })
                 opened.append(writer)
             }
@@ -39,7 +39,7 @@ final class LogSink: Sendable {
             throw .conflict(text: "--log-outputs: \(error)")
         }
         writers = opened
-        isJournal = places.map(LogSink.isJournal)
+        isJournal = outputs.map(LogSink.isJournal)
     }
 
     deinit {
@@ -97,13 +97,13 @@ final class LogSink: Sendable {
     }
 
     /// Writes what waits, and takes no more; gives up on outputs that need longer.
-    func stop(within nanoseconds: UInt64 = LogLimits.endNanosecondsMax) {
+    func stop(within nanoseconds: UInt64 = LogLimits.flushTimeoutNanoseconds) {
         for writer in writers { writer.finish() }
-        let end = MonotonicClock.nanoseconds + nanoseconds
-        for writer in writers { _ = writer.waitForEnd(until: end) }
+        let deadline = MonotonicClock.nanoseconds + nanoseconds
+        for writer in writers { _ = writer.waitForEnd(until: deadline) }
     }
 
-    private static func missingLine(_ count: UInt64, _ format: LogFormat) -> [UInt8] {
+    private static func dropNotice(_ count: UInt64, _ format: LogFormat) -> [UInt8] {
         LogLine.encode(
             format, level: .warning, time: .now(),
             message: "log lines are missing: this output did not accept them",

@@ -36,8 +36,8 @@ struct LogTimestamp: Equatable {
     var compact: String {
         var line: [UInt8] = []
         write(to: &line)
-        let letters = String(decoding: line, as: UTF8.self).filter { !"-:".contains($0) }
-        return letters.prefix { $0 != "." } + "Z"
+        let characters = String(decoding: line, as: UTF8.self).filter { !"-:".contains($0) }
+        return characters.prefix { $0 != "." } + "Z"
     }
 
     /// Division that rounds down, so times before 1970 work too.

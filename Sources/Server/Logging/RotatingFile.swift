@@ -63,7 +63,7 @@ final class RotatingFile {
         if size > 0, size + lines.count > nextRotation { rotate() }
         let count = Self.writeAll(lines, to: descriptor)
         guard count == lines.count else {
-            takeBack(count)
+            truncateLast(count)
             return false
         }
         size += count
@@ -71,7 +71,7 @@ final class RotatingFile {
     }
 
     /// Cuts the last bytes off a regular file; leaves errno as it is.
-    private func takeBack(_ count: Int) {
+    private func truncateLast(_ count: Int) {
         let reason = errno
         if count > 0, let size = Self.regularSize(descriptor) {
             ftruncate(descriptor, size - count)

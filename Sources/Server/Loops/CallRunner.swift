@@ -11,7 +11,7 @@ internal import Storage
 
 /// Runs the calls of one event loop.
 final class CallRunner {
-    private let front: RequestRouter
+    private let router: RequestRouter
     private let metrics: Metrics
     private let observer: CallObserver
     private let activity: Activity
@@ -21,11 +21,11 @@ final class CallRunner {
 
     /// - Parameter loop: the number of its event loop.
     init(
-        front: RequestRouter, metrics: Metrics, observer: CallObserver,
+        router: RequestRouter, metrics: Metrics, observer: CallObserver,
         activity: Activity = Activity(),
         loop: Int = 0
     ) {
-        self.front = front
+        self.router = router
         self.metrics = metrics
         self.observer = observer
         (self.activity, self.loop) = (activity, loop)
@@ -69,14 +69,14 @@ final class CallRunner {
         guard !metadata.hasMalformedClientAPIVersion else {
             return call.finish(EtcdError.invalidClientAPIVersion.status)
         }
-        front.start(call, method, needsLeader: metadata.hasLeader)
+        router.start(call, method, needsLeader: metadata.hasLeader)
     }
 
     /// A message arrived.
     func receive(_ call: any ClientCall, _ method: Method, _ message: [UInt8]) {
         count(method, message)
         observer.received(call, method, message)
-        front.receive(call, method, message)
+        router.receive(call, method, message)
     }
 
     private func count(_ method: Method, _ message: [UInt8]) {
@@ -112,21 +112,21 @@ final class CallRunner {
 
     /// The client will send no more.
     func halfClosed(_ work: CallWork) {
-        front.halfClose(work)
+        router.halfClose(work)
     }
 
     /// The call is gone.
-    func cancelled(_ work: CallWork) {
-        front.cancel(work)
+    func canceled(_ work: CallWork) {
+        router.cancel(work)
     }
 
     /// The client has taken most of what was sent.
     func drained(_ work: CallWork) {
-        front.drained(work)
+        router.drained(work)
     }
 
     /// The loop has dealt with what it read.
-    func endTurn() { front.checkInvariants() }
+    func endTurn() { router.checkInvariants() }
 
     /// A message of a stream was queued for the client.
     func sent(_ method: Method) {
@@ -138,14 +138,14 @@ final class CallRunner {
         let counts = metrics.methods[method.rawValue]
         counts.finished(code: Int(code.rawValue))
         let now = Int64(MonotonicClock.nanoseconds)
-        let taken = UInt64(max(0, now - call.began))
-        counts.handlingSeconds?.observe(nanoseconds: taken)
+        let elapsed = UInt64(max(0, now - call.startNanoseconds))
+        counts.handlingSeconds?.observe(nanoseconds: elapsed)
         let other = histogram(of: method)
-        if code == .ok, other !== counts.handlingSeconds { other?.observe(nanoseconds: taken) }
+        if code == .ok, other !== counts.handlingSeconds { other?.observe(nanoseconds: elapsed) }
         metrics.requests.observe(
-            method.rawValue, onlyReads: method == .txn && TxnRequest.onlyReads(call.lastMessage),
-            succeeded: code == .ok, nanoseconds: taken)
-        activity.count(call, method, nanoseconds: taken, on: loop) { front.userName(of: call) }
+            method.rawValue, onlyReads: method == .txn && TxnRequest.isReadOnlyMessage(call.lastMessage),
+            succeeded: code == .ok, nanoseconds: elapsed)
+        activity.count(call, method, nanoseconds: elapsed, on: loop) { router.userName(of: call) }
         observer.finished(call, method, code, now: now)
         guard code == .ok else { return }
         switch method {

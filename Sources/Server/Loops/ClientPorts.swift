@@ -14,7 +14,7 @@ internal import Transport
 final class ClientPorts {
     private let configuration: Configuration
     private let loops: LoopSet
-    private let services: ServiceParts
+    private let services: ServiceDependencies
     private let logger: Logger
     /// What all ports for clients may have open.
     private let allowance: ConnectionAllowance
@@ -23,14 +23,14 @@ final class ClientPorts {
     private var registry: HandlerRegistry?
 
     init(
-        configuration: Configuration, loops: LoopSet, services: ServiceParts, logger: Logger
+        configuration: Configuration, loops: LoopSet, services: ServiceDependencies, logger: Logger
     ) {
         self.configuration = configuration
         self.loops = loops
         self.services = services
         self.logger = logger
-        let places = DescriptorLimit.connectionsMax - configuration.probeConnectionsMax
-        allowance = ConnectionAllowance(max: places) { logger.warning("\($0)") }
+        let connectionsMax = DescriptorLimit.connectionsMax - configuration.probeConnectionsMax
+        allowance = ConnectionAllowance(max: connectionsMax) { logger.warning("\($0)") }
     }
 
     func open() throws(TransportError) {
@@ -44,11 +44,11 @@ final class ClientPorts {
         network.connectionsAccepted.bind { counters.counts.connectionsAccepted }
         network.connectionsRefused.bind { counters.counts.connectionsRefused }
         network.connectionErrors.bind { counters.counts.connectionErrors }
-        for place in configuration.clientListeners {
+        for endpoint in configuration.clientListeners {
             let listener = try configuration.listener(
-                at: place, registry: client, allowance: allowance)
+                at: endpoint, registry: client, allowance: allowance)
             listeners.append(listener)
-            for url in [place.url, place.plainURL].compactMap(\.self) {
+            for url in [endpoint.url, endpoint.plainURL].compactMap(\.self) {
                 logger.info("listening for client traffic", metadata: ["url": "\(url)"])
             }
         }
@@ -56,18 +56,18 @@ final class ClientPorts {
 
     /// Has the ports for metrics and probes tell what is known, before there is anything for clients: whoever starts
     /// members one after the other has to see what the first one waits for.
-    func answerProbes() {
+    func serveProbes() {
         guard !configuration.listenMetricsURLs.isEmpty else { return }
-        loops.answerProbes(services: services)
+        loops.serveProbes(services: services)
     }
 
     /// Ends streams, lets calls end, then closes.
     ///
     /// - Parameter awaitsCalls: whether the calls there are can still be answered.
     func close(awaitsCalls: Bool) {
-        loops.answerProbes(services: nil)
+        loops.serveProbes(services: nil)
         for listener in listeners { listener.drain() }
-        if awaitsCalls { registry?.awaitLastCalls() }
+        if awaitsCalls { registry?.awaitDrain() }
         for listener in listeners { listener.close() }
         loops.stop()
     }
@@ -76,15 +76,15 @@ final class ClientPorts {
 extension Configuration {
     /// Opens a port for clients, or for metrics and probes; not on an event loop.
     func listener(
-        at place: ClientListener, registry: HandlerRegistry, allowance: ConnectionAllowance
+        at endpoint: ClientListener, registry: HandlerRegistry, allowance: ConnectionAllowance
     ) throws(TransportError) -> Listener {
-        let url = place.url
+        let url = endpoint.url
         var settings = ListenerConfiguration(
             address: url.listenerAddress,
             tls: url.scheme.isSecure ? clientTLS : nil, limits: connectionLimits,
-            servesRPC: place.servesRPC, reusesPort: socketReusePort)
-        settings.servesHTTP = place.servesHTTP
-        settings.takesPlainText = place.plainURL != nil
+            servesRPC: endpoint.servesRPC, reusesPort: socketReusePort)
+        settings.servesHTTP = endpoint.servesHTTP
+        settings.acceptsPlainText = endpoint.plainURL != nil
         // As k8s-dqlite's, which asks nobody who it is.
         if k8sDqlite.isOn { settings.socketMode = 0o600 }
         return try Listener.bind(settings, registry: registry, allowance: allowance)
@@ -92,9 +92,9 @@ extension Configuration {
 
     /// Where clients that show a member's certificate at the port for members are served, as dqlite's shell does; nil
     /// if that port is for members alone.
-    var callersOfMembers: PeerCallers? {
+    var peerPortCallers: PeerClientRelay? {
         guard k8sDqlite.isOn, let url = listenClientURLs.first else { return nil }
-        return PeerCallers(servedAt: url.listenerAddress)
+        return PeerClientRelay(servedAt: url.listenerAddress)
     }
 
     /// How many connections all ports for metrics and probes may have open.
@@ -146,7 +146,7 @@ extension EndpointURL {
 }
 
 /// Opens the ports on a thread of its own, as soon as the replica has something to serve.
-final class ClientOpening: @unchecked Sendable {
+final class ClientPortOpener: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var but `thread` and `ports`, which belong to the owner
     // and, until it ends, to the thread.
     private let monitor = Monitor()
@@ -171,11 +171,11 @@ final class ClientOpening: @unchecked Sendable {
         self.ports = ports
         thread = SystemThread { [self] in
             do throws(TransportError) {
-                self.ports?.answerProbes()
+                self.ports?.serveProbes()
                 guard wait(logger) else { return }
                 try self.ports?.open()
                 logger.info("ready to serve client requests")
-                ServiceManager.tellReady(logger)
+                ServiceManager.notifyReady(logger)
             } catch {
                 failed(error)
             }
@@ -196,16 +196,16 @@ final class ClientOpening: @unchecked Sendable {
         monitor.lock()
         defer { monitor.unlock() }
         while !isStopping {
-            switch gate.look(now: MonotonicClock.now) {
+            switch gate.check(now: MonotonicClock.now) {
             case .open: return true
             case .openWithoutQuorum:
                 logger.warning("no quorum yet: serving only requests that do not need one")
                 return true
-            case .wait(let end, let isOverdue):
+            case .wait(let deadline, let isOverdue):
                 if isOverdue {
                     logger.warning("waiting for the other members: nothing can be served yet")
                 }
-                changed.wait(monitor, untilNanoseconds: end.milliseconds * 1_000_000)
+                changed.wait(monitor, untilNanoseconds: deadline.milliseconds * 1_000_000)
             }
         }
         return false

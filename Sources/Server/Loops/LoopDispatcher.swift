@@ -60,18 +60,18 @@ final class LoopMailbox: @unchecked Sendable {
     }
 
     private func drain() {
-        var taken: [LoopMessage] = []
+        var drained: [LoopMessage] = []
         monitor.lock()
-        swap(&taken, &messages)
+        swap(&drained, &messages)
         isScheduled = false
         monitor.unlock()
         // Taken off the end: a message moves out of the array without counting references.
-        taken.reverse()
-        while let message = taken.popLast() {
+        drained.reverse()
+        while let message = drained.popLast() {
             if case .events(let batch) = message {
                 eventBytes.wrappingSubtract(batch.byteCount, ordering: .relaxed)
                 events.wrappingSubtract(batch.events.count, ordering: .relaxed)
-            } else if case .answer(_, let response) = message,
+            } else if case .response(_, let response) = message,
                 response.count > ClientMemory.smallBytesMax
             {
                 responseBytes.add(-response.count)
@@ -90,14 +90,14 @@ final class LoopDispatcher: ReplicaOutput {
     private var outgoingEventBytes: [Int]
     private var traffic: [PeerTraffic] = []
     /// When messages last left in the midst of a turn.
-    private var lastSentAtOnce = Tick(milliseconds: 0)
+    private var lastImmediateSend = Tick(milliseconds: 0)
     /// When the current turn began; nil between turns.
     var turnBegan: Tick?
     private let events: @Sendable (ReplicaEvent) -> Void
     let meter: ReplicaMeter
     /// So soon after the last time, in milliseconds, nothing leaves in the midst of a turn: work is judged by what it
     /// may take, and is done far sooner where the system has the database file in memory.
-    private static let pauseMilliseconds: UInt64 = 5
+    private static let immediateSendIntervalMilliseconds: UInt64 = 5
 
     init(
         mailboxes: [LoopMailbox], peers: PeerNetwork, meter: ReplicaMeter,
@@ -113,7 +113,7 @@ final class LoopDispatcher: ReplicaOutput {
 
     func post(_ message: LoopMessage, to loop: Int) {
         if case .events(let batch) = message { outgoingEventBytes[loop] += batch.byteCount }
-        if case .answer(_, let response) = message { mailboxes[loop].expect(response) }
+        if case .response(_, let response) = message { mailboxes[loop].expect(response) }
         outgoing[loop].append(message)
     }
 
@@ -124,7 +124,7 @@ final class LoopDispatcher: ReplicaOutput {
     }
 
     func report(_ event: ReplicaEvent) {
-        meter.look(at: event)
+        meter.observe(at: event)
         events(event)
     }
 
@@ -133,59 +133,59 @@ final class LoopDispatcher: ReplicaOutput {
     }
 
     func send(_ message: Message) {
-        traffic[place(of: message.to.rawValue)].add(message)
+        traffic[trafficIndex(of: message.to.rawValue)].add(message)
     }
 
     func sendAtOnce(_ messages: [Message]) {
         let now = MonotonicClock.now
-        guard now.since(lastSentAtOnce) >= Self.pauseMilliseconds else { return }
-        lastSentAtOnce = now
+        guard now.since(lastImmediateSend) >= Self.immediateSendIntervalMilliseconds else { return }
+        lastImmediateSend = now
         for message in messages {
-            let place = place(of: message.to.rawValue)
-            traffic[place].add(message)
-            peers.sendAtOnce(&traffic[place])
+            let index = trafficIndex(of: message.to.rawValue)
+            traffic[index].add(message)
+            peers.sendAtOnce(&traffic[index])
         }
         // A client may hear that its lease was renewed, whose time is running already.
         deliver()
     }
 
-    var turnMilliseconds: (total: UInt64, silent: UInt64) {
+    var turnMilliseconds: (total: UInt64, sinceSend: UInt64) {
         guard let turnBegan else { return (0, 0) }
         let now = MonotonicClock.now
-        return (now.since(turnBegan), now.since(max(turnBegan, lastSentAtOnce)))
+        return (now.since(turnBegan), now.since(max(turnBegan, lastImmediateSend)))
     }
 
-    var processorMilliseconds: UInt64 { ProcessorClock.threadMilliseconds }
+    var processorMilliseconds: UInt64 { CPUClock.threadMilliseconds }
 
     func forward(_ requests: [ForwardedRequest], to member: UInt64) {
-        traffic[place(of: member)].requests += requests
+        traffic[trafficIndex(of: member)].requests += requests
     }
 
-    func answer(_ answer: ForwardedAnswer, to member: UInt64) {
-        traffic[place(of: member)].answers.append(answer)
+    func respond(_ response: ForwardedResponse, to member: UInt64) {
+        traffic[trafficIndex(of: member)].responses.append(response)
     }
 
     func disconnect(_ member: UInt64) {
-        traffic[place(of: member)].isLast = true
+        traffic[trafficIndex(of: member)].disconnectsAfterward = true
     }
 
-    func answer(_ content: RequestOutcome, toNewcomer number: UInt64) {
-        peers.answer(content, toNewcomer: number)
+    func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
+        peers.respond(content, toJoiner: number)
     }
 
     func fetchSnapshot(from member: UInt64, reaching index: UInt64) {
-        peers.fetchSnapshot(from: member, damage: nil, reaching: index)
+        peers.fetchSnapshot(from: member, corruption: nil, reaching: index)
     }
 
     func fetchSnapshot(from member: UInt64) {
-        peers.fetchSnapshot(from: member, damage: nil)
+        peers.fetchSnapshot(from: member, corruption: nil)
     }
 
-    func repair(_ damage: Corruption, from member: UInt64) -> Bool {
-        peers.fetchSnapshot(from: member, damage: damage)
+    func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
+        peers.fetchSnapshot(from: member, corruption: corruption)
     }
 
-    private func place(of member: UInt64) -> Int {
+    private func trafficIndex(of member: UInt64) -> Int {
         if let found = traffic.firstIndex(where: { $0.member == member }) { return found }
         traffic.append(PeerTraffic(member: member))
         return traffic.count - 1
@@ -193,7 +193,7 @@ final class LoopDispatcher: ReplicaOutput {
 
     /// Hands everything over, to the members first: they have the longer way.
     func flush() {
-        for place in traffic.indices { peers.send(&traffic[place]) }
+        for index in traffic.indices { peers.send(&traffic[index]) }
         deliver()
     }
 

@@ -42,7 +42,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
 
     /// The clock by which Transport says when calls began.
     var nowNanoseconds: Int64 { Int64(loop.now.uptimeNanoseconds) }
-    var processorMilliseconds: UInt64 { ProcessorClock.threadMilliseconds }
+    var processorMilliseconds: UInt64 { CPUClock.threadMilliseconds }
 
     var nonce: UInt64 { UInt64.random(in: .min ... .max) }
 
@@ -65,7 +65,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
     ) -> Bool {
         queryPool.run(
             {
-                SystemThread.leaveProcessorsToOthers()
+                SystemThread.lowerPriority()
                 return work()
             }, on: loop, then: NIOLoopBound(done, eventLoop: loop))
     }
@@ -83,7 +83,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
     private func armStep() {
         guard !isStepDue, !steps.isEmpty else { return }
         isStepDue = true
-        loop.assumeIsolated().executeBehindInput { [self] in takeStep() }
+        loop.assumeIsolated().executeAfterPendingIO { [self] in takeStep() }
     }
 
     private func takeStep() {
@@ -149,12 +149,12 @@ final class LoopRPCHandler: RPCHandler {
         calls.halfClosed(call.work)
     }
 
-    func overdueStatus(of call: RPCCall) -> RPCStatus {
-        methods[call.methodIndex].overdueError.status
+    func deadlineStatus(of call: RPCCall) -> RPCStatus {
+        methods[call.methodIndex].deadlineError.status
     }
 
-    func cancelled(_ call: RPCCall, _ reason: CancelReason) {
-        calls.cancelled(call.work)
+    func canceled(_ call: RPCCall, _ reason: CancelReason) {
+        calls.canceled(call.work)
         call.work = .none
     }
 
@@ -188,7 +188,7 @@ final class LoopHTTPHandler: HTTPHandler {
         endpoints.open(request, stream)
     }
 
-    func refusal(tooLarge request: HTTPRequest) -> HTTPResponse {
+    func rejection(tooLarge request: HTTPRequest) -> HTTPResponse {
         endpoints.refusal(tooLarge: request)
     }
 

@@ -14,7 +14,7 @@ internal import Storage
 internal import Transport
 
 /// What the services of a loop are made of.
-struct ServiceParts: Sendable {
+struct ServiceDependencies: Sendable {
     let identity: Identity
     let limits: RouterLimits
     let status: SharedStatus
@@ -45,7 +45,7 @@ struct ServiceParts: Sendable {
 
 /// The services of one loop; confined to it.
 final class LoopServices {
-    let front: RequestRouter
+    let router: RequestRouter
     let environment: NIOLoopEnvironment
     let calls: CallRunner
     let page: StatusPage?
@@ -53,55 +53,55 @@ final class LoopServices {
     let v2: V2Endpoints?
     let discovery: DiscoveryEndpoints?
 
-    init(_ parts: ServiceParts, loop: any EventLoop, index: Int, mailbox: LoopMailbox) {
+    init(_ dependencies: ServiceDependencies, loop: any EventLoop, index: Int, mailbox: LoopMailbox) {
         let environment = NIOLoopEnvironment(
-            loop: loop, inbox: parts.inbox, pool: parts.pool, queryPool: parts.queryPool)
-        let logger = parts.logger
-        let store = LoopStore(pages: parts.pages) { [inbox = parts.inbox] error in
+            loop: loop, inbox: dependencies.inbox, pool: dependencies.pool, queryPool: dependencies.queryPool)
+        let logger = dependencies.logger
+        let store = LoopStore(pages: dependencies.pages) { [inbox = dependencies.inbox] error in
             logger.error("a read failed with a storage error", metadata: ["error": "\(error)"])
-            inbox.add(.damaged(error))
+            inbox.add(.corrupt(error))
         }
-        let (budget, loopCount) = (parts.memory.budget, parts.loopCount)
+        let (budget, loopCount) = (dependencies.memory.budget, dependencies.loopCount)
         store.longReadsMax = budget.longReadsMax(loops: loopCount)
-        let memory = MemoryAccount(parts.memory.clients)
+        let memory = MemoryAccount(dependencies.memory.clients)
         let context = LoopContext(
-            identity: parts.identity, limits: parts.limits, status: parts.status, store: store,
-            environment: environment, loop: Int32(index), pages: parts.pages,
-            queries: parts.queries, memory: memory)
-        context.reporter = { [reporter = parts.reporter] done in
-            reporter.gather(on: loop) { done(ClusterReport(reports: $0).encoded()) }
+            identity: dependencies.identity, limits: dependencies.limits, status: dependencies.status, store: store,
+            environment: environment, loop: Int32(index), pages: dependencies.pages,
+            queries: dependencies.queries, memory: memory)
+        context.reporter = { [reporter = dependencies.reporter] done in
+            reporter.collect(on: loop) { done(ClusterReport(reports: $0).encoded()) }
         }
-        page = parts.servesStatusPage ? StatusPage(reporter: parts.reporter, loop: loop) : nil
+        page = dependencies.servesStatusPage ? StatusPage(reporter: dependencies.reporter, loop: loop) : nil
         let hub = WatchHub(
-            identity: parts.identity, status: parts.status, store: store, environment: environment,
-            loop: Int32(index), fragmentBytesMax: parts.fragmentBytesMax,
-            progressMilliseconds: parts.progressMilliseconds, memory: memory)
-        hub.keep(to: budget, loops: loopCount)
-        let front = RequestRouter(context: context, watches: hub)
-        self.front = front
+            identity: dependencies.identity, status: dependencies.status, store: store, environment: environment,
+            loop: Int32(index), fragmentBytesMax: dependencies.fragmentBytesMax,
+            progressMilliseconds: dependencies.progressMilliseconds, memory: memory)
+        hub.constrain(to: budget, loops: loopCount)
+        let router = RequestRouter(context: context, watches: hub)
+        self.router = router
         self.environment = environment
-        let observer = CallObserver(parts.observer) { front.userName(of: $0) }
+        let observer = CallObserver(dependencies.observer) { router.userName(of: $0) }
         calls = CallRunner(
-            front: front, metrics: parts.metrics, observer: observer,
-            activity: parts.activity, loop: index)
+            router: router, metrics: dependencies.metrics, observer: observer,
+            activity: dependencies.activity, loop: index)
         gateway = Gateway(
-            calls: calls, context: front.context,
-            messageBytesMax: parts.limits.receiveMessageBytesMax)
-        v2 = parts.v2.map {
+            calls: calls, context: router.context,
+            messageBytesMax: dependencies.limits.receiveMessageBytesMax)
+        v2 = dependencies.v2.map {
             V2Endpoints(
-                front: front, statistics: $0, peers: parts.metrics.peers, observer: observer,
-                servesTime: index == 0)
+                router: router, statistics: $0, peers: dependencies.metrics.peers, observer: observer,
+                expiresKeys: index == 0)
         }
-        discovery = parts.discovery.map {
+        discovery = dependencies.discovery.map {
             DiscoveryEndpoints(
-                front: front, statistics: $0, observer: observer,
-                servesTime: index == 0 && parts.v2 == nil)
+                router: router, statistics: $0, observer: observer,
+                expiresKeys: index == 0 && dependencies.v2 == nil)
         }
-        environment.refused = { [weak front] request in
+        environment.refused = { [weak router] request in
             guard case .call(let ticket) = request.origin else { return }
-            front?.take(.failure(ticket, EtcdError.tooManyRequests.status))
+            router?.take(.failure(ticket, EtcdError.tooManyRequests.status))
         }
-        mailbox.receiver = { [weak front] in front?.take($0) }
+        mailbox.receiver = { [weak router] in router?.take($0) }
     }
 }
 
@@ -117,7 +117,7 @@ final class LoopSet: Sendable {
     init(group: MultiThreadedEventLoopGroup) {
         self.group = group
         let loops = Array(group.makeIterator())
-        for loop in loops { loop.execute(SystemThread.waitForTurns) }
+        for loop in loops { loop.execute(SystemThread.useBatchScheduling) }
         mailboxes = loops.map { LoopMailbox(loop: $0) }
         services = loops.map { .makeEmptyBox(valueType: LoopServices.self, eventLoop: $0) }
         probes = loops.map { .makeEmptyBox(valueType: Endpoints.self, eventLoop: $0) }
@@ -137,32 +137,32 @@ final class LoopSet: Sendable {
 
     /// Has the ports for metrics and probes answer with what the services know.
     ///
-    /// - Parameter parts: nil where there is nothing to ask any more.
-    func answerProbes(services parts: ServiceParts?) {
+    /// - Parameter dependencies: nil where there is nothing to ask any more.
+    func serveProbes(services dependencies: ServiceDependencies?) {
         for (index, box) in probes.enumerated() {
             box.eventLoop.execute { [self] in
-                guard let parts else {
+                guard let dependencies else {
                     box.value = nil
                     return
                 }
-                box.value = endpoints(.metrics, make(parts, index, box.eventLoop), parts)
+                box.value = endpoints(.metrics, loopServices(dependencies, index, box.eventLoop), dependencies)
             }
         }
     }
 
     /// The handlers for the ports of clients.
-    func registry(services parts: ServiceParts) throws(TransportError) -> HandlerRegistry {
+    func registry(services dependencies: ServiceDependencies) throws(TransportError) -> HandlerRegistry {
         try HandlerRegistry(
-            group: group, methods: Method.table, memory: parts.memory.clients,
+            group: group, methods: Method.table, memory: dependencies.memory.clients,
             rpc: { [self] index, loop in
-                let services = make(parts, index, loop)
+                let services = loopServices(dependencies, index, loop)
                 return LoopRPCHandler(
                     calls: services.calls, environment: services.environment)
             },
             http: { [self] index, loop in
-                LoopHTTPHandler(endpoints: endpoints(.client, make(parts, index, loop), parts))
+                LoopHTTPHandler(endpoints: endpoints(.client, loopServices(dependencies, index, loop), dependencies))
             },
-            report: TransportEvent.logging(to: parts.logger))
+            report: TransportEvent.logging(to: dependencies.logger))
     }
 
     /// Lets go of the services once nobody calls them any more.
@@ -170,38 +170,38 @@ final class LoopSet: Sendable {
         for box in services {
             box.eventLoop.execute {
                 // What waits in them holds them.
-                box.value?.front.abandon()
+                box.value?.router.abandon()
                 box.value = nil
             }
         }
     }
 
     private func endpoints(
-        _ set: EndpointSet, _ services: LoopServices, _ parts: ServiceParts
+        _ set: EndpointSet, _ services: LoopServices, _ dependencies: ServiceDependencies
     ) -> Endpoints {
         let endpoints = Endpoints(
-            set: set, front: services.front,
-            gateway: set == .client && parts.servesGateway ? services.gateway : nil,
+            set: set, router: services.router,
+            gateway: set == .client && dependencies.servesGateway ? services.gateway : nil,
             v2: set == .client ? services.v2 : nil,
-            discovery: set == .client ? services.discovery : nil, metrics: parts.metrics,
-            corsOrigins: parts.corsOrigins,
-            hostWhitelist: parts.hostWhitelist)
-        (endpoints.page, endpoints.v2Hint) = (services.page, parts.v2Hint)
+            discovery: set == .client ? services.discovery : nil, metrics: dependencies.metrics,
+            corsOrigins: dependencies.corsOrigins,
+            hostWhitelist: dependencies.hostWhitelist)
+        (endpoints.page, endpoints.v2Hint) = (services.page, dependencies.v2Hint)
         return endpoints
     }
 
-    private func make(_ parts: ServiceParts, _ index: Int, _ loop: any EventLoop) -> LoopServices {
-        if let made = services[index].value { return made }
-        let made = LoopServices(parts, loop: loop, index: index, mailbox: mailboxes[index])
-        services[index].value = made
-        return made
+    private func loopServices(_ dependencies: ServiceDependencies, _ index: Int, _ loop: any EventLoop) -> LoopServices {
+        if let instance = services[index].value { return instance }
+        let instance = LoopServices(dependencies, loop: loop, index: index, mailbox: mailboxes[index])
+        services[index].value = instance
+        return instance
     }
 }
 
 extension TransportEvent {
     /// Logs events; of refusals that one host repeats, three in 30 seconds, and the number of the others.
     fileprivate static func logging(to logger: Logger) -> @Sendable (TransportEvent) -> Void {
-        let repeats = PeerFailures(intervalNanoseconds: 30_000_000_000, reportsMax: 3)
+        let repeats = PeerFailureThrottle(intervalNanoseconds: 30_000_000_000, reportsMax: 3)
         return { event in
             let key = event.refusalKey
             guard

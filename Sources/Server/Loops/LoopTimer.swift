@@ -13,9 +13,9 @@ internal import NIOPosix
 final class LoopTimer: Sendable {
     fileprivate struct Setting {
         /// When it goes off; the end of time for never.
-        var moment = LoopTimer.never
+        var deadline = LoopTimer.never
         /// When it was set to that.
-        var wasSet = Tick(milliseconds: 0)
+        var setAt = Tick(milliseconds: 0)
     }
 
     private let descriptor: CInt
@@ -26,7 +26,7 @@ final class LoopTimer: Sendable {
     /// What lies further ahead than 139 years never comes: the system counts in nanoseconds.
     private static let millisecondsMax: UInt64 = 1 << 42
     /// The moment of a busy loop moves on with every turn, which is worth a system call only now and then.
-    private static let restMilliseconds: UInt64 = 50
+    private static let postponeIntervalMilliseconds: UInt64 = 50
 
     /// Made on another thread than the loop's.
     ///
@@ -43,7 +43,7 @@ final class LoopTimer: Sendable {
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
                         try channel.pipeline.syncOperations.addHandler(
-                            Alarm(setting: setting, fired: fired))
+                            TimerHandler(setting: setting, fired: fired))
                     }
                 }
                 .takingOwnershipOfDescriptor(input: descriptor)
@@ -58,22 +58,22 @@ final class LoopTimer: Sendable {
     /// It may go off earlier, as it was set before: whoever is called looks whether it is time.
     func set(_ next: Tick?, now: Tick) {
         let next = next ?? Self.never
-        let hasRested = now.since(setting.value.wasSet) >= Self.restMilliseconds
-        guard next < moment || next > moment && hasRested else { return }
+        let mayPostpone = now.since(setting.value.setAt) >= Self.postponeIntervalMilliseconds
+        guard next < deadline || next > deadline && mayPostpone else { return }
         set(next)
-        setting.value.wasSet = now
+        setting.value.setAt = now
     }
 
     /// When it goes off; the end of time for never.
-    var moment: Tick { setting.value.moment }
+    var deadline: Tick { setting.value.deadline }
 
     /// Does not go off until it is set again.
     func clear() { set(Self.never) }
 
     private func set(_ next: Tick) {
-        setting.value.moment = next
-        let comes = next.milliseconds < Self.millisecondsMax
-        let isSet = timer_set(descriptor, comes ? Int64(next.milliseconds) * 1_000_000 : 0)
+        setting.value.deadline = next
+        let isFinite = next.milliseconds < Self.millisecondsMax
+        let isSet = timer_set(descriptor, isFinite ? Int64(next.milliseconds) * 1_000_000 : 0)
         precondition(isSet == 0, "timerfd_settime: \(errno)")
     }
 
@@ -81,7 +81,7 @@ final class LoopTimer: Sendable {
 }
 
 /// What reads the timer.
-private final class Alarm: ChannelInboundHandler, Sendable {
+private final class TimerHandler: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 
     private let setting: NIOLoopBoundBox<LoopTimer.Setting>
@@ -92,7 +92,7 @@ private final class Alarm: ChannelInboundHandler, Sendable {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        setting.value.moment = LoopTimer.never
+        setting.value.deadline = LoopTimer.never
         context.eventLoop.execute(fired)
     }
 }

@@ -14,7 +14,7 @@ internal import Transport
 final class ProbePorts {
     private var listeners: [Listener] = []
 
-    /// Opens the ports; until `LoopSet.answerProbes` they tell that the process lives, and nothing else.
+    /// Opens the ports; until `LoopSet.serveProbes` they tell that the process lives, and nothing else.
     init(_ configuration: Configuration, loops: LoopSet, logger: Logger) throws(NodeError) {
         guard !configuration.listenMetricsURLs.isEmpty else { return }
         let allowance = ConnectionAllowance(max: configuration.probeConnectionsMax) {
@@ -52,7 +52,7 @@ final class ProbeHandler: HTTPHandler {
 
     func handle(_ request: HTTPRequest, respond: @escaping @Sendable (HTTPResponse) -> Void) {
         guard let endpoints = endpoints.value else {
-            return respond(Endpoints.answer(withoutStore: request))
+            return respond(Endpoints.response(withoutStore: request))
         }
         endpoints.handle(request, respond: respond)
     }
@@ -63,7 +63,7 @@ final class NoRPCHandler: RPCHandler {
     func start(_ call: RPCCall) {}
     func received(_ call: RPCCall, _ message: [UInt8]) {}
     func halfClosed(_ call: RPCCall) {}
-    func cancelled(_ call: RPCCall, _ reason: CancelReason) {}
+    func canceled(_ call: RPCCall, _ reason: CancelReason) {}
     func drained(_ call: RPCCall) {}
     func endOfTurn() {}
 }

@@ -7,7 +7,7 @@ internal import Services
 internal import Transport
 
 /// What a call is doing, as its carrier keeps it, which does not know the services.
-private final class KeptWork {
+private final class CallWorkBox {
     let work: CallWork
 
     init(_ work: CallWork) { self.work = work }
@@ -27,10 +27,10 @@ extension RPCCall: ServiceCall {
     var work: CallWork {
         get {
             // Nobody else sets it, and a cast that is checked costs a keep-alive a twentieth.
-            context.map { unsafeDowncast($0, to: KeptWork.self).work } ?? .none
+            context.map { unsafeDowncast($0, to: CallWorkBox.self).work } ?? .none
         }
         set {
-            context = newValue.isNone ? nil : KeptWork(newValue)
+            context = newValue.isNone ? nil : CallWorkBox(newValue)
         }
     }
 }

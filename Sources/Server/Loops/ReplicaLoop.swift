@@ -19,19 +19,19 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
     private let dispatcher: LoopDispatcher
     private let checkpointer: Checkpointer
     private let loop: any EventLoop
-    private var slowTurns: SlowTurns
+    private var slowTurns: SlowTurnLogger
     /// When the present turn began.
-    private var began = Tick(milliseconds: 0)
+    private var turnStart = Tick(milliseconds: 0)
     /// For when nothing comes; nil before the start and after the end.
     private var timer: LoopTimer?
     /// The turn that follows a long one.
-    private var turnAfterLong: Scheduled<Void>?
+    private var deferredTurn: Scheduled<Void>?
     /// How long the connections are read after a long turn: enough for some MiB.
     private static let readingTime = TimeAmount.milliseconds(5)
 
     init(
         member: HostedMember, dispatcher: LoopDispatcher, checkpointer: Checkpointer,
-        slowTurns: SlowTurns, loop: any EventLoop
+        slowTurns: SlowTurnLogger, loop: any EventLoop
     ) {
         self.member = member
         self.dispatcher = dispatcher
@@ -42,11 +42,11 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
 
     /// Begins; what was added before waits for it.
     func start() throws(NodeError) {
-        let timer = try LoopTimer(on: loop) { [weak self] in self?.look() }
+        let timer = try LoopTimer(on: loop) { [weak self] in self?.turnIfDue() }
         loop.execute { [self] in
             self.timer = timer
             // A start is no slow request: nothing that begins in the future is late.
-            began = Tick(milliseconds: .max)
+            turnStart = Tick(milliseconds: .max)
             member.start(on: self)
         }
     }
@@ -56,7 +56,7 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
         do {
             try loop.submit { [self] in
                 member.stop()
-                turnAfterLong?.cancel()
+                deferredTurn?.cancel()
                 timer?.close()
                 timer = nil
             }.wait()
@@ -72,12 +72,12 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
 
     private func turn() {
         // What came before the start, or during a long turn, waits for the turn that is about to come.
-        guard timer != nil, turnAfterLong == nil else { return }
-        began = now
+        guard timer != nil, deferredTurn == nil else { return }
+        turnStart = now
         dispatcher.meter.woke(
-            due: member.replica.nextWake, now: began,
-            sendsHeartbeats: member.replica.isLeading && !member.replica.isAlone)
-        dispatcher.turnBegan = began
+            due: member.replica.nextWake, now: turnStart,
+            sendsHeartbeats: member.replica.isLeading && !member.replica.isSingleNode)
+        dispatcher.turnBegan = turnStart
         member.turn(on: self)
         dispatcher.turnBegan = nil
     }
@@ -88,7 +88,7 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
 
     func send(after requests: [ReplicaRequest]) {
         dispatcher.flush()
-        slowTurns.look(since: began, requests: requests)
+        slowTurns.logIfSlow(since: turnStart, requests: requests)
     }
 
     func wake(_ next: NextTurn) {
@@ -97,20 +97,20 @@ final class ReplicaLoop: MemberHost, @unchecked Sendable {
         case .afterReading:
             // Tasks that are due would run before the connections are read.
             timer?.clear()
-            turnAfterLong = loop.scheduleTask(in: Self.readingTime) { [self] in
-                turnAfterLong = nil
+            deferredTurn = loop.scheduleTask(in: Self.readingTime) { [self] in
+                deferredTurn = nil
                 turn()
             }
-        case .at(let moment): timer?.set(moment, now: now)
+        case .at(let deadline): timer?.set(deadline, now: now)
         }
     }
 
     func resumeCheckpoints() { checkpointer.resume() }
 
     /// Takes a turn if it is time for one.
-    private func look() {
-        guard let timer, turnAfterLong == nil else { return }
-        let moment = member.replica.nextWake
-        if let moment, now < moment { timer.set(moment, now: now) } else { turn() }
+    private func turnIfDue() {
+        guard let timer, deferredTurn == nil else { return }
+        let deadline = member.replica.nextWake
+        if let deadline, now < deadline { timer.set(deadline, now: now) } else { turn() }
     }
 }

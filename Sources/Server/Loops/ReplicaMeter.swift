@@ -13,8 +13,8 @@ final class ReplicaMeter {
     private let slowNanoseconds: UInt64
     private let heartbeatMilliseconds: UInt64
     private let lateHeartbeats: RateLimitedWarning
-    private var begun: UInt64 = 0
-    private var compactionBegun: UInt64?
+    private var startedAt: UInt64 = 0
+    private var compactionStartedAt: UInt64?
 
     /// - Parameters:
     ///   - slowApply: `--warning-apply-duration`; zero for none.
@@ -30,22 +30,22 @@ final class ReplicaMeter {
 
     func note(_ activity: ReplicaActivity) {
         switch activity {
-        case .executing: begun = MonotonicClock.nanoseconds
+        case .executing: startedAt = MonotonicClock.nanoseconds
         case .executed(let operation, let succeeded):
-            let taken = MonotonicClock.nanoseconds - begun
-            if taken > slowNanoseconds { metrics.server.slowApplies.increment() }
+            let elapsed = MonotonicClock.nanoseconds - startedAt
+            if elapsed > slowNanoseconds { metrics.server.slowApplies.increment() }
             metrics.server.applySeconds(operation, success: succeeded)
-                .observe(nanoseconds: taken)
+                .observe(nanoseconds: elapsed)
         case .expiredLeases(let count): metrics.lease.expired.increment(by: UInt64(count))
-        case .compacting: compactionBegun = compactionBegun ?? MonotonicClock.nanoseconds
+        case .compacting: compactionStartedAt = compactionStartedAt ?? MonotonicClock.nanoseconds
         }
     }
 
-    func look(at event: ReplicaEvent) {
+    func observe(at event: ReplicaEvent) {
         switch event {
         case .compacted: compacted()
         // What is left of a compaction is the next leader's work.
-        case .leaderChanged: compactionBegun = nil
+        case .leaderChanged: compactionStartedAt = nil
         default: break
         }
     }
@@ -53,10 +53,10 @@ final class ReplicaMeter {
     /// A compaction has removed its last row.
     private func compacted() {
         metrics.mvcc.compactionLastSeconds.set(WallClock.secondsSince1970)
-        guard let begun = compactionBegun else { return }
-        compactionBegun = nil
+        guard let startedAt = compactionStartedAt else { return }
+        compactionStartedAt = nil
         metrics.mvcc.compactionMilliseconds.observe(
-            nanoseconds: MonotonicClock.nanoseconds - begun)
+            nanoseconds: MonotonicClock.nanoseconds - startedAt)
     }
 
     /// The thread should have turned at `due`; what was due to others then left late.

@@ -16,42 +16,42 @@ internal import Synchronization
 /// Confined to the thread that gives it turns, which must be none of theirs. It counts looks, not time: a machine
 /// that was paused for hours wakes up to one look.
 final class Watchdog {
-    private struct Watched {
+    private struct WatchedLoop {
         let loop: any EventLoop
-        let answer = Answer()
+        let ping = Ping()
         /// Looks in a row that found no answer.
         var missed = 0
     }
 
-    private final class Answer: Sendable {
-        let hasCome = Atomic<Bool>(true)
+    private final class Ping: Sendable {
+        let isAcknowledged = Atomic<Bool>(true)
     }
 
     /// From one look to the next at least, by the monotonic clock: each wakes threads that would sleep.
-    static let lookNanoseconds: UInt64 = 20_000_000_000
+    static let checkIntervalNanoseconds: UInt64 = 20_000_000_000
     /// No work of a loop goes on for so many looks: the greatest request takes seconds.
     private static let missedMax = 3
 
-    private var watched: [Watched]
+    private var watched: [WatchedLoop]
     private let status: SharedStatus
     private let logger: Logger
-    private let signNanoseconds: UInt64?
-    private let sign: () -> Void
-    private var nextLook: UInt64 = 0
-    private var nextSign: UInt64 = 0
+    private let keepaliveNanoseconds: UInt64?
+    private let sendKeepalive: () -> Void
+    private var nextCheck: UInt64 = 0
+    private var nextKeepalive: UInt64 = 0
 
     /// - Parameters:
     ///   - loops: the replica's, then those of clients.
-    ///   - signNanoseconds: how often to call `sign` while all loops react; nil for never.
+    ///   - keepaliveNanoseconds: how often to call `sendKeepalive` while all loops react; nil for never.
     init(
-        loops: [any EventLoop], status: SharedStatus, logger: Logger, signNanoseconds: UInt64?,
-        sign: @escaping () -> Void
+        loops: [any EventLoop], status: SharedStatus, logger: Logger, keepaliveNanoseconds: UInt64?,
+        sendKeepalive: @escaping () -> Void
     ) {
-        watched = loops.map { Watched(loop: $0) }
+        watched = loops.map { WatchedLoop(loop: $0) }
         self.status = status
         self.logger = logger
-        self.signNanoseconds = signNanoseconds
-        self.sign = sign
+        self.keepaliveNanoseconds = keepaliveNanoseconds
+        self.sendKeepalive = sendKeepalive
     }
 
     /// What a loop is called, by its place among those of its node.
@@ -65,34 +65,34 @@ final class Watchdog {
     /// - Returns: when there is something to do again.
     @discardableResult
     func turn(now: UInt64 = MonotonicClock.nanoseconds) -> UInt64 {
-        if now >= nextLook {
-            look()
-            nextLook = now + Self.lookNanoseconds
+        if now >= nextCheck {
+            check()
+            nextCheck = now + Self.checkIntervalNanoseconds
         }
-        guard let signNanoseconds else { return nextLook }
-        if now >= nextSign {
-            if status.hungLoop == nil { sign() }
-            nextSign = now + signNanoseconds
+        guard let keepaliveNanoseconds else { return nextCheck }
+        if now >= nextKeepalive {
+            if status.hungLoop == nil { sendKeepalive() }
+            nextKeepalive = now + keepaliveNanoseconds
         }
-        return min(nextLook, nextSign)
+        return min(nextCheck, nextKeepalive)
     }
 
-    private func look() {
-        for place in watched.indices {
-            let answer = watched[place].answer
-            if answer.hasCome.load(ordering: .relaxed) {
-                if watched[place].missed >= Self.missedMax {
-                    logger.info("\(Self.name(of: place)) is responsive again")
+    private func check() {
+        for index in watched.indices {
+            let ping = watched[index].ping
+            if ping.isAcknowledged.load(ordering: .relaxed) {
+                if watched[index].missed >= Self.missedMax {
+                    logger.info("\(Self.name(of: index)) is responsive again")
                 }
-                watched[place].missed = 0
-                answer.hasCome.store(false, ordering: .relaxed)
-                watched[place].loop.execute { answer.hasCome.store(true, ordering: .relaxed) }
+                watched[index].missed = 0
+                ping.isAcknowledged.store(false, ordering: .relaxed)
+                watched[index].loop.execute { ping.isAcknowledged.store(true, ordering: .relaxed) }
             } else {
-                watched[place].missed += 1
-                guard watched[place].missed == Self.missedMax else { continue }
+                watched[index].missed += 1
+                guard watched[index].missed == Self.missedMax else { continue }
                 logger.error(
                     """
-                    \(Self.name(of: place)) is unresponsive, and requests that need it are blocked. Check for a \
+                    \(Self.name(of: index)) is unresponsive, and requests that need it are blocked. Check for a \
                     hung disk (dmesg), and restart this member unless a supervisor does so
                     """)
             }
@@ -106,7 +106,7 @@ extension ServerNode {
     func makeWatchdog() -> Watchdog {
         Watchdog(
             loops: Array(peerGroup.makeIterator()) + Array(group.makeIterator()), status: status,
-            logger: logger, signNanoseconds: ServiceManager.aliveNanoseconds
-        ) { ServiceManager.tell(.alive) }
+            logger: logger, keepaliveNanoseconds: ServiceManager.keepaliveNanoseconds
+        ) { ServiceManager.notify(.alive) }
     }
 }

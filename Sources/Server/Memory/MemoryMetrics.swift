@@ -8,7 +8,7 @@ struct MemoryMetrics: Sendable {
     private let limitBytes: Gauge
     private let clientLimitBytes: Gauge
     private let clientBytes: Gauge
-    private let shortages = LabelledCounter(["cause"])
+    private let shortages = LabeledCounter(["cause"])
 
     init(_ registry: inout MetricRegistry) {
         limitBytes = registry.gauge(
@@ -23,7 +23,7 @@ struct MemoryMetrics: Sendable {
             shortages)
     }
 
-    func show(_ budget: MemoryBudget, _ clients: ClientMemory) {
+    func bind(_ budget: MemoryBudget, _ clients: ClientMemory) {
         limitBytes.set(Int64(budget.limitBytes))
         clientLimitBytes.set(Int64(clients.capacity))
         clientBytes.bind { Double(max(0, clients.usedBytes)) }

@@ -38,7 +38,7 @@ final class MemoryMonitor: @unchecked Sendable {
 
     init(_ memory: NodeMemory, pages: PageStore, status: SharedStatus, logger: Logger) {
         (budget, clients, self.pages, self.status) = (memory.budget, memory.clients, pages, status)
-        overflow = MemoryCharge(0, to: memory.clients, isLasting: true)
+        overflow = MemoryCharge(0, to: memory.clients, isLongLived: true)
         tooSmall = RateLimitedWarning(logger, seconds: 3600)
     }
 
@@ -49,7 +49,7 @@ final class MemoryMonitor: @unchecked Sendable {
     }
 
     func stop() {
-        stopping.give()
+        stopping.trigger()
         thread?.join()
     }
 
@@ -66,7 +66,7 @@ final class MemoryMonitor: @unchecked Sendable {
             malloc_trim(0)
             resident = Self.residentBytes()
         }
-        clients.note(freeBytes: limit / 100 * 85 - resident)
+        clients.update(freeBytes: limit / 100 * 85 - resident)
         // Memory is allocated at about one MiB per millisecond at most, but an idle member should sleep.
         let isIdle = resident < limit / 2 && clients.usedBytes < clients.capacity / 4
         return isIdle ? 1000 : UInt64(min(max((limit / 10 * 7 - resident) >> 20, 20), 1000))

@@ -10,7 +10,7 @@ internal import Synchronization
 
 /// Clients and revisions of a member.
 final class Activity: Sendable {
-    typealias Counts = MemberFigures.Counts
+    typealias Counts = MemberStatistics.Counts
 
     /// Calls of one client on one event loop, which alone writes the numbers.
     private final class Account: Sendable {
@@ -35,30 +35,30 @@ final class Activity: Sendable {
         }
     }
 
-    private struct Place: Hashable {
-        let client: MemberFigures.Client
+    private struct AccountKey: Hashable {
+        let client: MemberStatistics.Client
         let loop: Int
     }
 
-    private struct Note {
+    private struct Sample {
         let nanoseconds = MonotonicClock.nanoseconds
         let revision: Int64
-        var counts: [Place: Counts]
+        var counts: [AccountKey: Counts]
     }
 
     private struct State {
-        var accounts: [Place: Account] = [:]
+        var accounts: [AccountKey: Account] = [:]
         /// The last two; at first the start, when no revision is known.
-        var notes = [Note(revision: .max, counts: [:])]
+        var samples = [Sample(revision: .max, counts: [:])]
 
         /// Makes room: forgets who has no connection and asked for nothing since the only note.
-        mutating func forgetIdle() {
-            guard let noted = notes.first?.counts else { return }
-            for (place, counts) in noted where accounts[place]?.counts == counts {
-                guard isKnownUniquelyReferenced(&accounts[place]) else { continue }
-                accounts[place] = nil
+        mutating func evictIdle() {
+            guard let sampled = samples.first?.counts else { return }
+            for (key, counts) in sampled where accounts[key]?.counts == counts {
+                guard isKnownUniquelyReferenced(&accounts[key]) else { continue }
+                accounts[key] = nil
                 // Who comes back begins at zero.
-                notes[0].counts[place] = nil
+                samples[0].counts[key] = nil
             }
         }
     }
@@ -71,29 +71,29 @@ final class Activity: Sendable {
     private let state = Mutex(State())
 
     /// Notes where the store is now; once in an interval.
-    func note(_ revision: Int64) {
+    func recordSample(_ revision: Int64) {
         guard revision > 0 else { return }
         state.withLock { state in
-            state.notes.removeAll { $0.revision == .max }
-            state.notes = state.notes.suffix(1)
-            state.forgetIdle()
-            state.notes.append(
-                Note(revision: revision, counts: state.accounts.mapValues(\.counts)))
+            state.samples.removeAll { $0.revision == .max }
+            state.samples = state.samples.suffix(1)
+            state.evictIdle()
+            state.samples.append(
+                Sample(revision: revision, counts: state.accounts.mapValues(\.counts)))
         }
     }
 
     /// What came since the note before the last.
-    var figures: MemberFigures {
+    var statistics: MemberStatistics {
         state.withLock { state in
-            let former = state.notes[0]
-            var figures = MemberFigures()
-            figures.revision = former.revision
-            figures.seconds = max(1, Double(MonotonicClock.nanoseconds - former.nanoseconds) / 1e9)
-            figures.clients = state.accounts.reduce(into: [:]) { clients, account in
+            let former = state.samples[0]
+            var statistics = MemberStatistics()
+            statistics.revision = former.revision
+            statistics.seconds = max(1, Double(MonotonicClock.nanoseconds - former.nanoseconds) / 1e9)
+            statistics.clients = state.accounts.reduce(into: [:]) { clients, account in
                 let counts = account.value.counts &- former.counts[account.key, default: .zero]
                 if counts[0] > 0 { clients[account.key.client, default: .zero] &+= counts }
             }
-            return figures
+            return statistics
         }
     }
 
@@ -114,29 +114,29 @@ final class Activity: Sendable {
             // Before a login nobody knows who it is.
             guard method != .authenticate else { return }
             let address = call.remoteAddress
-            let client = MemberFigures.Client(
+            let client = MemberStatistics.Client(
                 address: address.lastIndex(of: ":").map { String(address[..<$0]) } ?? address,
                 user: user() ?? call.certificateCommonName ?? "")
             account = open(client, loop)
             load.account = account
         }
         // What waits by its nature costs nothing while it does.
-        let isWork = method.kind == .unary && !method.isEndless
+        let isWork = method.kind == .unary && !method.isLongLived
         account.add(
             Counts(
                 1, Int64(call.receivedBytes), Int64(call.sentBytes),
                 isWork ? Int64(clamping: nanoseconds / 1000) : 0))
     }
 
-    private func open(_ client: MemberFigures.Client, _ loop: Int) -> Account {
+    private func open(_ client: MemberStatistics.Client, _ loop: Int) -> Account {
         state.withLock { state in
-            var place = Place(client: client, loop: loop)
-            if state.accounts[place] == nil, state.accounts.count >= Self.clientsMax {
-                place = Place(
-                    client: MemberFigures.Client(address: "(others)", user: ""), loop: loop)
+            var key = AccountKey(client: client, loop: loop)
+            if state.accounts[key] == nil, state.accounts.count >= Self.clientsMax {
+                key = AccountKey(
+                    client: MemberStatistics.Client(address: "(others)", user: ""), loop: loop)
             }
-            let account = state.accounts[place] ?? Account()
-            state.accounts[place] = account
+            let account = state.accounts[key] ?? Account()
+            state.accounts[key] = account
             return account
         }
     }

@@ -66,15 +66,15 @@ final class GRPCMethodMetrics: Sendable {
 
     /// Counts the end of a call by its status code; numbers that are no code count as Unknown.
     func finished(code: Int) {
-        let place = MetricCode.names.indices.contains(code) ? code : 2
-        handled[place].wrappingAdd(1, ordering: .relaxed)
+        let index = MetricCode.names.indices.contains(code) ? code : 2
+        handled[index].wrappingAdd(1, ordering: .relaxed)
     }
 
     /// How many calls ended with a code.
     func finishedCount(code: Int) -> UInt64 { handled[code].load(ordering: .relaxed) }
 
     /// Whether a call has begun and not ended.
-    var isUnderWay: Bool {
+    var isInFlight: Bool {
         // First what ended: a call that ends meanwhile counts as under way.
         let ended = MetricCode.names.indices.reduce(0) { $0 &+ finishedCount(code: $1) }
         return started.value > ended

@@ -154,12 +154,12 @@ struct ServerMetrics: Sendable {
     let healthSuccesses: Counter
     let healthFailures: Counter
     /// Calls by the release of the client's library and by the kind of call.
-    let clientRequests = LabelledCounter(["client_api_version", "type"])
+    let clientRequests = LabeledCounter(["client_api_version", "type"])
     /// Checks of /livez and /readyz that were made, by outcome.
-    let healthChecks = LabelledCounter(["name", "status", "type"])
+    let healthChecks = LabeledCounter(["name", "status", "type"])
     let learnerPromotions: Counter
     let failedLogins: Counter
-    let isDamaged: Gauge
+    let isCorrupt: Gauge
     private let apply: [Histogram]
 
     init(_ registry: inout MetricRegistry) {
@@ -179,7 +179,7 @@ struct ServerMetrics: Sendable {
             "etcd_server_proposals_failed_total", "Proposals that failed.")
         quotaBytes = registry.gauge(
             "etcd_server_quota_backend_bytes", "Maximum size of the database; -1 = no limit.")
-        isDamaged = registry.gauge(
+        isCorrupt = registry.gauge(
             "martlet_database_damaged", "1 while this member's database is corrupt.")
         failedLogins = registry.counter(
             "martlet_auth_failed_logins_total",
@@ -247,8 +247,8 @@ struct BackupMetrics: Sendable {
     let lastSeconds: Gauge
     let lastBytes: Gauge
     let lastMilliseconds: Gauge
-    let copiedSeconds: Gauge
-    let copyFailures: Counter
+    let uploadedSeconds: Gauge
+    let uploadFailures: Counter
 
     init(_ registry: inout MetricRegistry) {
         successes = registry.counter("martlet_backup_success_total", "Backups made by this member.")
@@ -261,10 +261,10 @@ struct BackupMetrics: Sendable {
             "Size of this member's last backup since its start, else 0.")
         lastMilliseconds = registry.gauge(
             "martlet_backup_last_duration_milliseconds", "Duration of this member's last backup.")
-        copiedSeconds = registry.gauge(
+        uploadedSeconds = registry.gauge(
             "martlet_backup_last_copy_timestamp_seconds",
             "Unix time of the newest backup that this member found in the bucket or copied there.")
-        copyFailures = registry.counter(
+        uploadFailures = registry.counter(
             "martlet_backup_copy_failure_total", "Copies of backups to a bucket that failed.")
     }
 }

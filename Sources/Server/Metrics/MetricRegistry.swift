@@ -141,7 +141,7 @@ struct MetricRegistry {
     }
 
     /// Adds a family whose series appear with their first use.
-    mutating func add(_ name: String, _ help: String, _ counters: LabelledCounter) {
+    mutating func add(_ name: String, _ help: String, _ counters: LabeledCounter) {
         var family = MetricFamily(name: name, help: help, kind: .counter, series: [])
         family.dynamic = { counters.series }
         add(family)

@@ -5,7 +5,7 @@ internal import Member
 
 extension MVCCMetrics {
     /// Shows what the event loops and the replica count.
-    func show(_ counts: LoopCounts) {
+    func bind(_ counts: LoopCounts) {
         puts.bind { UInt64(counts.puts.now) }
         deletes.bind { UInt64(counts.deletes.now) }
         ranges.bind { UInt64(counts.ranges.now) }
@@ -16,13 +16,13 @@ extension MVCCMetrics {
         slowWatchers.bind { Double(counts.slowWatchers.now) }
         events.bind { UInt64(counts.eventsSent.now) }
         openReads.bind { Double(counts.openReads.now) }
-        rangeTimes.show(counts)
+        rangeTimes.bind(counts)
     }
 }
 
 extension ServerMetrics {
     /// Shows the quota, and where there is none a number below zero, as etcd does: its alert rule divides by this.
-    func showQuota(_ bytes: Int64?) {
+    func setQuota(_ bytes: Int64?) {
         quotaBytes.set(bytes ?? -1)
     }
 }

@@ -63,7 +63,7 @@ final class Metrics: Sendable {
         self.methods = registry.grpcServer(methods, measuresTime: level == .extensive)
         server.snapshotApplies.bind { [peers] in peers.isReceivingSnapshot ? 1 : 0 }
         if let defragment = self.methods.first(where: { $0.method.method == "Defragment" }) {
-            disk.defragInflight.bind { defragment.isUnderWay ? 1 : 0 }
+            disk.defragInflight.bind { defragment.isInFlight ? 1 : 0 }
         }
         let process = ProcessReading()
         registry.process { process.current() }

@@ -10,7 +10,7 @@ final class RangeTimes: Sendable {
     private let counts = Mutex<LoopCounts?>(nil)
 
     /// Shows these from the next scrape on.
-    func show(_ counts: LoopCounts) { self.counts.withLock { $0 = counts } }
+    func bind(_ counts: LoopCounts) { self.counts.withLock { $0 = counts } }
 
     /// Adds the family.
     func register(_ registry: inout MetricRegistry) {

@@ -35,17 +35,17 @@ struct EtcdMigration {
     /// Migrates etcd's data; blocks until a majority takes part and the directory is a member's.
     func migrate() throws(NodeError) {
         do throws(OfflineError) {
-            try takeOver()
+            try performMigration()
         } catch {
-            throw .takeover(error)
+            throw .offline(error)
         }
     }
 
     /// Keeps etcd from starting in this directory, and removes what a migration no longer needs.
-    func keepEtcdOut() throws(NodeError) {
+    func preventEtcdStart() throws(NodeError) {
         guard directory.path != directory.root else { return }
         do throws(DiskError) {
-            if let command = try etcd.putAside(on: directory.disk) {
+            if let command = try etcd.moveAside(on: directory.disk) {
                 logger.info(
                     "moved etcd's database aside; this command rolls back to it, without the writes made from now on",
                     metadata: ["command": "\(command)"])
@@ -62,17 +62,17 @@ struct EtcdMigration {
     }
 
     /// Adds the keys of API v2 that a takeover by an earlier release left out, if they are to be served.
-    func addRest() throws(NodeError) {
+    func backfillV2Keys() throws(NodeError) {
         guard configuration.enableV2 else { return }
         do throws(OfflineError) {
-            let rest = EtcdV2Backfill(directory, logFolder: configuration.walDirectory)
-            if let remark = try rest.add() { logger.warning("\(remark)") }
+            let backfill = EtcdV2Backfill(directory, logFolder: configuration.walDirectory)
+            if let message = try backfill.add() { logger.warning("\(message)") }
         } catch {
-            throw .takeover(error)
+            throw .offline(error)
         }
     }
 
-    private func takeOver() throws(OfflineError) {
+    private func performMigration() throws(OfflineError) {
         let agreement = MigrationAgreement(configuration, directory, from: .etcd, logger)
         let member = try etcd.open()
         let stored = try agreement.earlierState(member.outline)
@@ -93,26 +93,26 @@ struct EtcdMigration {
                 "members": "\(member.members.rows.count)", "last entry": "\(member.outline.last)",
                 "bytes": "\(member.byteCount)", "takes about": "\(seconds) s",
             ])
-        let took = try agreement.run(
+        let duration = try agreement.run(
             member.identity, members: member.members.rows,
             from: stored ?? MigrationState(member.outline), termMin: member.term
         ) { () throws(OfflineError) in
             let image = try files.makeImage(of: member)
-            try report(member.oldKeys)
+            try report(member.v2Outcome)
             return image
         }
         // Else the next start would look for keys that were left out.
-        try storing(in: directory.path) { () throws(StorageError) in try files.noteKeysSeen() }
-        logger.info("migrated the data of an etcd member", metadata: ["took": "\(took)"])
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in try files.markV2Checked() }
+        logger.info("migrated the data of an etcd member", metadata: ["took": "\(duration)"])
     }
 
     /// Says what became of the keys of API v2, and ends the start that wants them if they can't be read.
     private func report(_ keys: EtcdV2Outcome) throws(OfflineError) {
-        guard let remark = keys.remark else { return }
-        guard case .unreadable = keys else { return logger.info("\(remark)") }
+        guard let message = keys.note else { return }
+        guard case .unreadable = keys else { return logger.info("\(message)") }
         guard !configuration.enableV2 else {
-            throw .refused("\(remark). To continue without them, start once without --enable-v2")
+            throw .refused("\(message). To continue without them, start once without --enable-v2")
         }
-        logger.warning("\(remark)")
+        logger.warning("\(message)")
     }
 }

@@ -39,11 +39,11 @@ struct MigrationAgreement {
     /// - Parameter outline: of the data that the old server left.
     /// - Throws: `refused` if that server has run since.
     func earlierState(_ outline: EtcdLogOutline) throws(OfflineError) -> MigrationState? {
-        let stored = try storing(in: directory.path) { () throws(StorageError) in
+        let stored = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try files.state()
         }
-        guard stored?.outline.isAlike(outline) != false else {
-            throw .refused(origin.hasRun(since: directory.path))
+        guard stored?.outline.hasSameEnd(outline) != false else {
+            throw .refused(origin.restartedMessage(since: directory.path))
         }
         return stored
     }
@@ -54,24 +54,24 @@ struct MigrationAgreement {
     /// - Parameters:
     ///   - state: what this member has promised already.
     ///   - termMin: the Raft term that this member had reached under the old server.
-    ///   - make: makes the pages of a new store out of this member's data.
+    ///   - makeImage: makes the pages of a new store out of this member's data.
     ///   - founded: called once the cluster is founded, while the directory is nobody's yet.
     /// - Returns: how long it took, for the log.
     func run(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
-        termMin: UInt64 = 0, make: () throws(OfflineError) -> MigrationImage,
-        founded: () throws(OfflineError) -> Void = {}
+        termMin: UInt64 = 0, makeImage: () throws(OfflineError) -> MigrationImage,
+        bootstrapped: () throws(OfflineError) -> Void = {}
     ) throws(OfflineError) -> String {
-        let agreed = try reach(identity, members: members, from: state, make: make)
-        try founded()
-        try carryOut(agreed, for: identity, members: members, termMin: termMin)
+        let agreed = try agree(identity, members: members, from: state, makeImage: makeImage)
+        try bootstrapped()
+        try apply(agreed, for: identity, members: members, termMin: termMin)
         return "\((MonotonicClock.nanoseconds - began) / 1_000_000)ms"
     }
 
     /// Finds out which pages the cluster goes on with.
-    private func reach(
+    private func agree(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
-        make: () throws(OfflineError) -> MigrationImage
+        makeImage: () throws(OfflineError) -> MigrationImage
     ) throws(OfflineError) -> MigrationState {
         var generator = SystemRandomNumberGenerator()
         let vote = MigrationVote(
@@ -102,17 +102,17 @@ struct MigrationAgreement {
             identity: PeerIdentity(
                 clusterID: identity.clusterID, memberID: identity.memberID,
                 name: configuration.name),
-            group: group, tls: tls, logger: logger, answer: session.answer)
+            group: group, tls: tls, logger: logger, respond: session.respond)
         defer { ports.close() }
-        return try session.run(make: make)
+        return try session.run(makeImage: makeImage)
     }
 
     /// Makes the directory that of a member of the cluster that was founded.
-    private func carryOut(
+    private func apply(
         _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: UInt64
     ) throws(OfflineError) {
         var generator = SystemRandomNumberGenerator()
-        if let image = state.image, image.digest == state.founded {
+        if let image = state.image, image.digest == state.finalDigest {
             try files.install(image, identity: identity, termMin: termMin, seed: generator.next())
         } else {
             // The others went on without this member, and with everything that it had agreed to. Its term is not

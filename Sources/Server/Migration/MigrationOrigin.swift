@@ -22,7 +22,7 @@ enum MigrationOrigin {
     }
 
     /// Why a member that has promised something does not go on, if the old server has written since.
-    func hasRun(since directory: String) -> String {
+    func restartedMessage(since directory: String) -> String {
         switch self {
         case .etcd:
             """
@@ -40,7 +40,7 @@ enum MigrationOrigin {
     }
 
     /// How a member that is left out begins.
-    private var newStart: String {
+    private var rejoinAdvice: String {
         switch self {
         case .etcd: "start it with --initial-cluster-state=existing"
         case .k8sDqlite:
@@ -57,30 +57,30 @@ enum MigrationOrigin {
     }
 
     /// Why another member's word keeps this one waiting; nil if that passes by itself.
-    func reason(_ answer: MigrationResponse) -> String? {
-        switch answer.objection {
+    func reason(_ response: MigrationResponse) -> String? {
+        switch response.rejection {
         case .otherCluster:
             """
-            a member at one of the peer URLs has the data of another cluster (\(answer.clusterID.idText)): correct \
+            a member at one of the peer URLs has the data of another cluster (\(response.clusterID.idText)): correct \
             the URL, or start that member on its original data directory
             """
         case .diverged:
             """
-            another member committed a different entry at index \(answer.index): one of the two data directories \
+            another member committed a different entry at index \(response.index): one of the two data directories \
             belongs to a cluster that was restored or bootstrapped again. Exclude the outdated member: move its \
-            directory away, and \(newStart) once the others are serving
+            directory away, and \(rejoinAdvice) once the others are serving
             """
-        case .apart:
+        case .disjoint:
             """
             this member's log has no entry in common with another member's, so they cannot be shown to belong to \
-            the same cluster. Exclude the older member: move its directory away, and \(newStart) once the others \
+            the same cluster. Exclude the older member: move its directory away, and \(rejoinAdvice) once the others \
             are serving
             """
         case .ownPagesOutdated:
             "another member runs on the data of an earlier migration, which lacks writes that were acknowledged since "
                 + "the rollback. To keep these writes, stop that member, and roll it back or move its directory away. "
-                + "To give them up, move this member's directory away, and \(newStart)"
-        case .askersPagesOutdated:
+                + "To give them up, move this member's directory away, and \(rejoinAdvice)"
+        case .senderPagesOutdated:
             "another member has writes that were acknowledged after this one prepared an earlier migration: start the "
                 + "other members, and they migrate the newer data"
         case .none, .ahead, .promised: nil

@@ -19,7 +19,7 @@ final class MigrationSession: @unchecked Sendable {
     /// Why nothing can be promised any more.
     private var failure: StorageError?
     /// Members that know that the cluster is founded.
-    private var told: Set<UInt64> = []
+    private var notified: Set<UInt64> = []
     /// Members in whose place the old server still runs.
     private var unreplaced: Set<UInt64> = []
     /// Those that this member's log and pages name, and those that showed that they were added later.
@@ -36,8 +36,8 @@ final class MigrationSession: @unchecked Sendable {
     /// Between two looks at what is to be done: most of a takeover is waiting for answers.
     private static let pauseNanoseconds: UInt64 = 10_000_000
     /// How long the others are told that the cluster is founded before this member begins; who does not hear it asks.
-    private static let farewellNanoseconds: UInt64 = 500_000_000
-    private static let reportNanoseconds: UInt64 = 5_000_000_000
+    private static let notifyTimeoutNanoseconds: UInt64 = 500_000_000
+    private static let reportIntervalNanoseconds: UInt64 = 5_000_000_000
 
     init(
         _ vote: MigrationVote, members: [MemberRow], files: MigrationFiles, client: BootstrapClient,
@@ -50,10 +50,10 @@ final class MigrationSession: @unchecked Sendable {
         peerURLs = members.first { [identity] in $0.id == identity.memberID }?.peerURLs ?? []
         self.files = files
         // It asks all the time: what this member waits for is told now and then.
-        var quiet = client
-        quiet.failureLevel = .debug
-        quiet.stopping = stopping
-        self.client = quiet
+        var quietClient = client
+        quietClient.failureLevel = .debug
+        quietClient.stopping = stopping
+        self.client = quietClient
         self.logger = logger
     }
 
@@ -67,49 +67,49 @@ final class MigrationSession: @unchecked Sendable {
     ///
     /// - Parameter make: makes the pages of a new store out of this member's data.
     func run(
-        make: () throws(OfflineError) -> MigrationImage
+        makeImage: () throws(OfflineError) -> MigrationImage
     ) throws(OfflineError) -> MigrationState {
-        var askers: [UInt64: SystemThread] = [:]
+        var pollers: [UInt64: SystemThread] = [:]
         defer {
-            stopping.give()
-            for asker in askers.values { asker.join() }
+            stopping.trigger()
+            for poller in pollers.values { poller.join() }
         }
-        var nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+        var nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
         while true {
-            for row in others where askers[row.id] == nil {
-                askers[row.id] = SystemThread { [self] in ask(row) }
+            for row in others where pollers[row.id] == nil {
+                pollers[row.id] = SystemThread { [self] in poll(row) }
             }
-            let (duty, isOver) = try look()
+            let (duty, isOver) = try currentDuty()
             if isOver { break }
             switch duty {
-            case .make:
-                let image = try make()
-                _ = change { $0.made(image, at: MonotonicClock.now) }
+            case .build:
+                let image = try makeImage()
+                _ = updateVote { $0.didBuild(image, at: MonotonicClock.now) }
             case .fetch(let image, from: let member):
-                if try fetch(image, from: member) { _ = change { $0.fetched(image) } }
+                if try fetch(image, from: member) { _ = updateVote { $0.didFetch(image) } }
             case nil: break
             }
             if MonotonicClock.nanoseconds > nextReport {
                 report()
-                nextReport = MonotonicClock.nanoseconds + Self.reportNanoseconds
+                nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
             }
             _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
         }
-        sayFarewell()
+        awaitNotifications()
         monitor.lock()
         defer { monitor.unlock() }
         return vote.state
     }
 
-    private func look() throws(OfflineError) -> (MigrationVote.Duty?, isOver: Bool) {
+    private func currentDuty() throws(OfflineError) -> (MigrationVote.Action?, isOver: Bool) {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw .store(failure, directory: files.path) }
-        return (vote.duty, vote.isOver)
+        return (vote.pendingAction, vote.isComplete)
     }
 
     /// Changes the vote, and writes down what it promises by that; nil if that fails, and then nothing may be said.
-    private func change<Result>(_ body: (inout MigrationVote) -> Result) -> Result? {
+    private func updateVote<Result>(_ body: (inout MigrationVote) -> Result) -> Result? {
         monitor.lock()
         defer { monitor.unlock() }
         guard failure == nil else { return nil }
@@ -128,31 +128,31 @@ final class MigrationSession: @unchecked Sendable {
     // MARK: asking
 
     /// Asks one member again and again: seldom, once it has said nothing useful for a while.
-    private func ask(_ row: MemberRow) {
-        var heard = MonotonicClock.nanoseconds
+    private func poll(_ row: MemberRow) {
+        var lastHeard = MonotonicClock.nanoseconds
         while stopping.pause(
             until: MonotonicClock.nanoseconds
-                + InitialMemberCheck.pauseNanoseconds(after: MonotonicClock.nanoseconds - heard))
+                + InitialMemberCheck.pauseNanoseconds(after: MonotonicClock.nanoseconds - lastHeard))
         {
-            guard var question = change({ $0.question(at: MonotonicClock.now) }) ?? nil else {
+            guard var request = updateVote({ $0.nextRequest(at: MonotonicClock.now) }) ?? nil else {
                 continue
             }
-            question.peerURLs = peerURLs
-            guard let bytes = ask(row, .takeoverQuestion, question.encoded()),
-                var answer = MigrationResponse(valid: bytes),
-                answer.from == row.id || answer.objection == .otherCluster
+            request.peerURLs = peerURLs
+            guard let bytes = sendRequest(row, .migrationRequest, request.encoded()),
+                var response = MigrationResponse(valid: bytes),
+                response.from == row.id || response.rejection == .otherCluster
             else {
                 // To look takes seconds at a host that is off, and most members are there soon.
-                let isLate = MonotonicClock.nanoseconds - heard > Self.reportNanoseconds
+                let isLate = MonotonicClock.nanoseconds - lastHeard > Self.reportIntervalNanoseconds
                 note(row.id, isUnreplaced: isLate && origin.isServed(at: row))
                 continue
             }
             note(row.id, isUnreplaced: false)
             // In another cluster whoever is at that place has another id.
-            answer.from = row.id
-            if origin.reason(answer) == nil { heard = MonotonicClock.nanoseconds }
-            _ = change { $0.take(answer, to: question, at: MonotonicClock.now) }
-            if question.kind == .founded { hasTold(row.id) }
+            response.from = row.id
+            if origin.reason(response) == nil { lastHeard = MonotonicClock.nanoseconds }
+            _ = updateVote { $0.receive(response, to: request, at: MonotonicClock.now) }
+            if request.kind == .complete { markNotified(row.id) }
         }
     }
 
@@ -162,10 +162,10 @@ final class MigrationSession: @unchecked Sendable {
         if isUnreplaced { unreplaced.insert(member) } else { unreplaced.remove(member) }
     }
 
-    private func ask(_ row: MemberRow, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
+    private func sendRequest(_ row: MemberRow, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
         for text in row.peerURLs {
             guard let url = EndpointURL(valid: text) else { continue }
-            if let answer = client.ask(url, kind, bytes) { return answer }
+            if let response = client.sendRequest(url, kind, bytes) { return response }
         }
         return nil
     }
@@ -178,26 +178,26 @@ final class MigrationSession: @unchecked Sendable {
             "fetching the migrated database from another member",
             metadata: ["from": "\(member.idText)", "bytes": "\(image.byteCount)"])
         return try files.fetch(image) { offset in
-            let question = MigrationChunkRequest.with {
+            let request = MigrationChunkRequest.with {
                 ($0.from, $0.digest, $0.offset) = (identity.memberID, image.digest, offset)
             }
-            return ask(row, .takeoverPiece, question.encoded())
+            return sendRequest(row, .migrationChunk, request.encoded())
         }
     }
 
-    private func hasTold(_ member: UInt64) {
+    private func markNotified(_ member: UInt64) {
         monitor.lock()
-        told.insert(member)
+        notified.insert(member)
         monitor.unlock()
     }
 
     /// Gives the others the chance to hear that the cluster is founded: else they ask in vain for a moment.
-    private func sayFarewell() {
-        let end = MonotonicClock.nanoseconds + Self.farewellNanoseconds
-        while MonotonicClock.nanoseconds < end {
+    private func awaitNotifications() {
+        let deadline = MonotonicClock.nanoseconds + Self.notifyTimeoutNanoseconds
+        while MonotonicClock.nanoseconds < deadline {
             let others = others
             monitor.lock()
-            let isDone = others.allSatisfy { told.contains($0.id) }
+            let isDone = others.allSatisfy { notified.contains($0.id) }
             monitor.unlock()
             guard !isDone else { return }
             _ = stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
@@ -207,28 +207,28 @@ final class MigrationSession: @unchecked Sendable {
     // MARK: answering
 
     /// Answers another member; nil for who is none of this cluster's, or while nothing can be promised.
-    func answer(_ kind: PeerFrame, _ bytes: [UInt8], over connection: PeerConnection) -> [UInt8]? {
+    func respond(_ kind: PeerFrame, _ bytes: [UInt8], over connection: PeerConnection) -> [UInt8]? {
         switch kind {
-        case .takeoverQuestion:
+        case .migrationRequest:
             // One of another cluster is told so, for its log; nothing is promised to it.
-            guard let question = MigrationRequest(valid: bytes),
-                question.clusterID != identity.clusterID || isMember(question.from, connection)
-                    || meets(question, connection)
+            guard let request = MigrationRequest(valid: bytes),
+                request.clusterID != identity.clusterID || isMember(request.from, connection)
+                    || admitNewMember(request, connection)
             else { return nil }
-            return change { $0.answer(to: question, at: MonotonicClock.now) }?.encoded()
-        case .takeoverPiece:
-            guard let question = MigrationChunkRequest(valid: bytes),
-                MigrationImage.isDigest(question.digest), isMember(question.from, connection)
+            return updateVote { $0.respond(to: request, at: MonotonicClock.now) }?.encoded()
+        case .migrationChunk:
+            guard let request = MigrationChunkRequest(valid: bytes),
+                MigrationImage.isDigest(request.digest), isMember(request.from, connection)
             else { return nil }
-            return files.piece(
-                of: .with { $0.digest = question.digest }, at: question.offset)
-        case .bootstrapQuestion, .seatQuestion:
+            return files.chunk(
+                of: .with { $0.digest = request.digest }, at: request.offset)
+        case .bootstrapRequest, .participantRequest:
             // Nodes of k8s-dqlite never bootstrap a cluster together.
             guard case .etcd = origin else { return nil }
             monitor.lock()
             let waiting = MigratingMember(identity: identity, members: members)
             monitor.unlock()
-            return kind == .seatQuestion ? waiting.seat.encoded() : waiting.response.encoded()
+            return kind == .participantRequest ? waiting.participantResponse.encoded() : waiting.response.encoded()
         default: return nil
         }
     }
@@ -241,19 +241,19 @@ final class MigrationSession: @unchecked Sendable {
 
     /// Whether a member asks that this one's log does not name, as it was added later (`MigrationVote.isContinued`);
     /// from then on it is one of the others, whom its certificate has to fit as theirs do.
-    private func meets(_ question: MigrationRequest, _ connection: PeerConnection) -> Bool {
-        guard !question.peerURLs.isEmpty,
-            connection.certificate?.isForMember(at: question.peerURLs) ?? true
+    private func admitNewMember(_ request: MigrationRequest, _ connection: PeerConnection) -> Bool {
+        guard !request.peerURLs.isEmpty,
+            connection.certificate?.isForMember(at: request.peerURLs) ?? true
         else { return false }
         monitor.lock()
         defer { monitor.unlock() }
-        guard !members.contains(where: { $0.id == question.from }),
-            vote.isContinued(by: question)
+        guard !members.contains(where: { $0.id == request.from }),
+            vote.isContinued(by: request)
         else { return false }
         members.append(
             MemberRow(
-                id: question.from, name: connection.hello?.name ?? "",
-                peerURLs: question.peerURLs, clientURLs: [], role: .voter))
+                id: request.from, name: connection.hello?.name ?? "",
+                peerURLs: request.peerURLs, clientURLs: [], role: .voter))
         return true
     }
 
@@ -262,8 +262,8 @@ final class MigrationSession: @unchecked Sendable {
     /// Says what is missing.
     private func report() {
         monitor.lock()
-        let (found, needed) = (vote.supporterCount, vote.majority)
-        let objections = vote.objections.sorted { $0.key < $1.key }
+        let (found, needed) = (vote.voteCount, vote.majority)
+        let objections = vote.rejections.sorted { $0.key < $1.key }
         let unreplaced = unreplaced.sorted()
         monitor.unlock()
         for member in unreplaced {
@@ -271,8 +271,8 @@ final class MigrationSession: @unchecked Sendable {
                 "a member still runs the old server: stop it there, and start Martlet",
                 metadata: ["member": "\(member.idText)", "name": "\(name(of: member))"])
         }
-        for (member, answer) in objections {
-            guard let reason = origin.reason(answer) else { continue }
+        for (member, response) in objections {
+            guard let reason = origin.reason(response) else { continue }
             logger.warning(
                 "\(reason)",
                 metadata: ["member": "\(member.idText)", "name": "\(name(of: member))"]

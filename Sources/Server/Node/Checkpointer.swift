@@ -7,12 +7,12 @@ internal import Storage
 
 /// Works on checkpoints on a thread of its own until stopped.
 final class Checkpointer: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards `isCalled`, and `thread` belongs to the owner.
+    // @unchecked Sendable: `monitor` guards `isWakeRequested`, and `thread` belongs to the owner.
     private let work: CheckpointWork
     private let monitor = Monitor()
-    private let called = MonitorCondition()
+    private let wakeup = MonitorCondition()
     /// There is something to do before its time.
-    private var isCalled = false
+    private var isWakeRequested = false
     private var thread: SystemThread?
 
     init(_ work: CheckpointWork) {
@@ -25,9 +25,9 @@ final class Checkpointer: @unchecked Sendable {
 
     /// Ends the thread, after a checkpoint of everything; the log's writer must still run.
     ///
-    /// - Parameter startsAnew: see `CheckpointWork.end`.
-    func stop(startsAnew: Bool = false) {
-        work.end(startsAnew: startsAnew)
+    /// - Parameter restarts: see `CheckpointWork.end`.
+    func stop(restarts: Bool = false) {
+        work.end(restarts: restarts)
         resume()
         thread?.join()
         thread = nil
@@ -37,27 +37,27 @@ final class Checkpointer: @unchecked Sendable {
     func resume() {
         monitor.lock()
         defer { monitor.unlock() }
-        isCalled = true
-        called.signal()
+        isWakeRequested = true
+        wakeup.signal()
     }
 
     private func run() {
         while true {
             switch work.proceed(now: MonotonicClock.now) {
             case .proceed: continue
-            case .wait(let moment): wait(until: moment)
+            case .wait(let deadline): wait(until: deadline)
             case .ended: return
             }
         }
     }
 
-    private func wait(until moment: Tick) {
-        let end = moment.milliseconds * 1_000_000
+    private func wait(until deadline: Tick) {
+        let deadlineNanoseconds = deadline.milliseconds * 1_000_000
         monitor.lock()
         defer { monitor.unlock() }
-        while !isCalled, MonotonicClock.nanoseconds < end {
-            called.wait(monitor, untilNanoseconds: end)
+        while !isWakeRequested, MonotonicClock.nanoseconds < deadlineNanoseconds {
+            wakeup.wait(monitor, untilNanoseconds: deadlineNanoseconds)
         }
-        isCalled = false
+        isWakeRequested = false
     }
 }

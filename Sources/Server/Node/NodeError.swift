@@ -16,7 +16,7 @@ enum NodeError: Error, CustomStringConvertible {
     /// A discovery service does not name the initial members.
     case registry(RegistryError)
     /// The data of an etcd member can't be taken over.
-    case takeover(OfflineError)
+    case offline(OfflineError)
     /// A port or a certificate, as `Configuration.explain` says it.
     case transport(String)
 
@@ -27,7 +27,7 @@ enum NodeError: Error, CustomStringConvertible {
         case .configuration(let error): "\(error)"
         case .discovery(let error): "error setting up initial cluster: \(error)"
         case .registry(let error): "\(error)"
-        case .takeover(let error): "\(error)"
+        case .offline(let error): "\(error)"
         case .transport(let text): text
         }
     }

@@ -12,12 +12,12 @@ extension ServerNode {
         _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
     ) throws(NodeError) -> BackupScheduler? {
         guard let backupMetrics = metrics.backup else { return nil }
-        let copies = try configuration.backup.copies(
+        let uploader = try configuration.backup.makeUploader(
             backupMetrics, logger, partBytes: configuration.memoryBudget.uploadPartBytes)
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
-            dataDirectory: configuration.dataDirectory, copies: copies, metrics: backupMetrics,
-            logger: logger, isOwnTurn: backupTurn(configuration, identity, status))
+            dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
+            logger: logger, isDesignatedWriter: designatedWriterCheck(configuration, identity, status))
     }
 
     static func archive(
@@ -28,11 +28,11 @@ extension ServerNode {
         try ArchiveThread(
             configuration, store, member: identity.memberID, checkpoints: checkpoints, inbox: inbox,
             clocks: clocks, metrics: metrics.archive, logger: logger,
-            isOwnTurn: backupTurn(configuration, identity, inbox.status))
+            isDesignatedWriter: designatedWriterCheck(configuration, identity, inbox.status))
     }
 
     /// Tells whether this member is the one that makes backups and writes the archive.
-    private static func backupTurn(
+    private static func designatedWriterCheck(
         _ configuration: Configuration, _ identity: Identity, _ status: SharedStatus
     ) -> @Sendable () -> Bool {
         let source = configuration.backup.source

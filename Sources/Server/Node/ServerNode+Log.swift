@@ -27,17 +27,17 @@ extension ServerNode {
         case .leaderChanged(let term, let leader):
             logger.info(
                 "following a leader", metadata: ["term": "\(term)", "leader": "\(leader.idText)"])
-        case .handingOver(let target, let reason):
+        case .transferringLeadership(let target, let reason):
             logger.info(
                 "transferring leadership",
                 metadata: ["to": "\(target.idText)", "reason": "\(reason)"])
         // MembershipLog logs these.
         case .membersChanged, .removed: break
-        case .damaged(let error):
+        case .corrupt(let error):
             logger.error(
                 "the database is corrupt: repairing it from another member, if there is one",
                 metadata: ["error": "\(error)"])
-        case .mended: logger.info("repaired the database")
+        case .repaired: logger.info("repaired the database")
         case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)
         case .logWentBackwards(let member, let acknowledged, let last):
             logRegression(of: member, from: "\(acknowledged)", to: "\(last)", logger)
@@ -55,7 +55,7 @@ extension ServerNode {
             logger.warning(
                 "a batch of the leader exceeds this member's memory limit; catching up by a snapshot if possible",
                 metadata: ["index": "\(index)"])
-        case .logDamaged(let error):
+        case .logCorrupt(let error):
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",
                 metadata: ["error": "\(error)"])
@@ -121,11 +121,11 @@ extension ServerNode {
                 "wrote a checkpoint", metadata: ["index": "\(index)", "pages": "\(pageCount)"])
         case .failed(let error):
             logger.error("failed to write a checkpoint", metadata: ["error": "\(error)"])
-        case .mended(let page):
+        case .repaired(let page):
             logger.warning(
                 "rewrote a corrupt page of the database file",
                 metadata: ["page": "\(page)"])
-        case .looking, .damaged: break
+        case .checking, .corrupt: break
         case .unreadable(let error):
             logger.error(
                 "the database file could not be checked", metadata: ["error": "\(error)"])
@@ -141,7 +141,7 @@ extension ServerNode {
                     "file": "\(torn.file)", "offset": "\(torn.offset)", "bytes": "\(torn.bytes)",
                 ])
         }
-        if let damage = opened.logDamage { log(ReplicaEvent.logDamaged(damage), logger) }
+        if let corruption = opened.logCorruption { log(ReplicaEvent.logCorrupt(corruption), logger) }
         switch opened.installed {
         case .nothing: break
         case .installed(let state):

@@ -20,18 +20,18 @@ extension ServerNode {
         metrics.server.proposalsApplied.bind { Double(status.applied) }
         metrics.server.proposalsPending.bind { Double(status.pendingProposals) }
         metrics.server.proposalsFailed.bind { UInt64(status.failedProposals) }
-        metrics.server.showQuota(configuration.quotaBackendBytes)
-        metrics.server.isDamaged.bind { status.isDamaged ? 1 : 0 }
+        metrics.server.setQuota(configuration.quotaBackendBytes)
+        metrics.server.isCorrupt.bind { status.hasLocalCorruption ? 1 : 0 }
         metrics.server.authRevision.bind { Double(status.authMark.revision) }
         metrics.network.droppedLogLines.bind { sink.droppedLines }
         metrics.network.droppedAuditLines.bind { audit?.droppedLines ?? 0 }
-        metrics.memory.show(memory.budget, memory.clients)
+        metrics.memory.bind(memory.budget, memory.clients)
         bindCounts(mailboxes)
     }
 
     private func bindCounts(_ mailboxes: [LoopMailbox]) {
         let counts = status.counts
-        metrics.mvcc.show(counts)
+        metrics.mvcc.bind(counts)
         metrics.mvcc.pendingEvents.bind {
             Double(mailboxes.reduce(0) { $0 + $1.eventsWaiting })
         }

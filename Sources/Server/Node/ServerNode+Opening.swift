@@ -29,23 +29,23 @@ extension ServerNode {
     /// Opens the ports for members before this one, which begins, asks others: they do the same at that moment.
     static func earlyPorts(
         _ configuration: Configuration, _ directory: DataDirectory,
-        _ group: MultiThreadedEventLoopGroup, _ tls: PeerTLS?, _ beginning: AutomaticJoin?,
+        _ group: MultiThreadedEventLoopGroup, _ tls: PeerTLS?, _ automaticJoin: AutomaticJoin?,
         _ logger: Logger
     ) throws(NodeError) -> EarlyPeerPorts? {
         let identity = try storing(in: directory) { () throws(StorageError) in
             try directory.identity()
         }
-        guard identity == nil || beginning != nil else { return nil }
+        guard identity == nil || automaticJoin != nil else { return nil }
         return EarlyPeerPorts(
             configuration,
             identity: PeerIdentity(clusterID: 0, memberID: 0, name: configuration.name),
             group: group, tls: tls, logger: logger,
-            answer: { beginning?.answer($0, $1, $2) })
+            respond: { automaticJoin?.respond($0, $1, $2) })
     }
 
     /// Whose the directory is; one without data first finds its cluster.
     static func claim(
-        _ configuration: Configuration, _ directory: DataDirectory, _ beginning: AutomaticJoin?,
+        _ configuration: Configuration, _ directory: DataDirectory, _ automaticJoin: AutomaticJoin?,
         _ client: BootstrapClient, _ logger: Logger
     ) throws(NodeError) -> StoredIdentity {
         // A member that gives up its store and joins again gets a new log.
@@ -53,20 +53,20 @@ extension ServerNode {
             let isSuperseded = try directory.supersession() != nil
             if try directory.wasRemoved() || isSuperseded { try directory.markNew() }
         }
-        try beginning?.run()
+        try automaticJoin?.run()
         let stored = try Bootstrapper(
-            configuration: configuration, directory: directory, ask: client.ask, logger: logger
+            configuration: configuration, directory: directory, sendRequest: client.sendRequest, logger: logger
         ).claim()
         try storing(in: directory) { () throws(StorageError) in try directory.createLog() }
         return stored
     }
 
     /// What a founder without data has to find out before it votes; nil for everybody else.
-    static func founderCheck(
+    static func initialMemberCheck(
         _ member: HostedMember, _ stored: StoredIdentity, _ client: BootstrapClient,
         _ configuration: Configuration, _ directory: DataDirectory, _ logger: Logger
     ) -> InitialMemberCheck? {
-        guard member.settings.isUnconfirmedFounder else { return nil }
+        guard member.settings.isUnconfirmedInitialMember else { return nil }
         return InitialMemberCheck(
             stored, client: client, needsAll: !configuration.martletMembers.isEmpty,
             directory: directory,
@@ -77,13 +77,13 @@ extension ServerNode {
     static func snapshots(
         _ configuration: Configuration, _ opened: OpenedStore, _ disk: TimedDisk,
         _ directory: DataDirectory, _ metrics: Metrics, _ inbox: ReplicaInbox, _ logger: Logger,
-        _ ended: @escaping @Sendable (NodeEnd) -> Void
+        _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> SnapshotExchange {
         SnapshotExchange(
             pages: opened.pages, log: opened.log, disk: disk, directory: directory.path,
             metrics: metrics.peers,
             bytesPerSecond: Int(clamping: configuration.snapshotBytesPerSecond ?? 0),
-            logger: logger, tell: { news in inbox.add(news) }, completed: { ended(.reinstall) })
+            logger: logger, notify: { notification in inbox.add(notification) }, completed: { ended(.reinstall) })
     }
 
     /// Who may join this cluster by asking this member.
@@ -96,7 +96,7 @@ extension ServerNode {
     }
 
     /// What this member agreed on when its cluster came from etcd; nil if it did not.
-    static func takeover(
+    static func migrationState(
         in directory: DataDirectory
     ) throws(NodeError) -> MigrationState? {
         try storing(in: directory) { () throws(StorageError) in

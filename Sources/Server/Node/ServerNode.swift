@@ -20,7 +20,7 @@ internal import Transport
 typealias Configuration = Settings.Configuration
 
 /// Why a node ends by itself.
-enum NodeEnd: Sendable {
+enum NodeExitReason: Sendable {
     /// The store can't go on, or a port can't be opened.
     case failed
     /// This member was removed from its cluster.
@@ -53,11 +53,11 @@ final class ServerNode {
     private let checkpointer: Checkpointer
     private let peers: PeerNetwork
     /// Whether there were other members when this one began.
-    private let hasCompany: Bool
+    private let startedWithPeers: Bool
     private var logWriter: LogWriter?
     private let loops: LoopSet
     private let probes: ProbePorts
-    private let opening = ClientOpening()
+    private let portOpener = ClientPortOpener()
     private let authSettings: AuthSettings
     /// Half of the processors at most: a storm of logins leaves the other half to everybody else.
     private let pool = ComputePool(threads: max(1, Processors.used / 2))
@@ -66,7 +66,7 @@ final class ServerNode {
     private lazy var queryWorkers = WorkerLauncher(logger: logger)
     private let activity = Activity()
     private let observer: MemberObserver
-    private let founderCheck: InitialMemberCheck?
+    private let initialMemberCheck: InitialMemberCheck?
     /// Open until the ports for members are, on a member that begins.
     private var earlyPorts: EarlyPeerPorts?
     private let backups: BackupScheduler?
@@ -74,32 +74,32 @@ final class ServerNode {
     private let clocks = PeerClocks()
     private let clusterFiles: ClusterFiles?
     private let statefulSet: StatefulSetWatch?
-    private let ended: @Sendable (NodeEnd) -> Void
+    private let ended: @Sendable (NodeExitReason) -> Void
 
     /// Opens the store and makes all parts; nothing runs yet.
     ///
     /// - Parameter ended: called from another thread if the node has to end, perhaps more than once.
     init(
         configuration: Configuration, directory: DataDirectory, logger: Logger, sink: LogSink,
-        audit: AuditLog?, loops made: NodeLoops = NodeLoops(),
-        ended: @escaping @Sendable (NodeEnd) -> Void
+        audit: AuditLog?, loops nodeLoops: NodeLoops = NodeLoops(),
+        ended: @escaping @Sendable (NodeExitReason) -> Void
     ) throws(NodeError) {
         (self.configuration, self.logger, self.audit) = (configuration, logger, audit)
         (self.ended, inbox) = (ended, ReplicaInbox(status: status))
         memory = NodeMemory(configuration, logger: logger)
         authSettings = try ServerNode.auth(configuration, logger)
-        (group, loops) = (made.group, made.set)
+        (group, loops) = (nodeLoops.group, nodeLoops.set)
         let tls = try ServerNode.loadTLS(configuration, logger)
-        probes = try made.probePorts(configuration, logger: logger)
+        probes = try nodeLoops.probePorts(configuration, logger: logger)
         let client = BootstrapClient(
             name: configuration.name, group: peerGroup, tls: tls, logger: logger)
         let gate = try ServerNode.gate(configuration)
-        let beginning = try AutomaticJoin(configuration, directory, client, gate, logger: logger)
+        let automaticJoin = try AutomaticJoin(configuration, directory, client, gate, logger: logger)
         earlyPorts = try ServerNode.earlyPorts(
-            configuration, directory, peerGroup, tls, beginning, logger)
-        let stored = try ServerNode.claim(configuration, directory, beginning, client, logger)
+            configuration, directory, peerGroup, tls, automaticJoin, logger)
+        let stored = try ServerNode.claim(configuration, directory, automaticJoin, client, logger)
         identity = stored.identity
-        hasCompany = stored.initialMembers.count + stored.peers.count > 1
+        startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
         metrics = ServerNode.metrics(configuration, identity)
         let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
         let settings = ServerNode.settings(configuration, stored, group, clocks)
@@ -119,8 +119,8 @@ final class ServerNode {
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
-            metrics: metrics.peers, budget: memory.budget, callers: configuration.callersOfMembers,
-            evidence: PeerEvidence(directory, opening, logger, ended), observer: observer,
+            metrics: metrics.peers, budget: memory.budget, callers: configuration.peerPortCallers,
+            evidence: PeerEvidence(directory, portOpener, logger, ended), observer: observer,
             clocks: clocks, logger: logger, removed: ServerNode.removalHandler(membership, ended))
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
@@ -132,18 +132,18 @@ final class ServerNode {
             meter: ReplicaMeter(configuration, metrics: metrics, logger: logger),
             events: ServerNode.listener(
                 settings.member, initialMembers: configuration.initialCluster.count, checkpoints,
-                opening, peers, clusterFiles, group, metrics, membership, logger, ended))
+                portOpener, peers, clusterFiles, group, metrics, membership, logger, ended))
         member = try ServerNode.storing(in: directory) { [inbox] () throws(StorageError) in
             try HostedMember(
                 settings, on: opened, in: directory, preVote: configuration.preVote, inbox: inbox,
                 checkpoints: checkpoints, output: dispatcher)
         }
         member.replica.leaseExpired = audit?.leaseExpired
-        founderCheck = ServerNode.founderCheck(
+        initialMemberCheck = ServerNode.initialMemberCheck(
             member, stored, client, configuration, directory, logger)
         replicaLoop = ReplicaLoop(
             member: member, dispatcher: dispatcher, checkpointer: checkpointer,
-            slowTurns: SlowTurns(limit: configuration.warningApplyDuration, logger: logger),
+            slowTurns: SlowTurnLogger(limit: configuration.warningApplyDuration, logger: logger),
             loop: peerGroup.next())
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
         ServerNode.log(opened, in: directory, logger)
@@ -152,10 +152,10 @@ final class ServerNode {
 
     /// Starts the threads and the ports for members; those for clients follow once there is something to serve.
     func start() throws(NodeError) {
-        for step in StartStep.allCases { try take(step) }
+        for step in StartStep.allCases { try perform(step) }
     }
 
-    private func take(_ step: StartStep) throws(NodeError) {
+    private func perform(_ step: StartStep) throws(NodeError) {
         switch step {
         case .log:
             logWriter = LogWriter(store: log) { [member, replicaLoop, logger] report in
@@ -167,13 +167,13 @@ final class ServerNode {
         case .connect:
             try listenToPeers()
             peers.connect()
-            guard peers.directory.bootstrapsAlone else { break }
+            guard peers.directory.bootstrapsSingleNode else { break }
             peers.evidence?.awaitPeers(advertising: configuration.initialAdvertisePeerURLs)
         case .turns:
             try replicaLoop.start()
             group.next().scheduleRepeatedTask(
                 initialDelay: .seconds(1), delay: .seconds(Activity.intervalSeconds)
-            ) { [activity, status] _ in activity.note(status.revision) }
+            ) { [activity, status] _ in activity.recordSample(status.revision) }
             let interval = TimeAmount.seconds(LoadHistory.intervalSeconds)
             // Weak, so that a timer never keeps the metrics and pages of a stopped node.
             group.next().scheduleRepeatedTask(initialDelay: interval, delay: interval) {
@@ -187,14 +187,14 @@ final class ServerNode {
             archive.start()
             statefulSet?.start()
         case .confirm:
-            founderCheck?.start(
-                confirmed: { [inbox] in inbox.add(.confirmed) },
+            initialMemberCheck?.start(
+                confirmed: { [inbox] in inbox.add(.bootstrapConfirmed) },
                 failed: { [ended] in ended(.failed) })
         case .serve:
             guard peers.evidence?.isSuperseded != true else { break }
             let ports = ClientPorts(
                 configuration: configuration, loops: loops, services: services, logger: logger)
-            opening.start(ports, logger: logger) { [configuration, logger, ended] error in
+            portOpener.start(ports, logger: logger) { [configuration, logger, ended] error in
                 logger.critical("\(configuration.explain(error))")
                 ended(.failed)
             }
@@ -208,7 +208,7 @@ final class ServerNode {
             do throws(TransportError) {
                 try peers.listen(on: url, reusesPort: configuration.socketReusePort)
             } catch {
-                guard configuration.listensToPeersByDefault, !hasCompany
+                guard configuration.listensToPeersByDefault, !startedWithPeers
                 else { throw .transport(configuration.explain(error)) }
                 // Nobody asked for this port, and nobody needs it yet.
                 logger.warning(
@@ -220,12 +220,12 @@ final class ServerNode {
 
     /// Stops serving, lets calls end, and closes the store in order.
     ///
-    /// - Parameter startsAnew: whether a new node follows: reads wait for what only that has, so no call is waited
+    /// - Parameter restarts: whether a new node follows: reads wait for what only that has, so no call is waited
     ///   for, nor for a checkpoint of what a snapshot replaces.
-    func stop(startsAnew: Bool = false) {
+    func stop(restarts: Bool = false) {
         queryWorkers.stop()
         memoryMonitor.stop()
-        for step in StopStep.order { take(step, startsAnew: startsAnew) }
+        for step in StopStep.order { perform(step, restarts: restarts) }
         probes.close()
         do {
             try pool.stop()
@@ -238,28 +238,28 @@ final class ServerNode {
         logger.info("stopped")
     }
 
-    private func take(_ step: StopStep, startsAnew: Bool) {
+    private func perform(_ step: StopStep, restarts: Bool) {
         switch step {
-        case .handOver: leave()
+        case .transferLeadership: transferLeadership()
         case .endCalls:
             // Who can't hand over closes these first: the others then elect a leader at once.
             if status.hasFailed { peers.stop() }
-            founderCheck?.stop()
+            initialMemberCheck?.stop()
             backups?.stop()
             statefulSet?.stop()
-            opening.stop(awaitsCalls: !startsAnew)
+            portOpener.stop(awaitsCalls: !restarts)
         case .endTurns:
             replicaLoop.stop()
             clusterFiles?.stop()
             archive.stop()
         case .disconnect: peers.stop()
-        case .checkpoint: checkpointer.stop(startsAnew: startsAnew)
+        case .checkpoint: checkpointer.stop(restarts: restarts)
         case .sealLog: logWriter?.stop()
         }
     }
 
     /// Hands leadership over, so that the others need no election.
-    private func leave() {
+    private func transferLeadership() {
         guard status.leader == identity.memberID, !status.readsLocally else { return }
         inbox.add(.leave)
         let deadline = MonotonicClock.now.advanced(
@@ -277,20 +277,20 @@ final class ServerNode {
     /// What the node does about what its replica reports, on the replica's loop.
     private static func listener(
         _ member: MemberRow, initialMembers: Int, _ checkpoints: CheckpointWork,
-        _ opening: ClientOpening, _ peers: PeerNetwork, _ files: ClusterFiles?,
+        _ portOpener: ClientPortOpener, _ peers: PeerNetwork, _ files: ClusterFiles?,
         _ group: MultiThreadedEventLoopGroup, _ metrics: Metrics, _ membership: MembershipLog,
-        _ logger: Logger, _ ended: @escaping @Sendable (NodeEnd) -> Void
+        _ logger: Logger, _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> @Sendable (ReplicaEvent) -> Void {
         { event in
             log(event, logger)
-            checkpoints.heed(event)
-            peers.heed(event)
+            checkpoints.handle(event)
+            peers.handle(event)
             switch event {
             case .becameLeader: metrics.server.leaderChanges.increment()
             case .leaderChanged(_, let leader) where leader != 0:
                 metrics.server.leaderChanges.increment()
             case .leaderChanged: peers.lostLeader()
-            case .readable: opening.allow(.readable)
+            case .readable: portOpener.allow(.readable)
             case .membersChanged(let rows, let removed):
                 membership.log(rows)
                 if rows.map(\.id) == [member.id], initialMembers > 1 {
@@ -308,7 +308,7 @@ final class ServerNode {
                 peers.update(peers.directory.reachable)
                 let isLearner = peers.inbox.status.isLearner
                 for reason in ClientGate.reasons(in: row, of: member, isLearner: isLearner) {
-                    opening.allow(reason)
+                    portOpener.allow(reason)
                 }
             case .removed:
                 membership.logRemoval()
@@ -316,7 +316,7 @@ final class ServerNode {
                 group.next().scheduleTask(in: .seconds(1)) { ended(.removed) }
             // After this turn: what it has to say to the other members leaves before the connections close.
             case .stopped: peers.group.next().execute { ended(.failed) }
-            case .mended(startsAnew: true): ended(.reinstall)
+            case .repaired(restarts: true): ended(.reinstall)
             default: break
             }
         }
@@ -324,7 +324,7 @@ final class ServerNode {
 
     /// What the node does when a peer reports that this member was removed.
     private static func removalHandler(
-        _ membership: MembershipLog, _ ended: @escaping @Sendable (NodeEnd) -> Void
+        _ membership: MembershipLog, _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> @Sendable () -> Void {
         return {
             membership.logRemoval()
@@ -338,7 +338,7 @@ final class ServerNode {
     ) throws(NodeError) -> PeerDirectory {
         PeerDirectory(
             stored, beginningWith: opened, status: status, advertising: settings.member.peerURLs,
-            takeover: try takeover(in: directory))
+            migrationState: try migrationState(in: directory))
     }
 
     private static func checkpoints(
@@ -348,11 +348,11 @@ final class ServerNode {
         CheckpointWork(
             pages: store.pages, log: store.log,
             pace: CheckpointPace(memory: configuration.memoryBudget),
-            retainedBytes: Int(clamping: configuration.logRetentionBytes), tell: inbox.add
+            retainedBytes: Int(clamping: configuration.logRetentionBytes), notify: inbox.add
         ) { report in
-            if case .looking = report {
+            if case .checking = report {
                 // Checkpoints go past the pages that a backup needs, which then stay in memory.
-                backups?.watch()
+                backups?.abortIfTooSlow()
             }
             log(report, logger)
         }
@@ -386,9 +386,9 @@ final class ServerNode {
                 clientURLs: configuration.advertiseClientURLs.map(\.description), role: .voter))
         settings.initialMembers = stored.initialMembers
         settings.promotesLearners = configuration.autoPromote
-        settings.organisesItself = configuration.letsMembersJoin
+        settings.hasAutomaticMembership = configuration.allowsAutomaticJoin
         settings.executor.minimumLeaseTTL = configuration.minimumLeaseTTLSeconds
-        settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaMarks.limit)
+        settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaThresholds.limit)
         settings.executor.strictReconfigCheck = configuration.strictReconfigCheck
         settings.executor.acceptedFormat = configuration.keepsPlainValues ? .plain : .newest
         settings.keep(to: configuration.memoryBudget)
@@ -409,9 +409,9 @@ final class ServerNode {
         return settings
     }
 
-    private var services: ServiceParts {
+    private var services: ServiceDependencies {
         var limits = RouterLimits()
-        limits.keep(to: memory.budget, loops: loops.mailboxes.count)
+        limits.constrain(to: memory.budget, loops: loops.mailboxes.count)
         limits.requestBytesMax = configuration.requestBytesMax
         limits.operationsMax = configuration.maxTxnOps
         limits.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
@@ -421,19 +421,19 @@ final class ServerNode {
         limits.version = Product.etcdVersion
         limits.archiveLocation = configuration.backup.archiveLocation
         limits.auth = authSettings
-        return ServiceParts(
+        return ServiceDependencies(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,
             pool: pool, queryPool: queryPool,
             memory: memory, loopCount: loops.mailboxes.count,
-            queries: queryWorkers.places(memoryBytesMax: memory.budget.queryBytes) { [activity] in
-                activity.figures
+            queries: queryWorkers.makeSlots(memoryBytesMax: memory.budget.queryBytes) { [activity] in
+                activity.statistics
             },
             activity: activity, metrics: metrics, logger: logger,
             observer: ObserverSettings(
                 audit: audit,
                 slowNanoseconds: configuration.warningUnaryRequestDuration.nanosecondsClamped,
                 logger: logger, failedLogins: metrics.server.failedLogins,
-                anonymousStatus: RateLimitedWarning(logger, seconds: 3600)),
+                anonymousStatusWarning: RateLimitedWarning(logger, seconds: 3600)),
             fragmentBytesMax: configuration.receiveMessageBytesMax,
             progressMilliseconds: UInt64(
                 max(100, configuration.watchProgressNotifyInterval.milliseconds)),

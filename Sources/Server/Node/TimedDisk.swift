@@ -126,20 +126,20 @@ private final class TimedFile: DiskFile {
 
     func allocate(_ size: UInt64) throws(DiskError) -> Bool { try file.allocate(size) }
 
-    func forgetCached() { file.forgetCached() }
+    func dropCache() { file.dropCache() }
 
     func sync() throws(DiskError) {
         let start = clock()
         try file.sync()
         let end = clock()
-        let taken = end - start
+        let elapsed = end - start
         guard let syncSeconds else { return }
-        syncSeconds.observe(nanoseconds: taken)
-        guard isLog, taken > Self.slowNanoseconds else { return }
+        syncSeconds.observe(nanoseconds: elapsed)
+        guard isLog, elapsed > Self.slowNanoseconds else { return }
         // Scripts look for etcd's first two words.
         slowSyncs.log(
             "slow fdatasync: writes are waiting for the WAL disk. Check for other load on it, and for errors (dmesg)",
-            ["took": "\(DurationText.text(Int64(clamping: taken)))", "expected-duration": "1s"],
+            ["took": "\(DurationText.text(Int64(clamping: elapsed)))", "expected-duration": "1s"],
             at: Tick(milliseconds: end / 1_000_000))
     }
 }

@@ -16,9 +16,9 @@ internal import Transport
 final class EarlyPeerPorts: @unchecked Sendable {
     // @unchecked Sendable: `listeners` belongs to the owner; the rest never changes.
     /// Answers the payload of a frame that came over a connection; nil for who has nothing to say yet.
-    typealias Answer = @Sendable (PeerFrame, [UInt8], PeerConnection) -> [UInt8]?
+    typealias Responder = @Sendable (PeerFrame, [UInt8], PeerConnection) -> [UInt8]?
 
-    private let answer: Answer
+    private let respond: Responder
     private var listeners: [PeerListener] = []
 
     /// Opens the ports; must not be called on an event loop.
@@ -27,9 +27,9 @@ final class EarlyPeerPorts: @unchecked Sendable {
     init(
         _ configuration: Configuration, identity: PeerIdentity,
         group: MultiThreadedEventLoopGroup, tls: PeerTLS?, logger: Logger,
-        answer: @escaping Answer = { _, _, _ in nil }
+        respond: @escaping Responder = { _, _, _ in nil }
     ) {
-        self.answer = answer
+        self.respond = respond
         let settings = PeerSettings(
             identity: identity, tls: tls, group: group, handler: self,
             report: { [logger] in logger.log(level: min($0.level, .info), "\($0)") })
@@ -75,8 +75,8 @@ extension EarlyPeerPorts: PeerHandler {
 
     func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {
         guard let kind = PeerFrame(rawValue: kind),
-            let bytes = answer(kind, Array(payload.readableBytesView), connection)
+            let bytes = respond(kind, Array(payload.readableBytesView), connection)
         else { return connection.close() }
-        _ = connection.send(kind: PeerFrame.bootstrapAnswer.rawValue, bytes)
+        _ = connection.send(kind: PeerFrame.bootstrapResponse.rawValue, bytes)
     }
 }

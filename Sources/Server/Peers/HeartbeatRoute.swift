@@ -15,36 +15,36 @@ struct HeartbeatRoute {
     /// Bytes that delay nothing for long: 160 ms on such a way.
     private static let bytesIgnored: UInt64 = 8 << 10
     /// The window of a leader: no more is on its way to a member.
-    private static let bytesUnderWayMax: UInt64 = 16 << 20
+    private static let bytesInFlightMax: UInt64 = 16 << 20
     /// Between two heartbeats on the other connection, for each wakes the member.
-    private static let pauseMilliseconds: UInt64 = 50
+    private static let intervalMillisecondsMin: UInt64 = 50
 
     private var bytes: UInt64 = 0
     private var countedAt: UInt64 = 0
     private var usedAt: UInt64 = 0
 
     /// Counts frames that go to the log's connection; the place of the heartbeat that is to take the other one, too.
-    mutating func takesOther(_ messages: [Message], _ frames: [PeerFrame.Content]) -> Int? {
+    mutating func usesSecondConnection(_ messages: [Message], _ frames: [PeerFrame.Content]) -> Int? {
         let added = frames.reduce(0) { $0 + UInt64($1.payload.count) }
         guard bytes + added > Self.bytesIgnored else {
             bytes += added
             return nil
         }
-        let place = messages.lastIndex { $0.body.isHeartbeat }
-        let isWanted = takesOther(
-            adding: added, withHeartbeat: place != nil, at: MonotonicClock.now.milliseconds)
-        return isWanted ? place : nil
+        let index = messages.lastIndex { $0.body.isHeartbeat }
+        let isWanted = usesSecondConnection(
+            adding: added, withHeartbeat: index != nil, at: MonotonicClock.now.milliseconds)
+        return isWanted ? index : nil
     }
 
     /// Whether a heartbeat at this moment is to take the other connection.
-    mutating func takesOther(
+    mutating func usesSecondConnection(
         adding added: UInt64, withHeartbeat: Bool, at milliseconds: UInt64
     ) -> Bool {
-        let gone = (milliseconds - countedAt) * Self.bytesPerMillisecond
+        let drained = (milliseconds - countedAt) * Self.bytesPerMillisecond
         countedAt = milliseconds
-        bytes = min((bytes > gone ? bytes - gone : 0) + added, Self.bytesUnderWayMax)
+        bytes = min((bytes > drained ? bytes - drained : 0) + added, Self.bytesInFlightMax)
         guard withHeartbeat, bytes > Self.bytesIgnored,
-            milliseconds - usedAt >= Self.pauseMilliseconds
+            milliseconds - usedAt >= Self.intervalMillisecondsMin
         else { return false }
         usedAt = milliseconds
         return true

@@ -12,7 +12,7 @@ struct MemberLinks {
     let forward: PeerLink
     var counts: PeerCounts
     var probe: PeerProbe
-    var way = HeartbeatRoute()
+    var heartbeatRoute = HeartbeatRoute()
     /// It is no member any more, which it may not know yet: it is told so, and asked for nothing.
     var isLeaving = false
 

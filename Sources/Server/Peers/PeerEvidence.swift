@@ -12,28 +12,28 @@ internal import Storage
 /// Acts on evidence; called on the loop of the peer connections, except for `awaitPeers`.
 final class PeerEvidence: Sendable {
     private let directory: DataDirectory
-    private let opening: ClientOpening
+    private let portOpener: ClientPortOpener
     private let logger: Logger
     private let warnings: RateLimitedWarning
-    private let ended: @Sendable (NodeEnd) -> Void
+    private let ended: @Sendable (NodeExitReason) -> Void
     private let superseded = StopSignal()
 
     /// Twice the time between two attempts of a peer to connect (`PeerLimits.startingBackoffMaxNanoseconds`).
     private static let waitNanoseconds: UInt64 = 400_000_000
 
     init(
-        _ directory: DataDirectory, _ opening: ClientOpening, _ logger: Logger,
-        _ ended: @escaping @Sendable (NodeEnd) -> Void
+        _ directory: DataDirectory, _ portOpener: ClientPortOpener, _ logger: Logger,
+        _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) {
         self.directory = directory
-        self.opening = opening
+        self.portOpener = portOpener
         self.logger = logger
         self.ended = ended
         warnings = RateLimitedWarning(logger)
     }
 
     /// Whether this member is stopping because of evidence.
-    var isSuperseded: Bool { superseded.wasGiven }
+    var isSuperseded: Bool { superseded.isTriggered }
 
     /// Gives the members of a cluster that this one may have forgotten the time to connect, before a client can.
     ///
@@ -51,7 +51,7 @@ final class PeerEvidence: Sendable {
         let (evidence, marker) = ("\(supersession)", directory.supersededPath)
         var refusal = BootstrapError.superseded(evidence, marker: marker)
         do throws(StorageError) {
-            try directory.note(supersession)
+            try directory.record(supersession)
             if try directory.wasMigrated() { refusal = .diverged(evidence, marker: marker) }
         } catch {
             logger.error(
@@ -62,13 +62,13 @@ final class PeerEvidence: Sendable {
                 metadata: ["error": "\(error)"])
         }
         logger.critical("\(refusal)")
-        superseded.give()
+        superseded.trigger()
         ended(.failed)
     }
 
     /// Warns of a peer that may have newer data, and keeps clients out until a quorum confirms this member's.
     func contest(by member: UInt64, _ message: Logger.Message) {
-        opening.allow(.contested)
+        portOpener.allow(.contested)
         warnings.log(message, ["member": "\(member.idText)"], at: MonotonicClock.now)
     }
 }

@@ -27,27 +27,27 @@ extension PeerNetwork {
         guard let format = connection?.format, format < .newest,
             traffic.messages.contains(where: { $0.format > format })
         else { return true }
-        olderReleases.log(
+        olderReleaseWarning.log(
             "cannot send log entries to a member with an older release",
             ["member": "\(traffic.member.idText)"], at: MonotonicClock.now)
         return false
     }
 
     /// Answers what a member passed on; lost only if the connection is: then that member knows that it can't know.
-    func answer(
-        _ answers: [ForwardedAnswer], on back: PeerConnection, _ counts: PeerCounts?
+    func sendResponses(
+        _ responses: [ForwardedResponse], on connection: PeerConnection, _ counts: PeerCounts?
     ) {
-        var frames = ForwardFrames.frames(of: answers)
-        var isSent = back.send(frames, excess: queuedResponseBytes)
-        if !isSent, back.isOpen {
-            frames = ForwardFrames.frames(of: answers.map(ForwardFrames.shortened))
-            isSent = back.send(frames, excess: .max)
+        var frames = ForwardFrames.frames(of: responses)
+        var isSent = connection.send(frames, excess: queuedResponseBytes)
+        if !isSent, connection.isOpen {
+            frames = ForwardFrames.frames(of: responses.map(ForwardFrames.droppingIfLarge))
+            isSent = connection.send(frames, excess: .max)
         }
-        note(isSent, frames, counts)
+        recordSend(isSent, frames, counts)
     }
 
     /// Counts what was sent, or could not be.
-    func note(
+    func recordSend(
         _ isSent: Bool, _ frames: [PeerFrame.Content], _ counts: PeerCounts?
     ) {
         guard let counts else { return }
@@ -72,14 +72,14 @@ extension PeerNetwork {
         for (frame, sequences) in ForwardFrames.frames(of: fitting, compresses: compresses) {
             // Behind one that is not sent nothing is: requests keep their order.
             isSent = isSent && link?.send([frame]) ?? false
-            note(isSent, [frame], counts)
+            recordSend(isSent, [frame], counts)
             if !isSent { inbox.add(.forwardRefused(sequences)) }
         }
         guard !large.isEmpty else { return }
         inbox.add(
-            .answers(
+            .responses(
                 large.map {
-                    ForwardedAnswer(
+                    ForwardedResponse(
                         sequence: $0.sequence, index: 0,
                         content: .failure(EtcdError.requestTooLarge.status))
                 }))

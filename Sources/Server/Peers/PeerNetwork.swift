@@ -29,19 +29,19 @@ final class PeerNetwork: @unchecked Sendable {
     private let limits: PeerLimits
     /// What responses may take in a follower's queue beyond its usual bound.
     let queuedResponseBytes: Int
-    private let callers: PeerCallers?
+    private let callers: PeerClientRelay?
     /// What members show that join by themselves.
     let gate: JoinGate
     /// They try again all the time.
-    let strangers: RateLimitedWarning
-    let olderReleases: RateLimitedWarning
+    let refusedJoinWarning: RateLimitedWarning
+    let olderReleaseWarning: RateLimitedWarning
     let logger: Logger
     private(set) var links: [MemberLinks] = []
     /// The connections that members made to this one for log and requests.
     private(set) var accepted: [PeerConnection] = []
     /// Members whose question waits for the log; closed ones go with the next question.
-    var newcomers: [(number: UInt64, connection: PeerConnection)] = []
-    var newcomerCount: UInt64 = 0
+    var joiners: [(number: UInt64, connection: PeerConnection)] = []
+    var joinerCount: UInt64 = 0
     private var isStopping = false
     private var isRemoved = false
     private var listeners: [PeerListener] = []
@@ -60,10 +60,10 @@ final class PeerNetwork: @unchecked Sendable {
     init(
         identity: PeerIdentity, group: MultiThreadedEventLoopGroup, tls: PeerTLS?,
         inbox: ReplicaInbox, directory: PeerDirectory, snapshots: SnapshotExchange,
-        gate: JoinGate = JoinGate(.closed, seal: []),
+        gate: JoinGate = JoinGate(.closed, challengeKey: []),
         metrics: PeerMetrics, budget: MemoryBudget = MemoryBudget(),
         limits: PeerLimits = PeerLimits(),
-        callers: PeerCallers? = nil, evidence: PeerEvidence? = nil, observer: MemberObserver? = nil,
+        callers: PeerClientRelay? = nil, evidence: PeerEvidence? = nil, observer: MemberObserver? = nil,
         clocks: PeerClocks = PeerClocks(),
         logger: Logger,
         removed: @escaping @Sendable () -> Void
@@ -79,8 +79,8 @@ final class PeerNetwork: @unchecked Sendable {
         self.snapshots = snapshots
         self.evidence = evidence
         self.gate = gate
-        strangers = RateLimitedWarning(logger)
-        olderReleases = RateLimitedWarning(logger)
+        refusedJoinWarning = RateLimitedWarning(logger)
+        olderReleaseWarning = RateLimitedWarning(logger)
         self.metrics = metrics
         self.clocks = clocks
         reports = ReportExchange(of: identity.memberID, observer: observer)
@@ -103,7 +103,7 @@ final class PeerNetwork: @unchecked Sendable {
         var settings = PeerSettings(
             identity: identity, tls: tls, group: group, handler: self, limits: limits
         ) { [weak self] event in self?.report(event) }
-        settings.callers = callers
+        settings.clientRelay = callers
         return settings
     }
 
@@ -146,18 +146,18 @@ final class PeerNetwork: @unchecked Sendable {
         metrics.update(members.filter { $0 != identity.memberID })
         for row in rows where row.id != identity.memberID { connect(to: row) }
         if timers.isEmpty, !links.isEmpty { timers = [probe(), reportArchive()] }
-        for place in links.indices {
-            links[place].isLeaving = !members.contains(links[place].member)
+        for index in links.indices {
+            links[index].isLeaving = !members.contains(links[index].member)
         }
         let connected = links.map(\.member) + accepted.map(\.member)
         let gone = connected.filter { !members.contains($0) }
         guard !gone.isEmpty else { return }
         // What tells a member of its removal is sent at the end of this turn, or still on its way.
-        loop.scheduleTask(in: .seconds(2)) { self.letGo(gone) }
+        loop.scheduleTask(in: .seconds(2)) { self.disconnect(gone) }
     }
 
     /// Ends the connections with members that are gone, unless they are back.
-    private func letGo(_ members: [UInt64]) {
+    private func disconnect(_ members: [UInt64]) {
         let present = links.filter { !$0.isLeaving }.map(\.member)
         let gone = members.filter { !present.contains($0) }
         for link in links where gone.contains(link.member) { link.stop() }
@@ -167,16 +167,16 @@ final class PeerNetwork: @unchecked Sendable {
 
     private func connect(to row: MemberRow) {
         let counts = metrics.counts(of: row.id)
-        if let place = links.firstIndex(where: { $0.member == row.id }) {
-            if links[place].isLeaving {
+        if let index = links.firstIndex(where: { $0.member == row.id }) {
+            if links[index].isLeaving {
                 // It is back, and what was counted of it is forgotten.
-                links[place].counts = counts
-                links[place].probe = PeerProbe(of: row.id, counts: counts, logger: logger)
+                links[index].counts = counts
+                links[index].probe = PeerProbe(of: row.id, counts: counts, logger: logger)
             }
-            guard links[place].urls != row.peerURLs else { return }
-            links[place].urls = row.peerURLs
-            links[place].log.update(urls: addresses(row))
-            links[place].forward.update(urls: addresses(row))
+            guard links[index].urls != row.peerURLs else { return }
+            links[index].urls = row.peerURLs
+            links[index].log.update(urls: addresses(row))
+            links[index].forward.update(urls: addresses(row))
             return
         }
         let added = MemberLinks(
@@ -197,7 +197,7 @@ final class PeerNetwork: @unchecked Sendable {
     private func addresses(_ row: MemberRow) -> [PeerURL] {
         var found: [PeerURL] = []
         for text in row.peerURLs {
-            do throws(ValueProblem) {
+            do throws(ValueError) {
                 found.append(PeerURL(try EndpointURL(text)))
             } catch {
                 logger.warning(
@@ -217,7 +217,7 @@ final class PeerNetwork: @unchecked Sendable {
         let reached = links.filter { $0.log.isConnected }.map(\.member)
         for connection in accepted
         where connection.channel == .log && !reached.contains(connection.member) {
-            guard let hello = connection.hello, directory.isElsewhere(hello) else { continue }
+            guard let hello = connection.hello, directory.hasUnknownURL(hello) else { continue }
             connection.close()
         }
     }
@@ -230,11 +230,11 @@ final class PeerNetwork: @unchecked Sendable {
         guard !traffic.isEmpty else { return }
         defer { traffic.removeAll() }
         let frames = frames(of: traffic.messages)
-        let place = links.firstIndex { $0.member == traffic.member }
-        let repeated = place.flatMap { links[$0].way.takesOther(traffic.messages, frames) }
-        let found = place.map { links[$0] }
+        let index = links.firstIndex { $0.member == traffic.member }
+        let repeated = index.flatMap { links[$0].heartbeatRoute.usesSecondConnection(traffic.messages, frames) }
+        let found = index.map { links[$0] }
         guard canRead(traffic, on: found?.log.connection) else { return reset(traffic.member) }
-        if !frames.isEmpty { note(found?.log.send(frames) ?? false, frames, found?.counts) }
+        if !frames.isEmpty { recordSend(found?.log.send(frames) ?? false, frames, found?.counts) }
         if let repeated, let other = found?.forward.connection,
             other.version >= PeerFrame.forwardTakesHeartbeats
         {
@@ -245,14 +245,14 @@ final class PeerNetwork: @unchecked Sendable {
             forward(traffic.requests, on: isLeaving ? nil : found?.forward, found?.counts)
         }
         // The newest counts: the others are about to close.
-        if !traffic.answers.isEmpty,
-            let back = accepted.last(where: {
+        if !traffic.responses.isEmpty,
+            let responseConnection = accepted.last(where: {
                 $0.member == traffic.member && $0.channel == .forward
             })
         {
-            answer(traffic.answers, on: back, found?.counts)
+            sendResponses(traffic.responses, on: responseConnection, found?.counts)
         }
-        if traffic.isLast { reset(traffic.member) }
+        if traffic.disconnectsAfterward { reset(traffic.member) }
     }
 
     /// Breaks all connections with a member but those that carry snapshots.
@@ -276,14 +276,14 @@ final class PeerNetwork: @unchecked Sendable {
 
     /// Begins to fetch a snapshot from a member; false if one is being fetched, or was tried a moment ago.
     ///
-    /// - Parameter damage: what of the own database must not be relied on.
+    /// - Parameter corruption: what of the own database must not be relied on.
     @discardableResult
-    func fetchSnapshot(from member: UInt64, damage: Corruption?, reaching index: UInt64 = 0) -> Bool
+    func fetchSnapshot(from member: UInt64, corruption: Corruption?, reaching index: UInt64 = 0) -> Bool
     {
         // One that can't be reached counts as asked, so that it is another's turn.
         guard let row = directory.reachable.first(where: { $0.id == member }) else { return true }
         return snapshots.fetch(
-            from: member, urls: addresses(row), damage: damage, reaching: index, over: self)
+            from: member, urls: addresses(row), corruption: corruption, reaching: index, over: self)
     }
 
     private func report(_ event: PeerEvent) {
@@ -312,7 +312,7 @@ final class PeerNetwork: @unchecked Sendable {
             self?.clocks.keep(only: self?.links.filter(\.log.isConnected).map(\.member) ?? [])
             for link in self?.links ?? [] {
                 link.counts.isActive.set(link.log.isConnected ? 1 : 0)
-                _ = link.log.send([(PeerFrame.echo.rawValue, PeerProbe.question())])
+                _ = link.log.send([(PeerFrame.echo.rawValue, PeerProbe.request())])
             }
         }
     }
@@ -330,7 +330,7 @@ extension PeerNetwork: PeerHandler {
     func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
         let open = accepted.last { $0.member == hello.from && $0.channel == hello.channel }
         let admission = directory.admits(
-            hello, showing: certificate, connectedFrom: open?.hello?.url)
+            hello, presenting: certificate, connectedFrom: open?.hello?.url)
         if open != nil, case .refuse(.unknownMember, _) = admission { reports.refusedClone(hello) }
         return admission
     }
@@ -344,7 +344,7 @@ extension PeerNetwork: PeerHandler {
             if connection.channel == .log { inbox.add(.connected(connection.member)) }
             guard !connection.isDialed else { return }
             if connection.channel == .log, let history = connection.hello?.history {
-                inbox.add(.introduced(connection.member, lastIndex: history.lastIndex))
+                inbox.add(.peerReportedLog(connection.member, lastIndex: history.lastIndex))
             }
             accepted.append(connection)
             reports.note(connection)
@@ -352,7 +352,7 @@ extension PeerNetwork: PeerHandler {
             // It is back: the next leader may need it before the next attempt would be due.
             links.first { $0.member == connection.member }?.dialNow()
             // Its messages want answers, which go on a connection of our own.
-            if directory.isStranger(connection.member) { connect() }
+            if directory.isProvisionalPeer(connection.member) { connect() }
         case .snapshot, .bootstrap: break
         }
     }
@@ -387,7 +387,7 @@ extension PeerNetwork: PeerHandler {
 
     func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {
         do throws(WireError) {
-            try take(connection, PeerFrame(rawValue: kind), payload)
+            try handle(connection, PeerFrame(rawValue: kind), payload)
         } catch {
             metrics.counts(of: connection.member).receivedFailures.increment()
             logger.warning(
@@ -397,7 +397,7 @@ extension PeerNetwork: PeerHandler {
         }
     }
 
-    private func take(
+    private func handle(
         _ connection: PeerConnection, _ kind: PeerFrame?, _ payload: ByteBuffer
     ) throws(WireError) {
         let bytes = Array(payload.readableBytesView)
@@ -406,15 +406,15 @@ extension PeerNetwork: PeerHandler {
         }
         switch (connection.channel, kind) {
         case (.log, .echo):
-            _ = connection.send(kind: PeerFrame.echoAnswer.rawValue, PeerProbe.answer(to: bytes))
-        case (.log, .echoAnswer):
-            guard let place = links.firstIndex(where: { $0.member == connection.member }) else {
+            _ = connection.send(kind: PeerFrame.echoResponse.rawValue, PeerProbe.response(to: bytes))
+        case (.log, .echoResponse):
+            guard let index = links.firstIndex(where: { $0.member == connection.member }) else {
                 break
             }
-            guard let lead = links[place].probe.take(bytes) else { break }
+            guard let lead = links[index].probe.handleResponse(bytes) else { break }
             clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.member)
-        case (.log, .reportRequest): try takeReport(.reportRequest, bytes, connection)
-        case (.log, .report): try takeReport(.report, bytes, connection)
+        case (.log, .reportRequest): try handleReport(.reportRequest, bytes, connection)
+        case (.log, .report): try handleReport(.report, bytes, connection)
         case (.log, .raft), (.forward, .raft):
             let fields = try RaftMessageFields(decoding: bytes)
             guard let message = fields.message,
@@ -424,39 +424,39 @@ extension PeerNetwork: PeerHandler {
             directory.note(message)
             reports.leaderChanges.received(message, now: MonotonicClock.now.milliseconds)
             inbox.add(message, stamp: fields.stamp, byteCount: bytes.count)
-        case (.forward, .requests): try takeRequests(bytes, connection)
+        case (.forward, .requests): try handleRequests(bytes, connection)
         case (.forward, .compressedRequests):
-            try takeRequests(try ForwardFrames.expand(bytes), connection)
-        case (.forward, .answers):
+            try handleRequests(try ForwardFrames.expand(bytes), connection)
+        case (.forward, .responses):
             let parts = parts(on: connection)
-            let list = try WireList<ForwardedAnswerFields>(decoding: parts.join(bytes))
-            inbox.add(.answers(list.elements.compactMap(\.answer)))
-        case (.forward, .answersPart): try parts(on: connection).add(bytes)
+            let list = try WireList<ForwardedResponseFields>(decoding: parts.join(bytes))
+            inbox.add(.responses(list.elements.compactMap(\.response)))
+        case (.forward, .responsesPart): try parts(on: connection).add(bytes)
         case (.snapshot, _): snapshots.received(connection, kind, bytes)
-        case (.bootstrap, .bootstrapQuestion):
+        case (.bootstrap, .bootstrapRequest):
             let request = try BootstrapRequest(decoding: bytes)
-            tell(connection, directory.answer(to: request, by: own)?.encoded())
-        case (.bootstrap, .replaceQuestion): try replace(connection, bytes)
-        case (.bootstrap, .takeoverQuestion): try answerMigration(bytes, connection)
-        case (.bootstrap, .some(let kind)): try takeQuestion(kind, bytes, connection)
+            sendResponse(connection, directory.respond(to: request, by: ownIdentity)?.encoded())
+        case (.bootstrap, .replaceRequest): try replace(connection, bytes)
+        case (.bootstrap, .migrationRequest): try respondToMigration(bytes, connection)
+        case (.bootstrap, .some(let kind)): try handleBootstrapRequest(kind, bytes, connection)
         default: throw .unknownKind(UInt64(kind?.rawValue ?? 0))
         }
     }
 
-    private func parts(on connection: PeerConnection) -> AnswerParts {
-        if let found = connection.state as? AnswerParts { return found }
-        let made = AnswerParts()
-        connection.state = made
-        return made
+    private func parts(on connection: PeerConnection) -> ResponseAssembler {
+        if let found = connection.state as? ResponseAssembler { return found }
+        let created = ResponseAssembler()
+        connection.state = created
+        return created
     }
 
-    private func takeRequests(
+    private func handleRequests(
         _ bytes: [UInt8], _ connection: PeerConnection
     ) throws(WireError) {
         let refusals = try ReplicaRequest.take(
             forwarded: bytes, from: connection.member, inbox.add)
         guard !refusals.isEmpty else { return }
-        answer(refusals, on: connection, metrics.counts(of: connection.member))
+        sendResponses(refusals, on: connection, metrics.counts(of: connection.member))
     }
 }
 

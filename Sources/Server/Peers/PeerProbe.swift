@@ -14,12 +14,12 @@ struct PeerProbe {
     /// Between two questions to one member: etcd asks as often.
     static let intervalMilliseconds: Int64 = 5_000
     /// Clocks that are further apart are told of, as by etcd.
-    private static let differenceNanoseconds: Int64 = 1_000_000_000
-    private static let questionBytes = 16
+    private static let clockSkewNanosecondsMax: Int64 = 1_000_000_000
+    private static let requestBytes = 16
 
     private let member: UInt64
     private let counts: PeerCounts
-    private let clocksDiffer: RateLimitedWarning
+    private let clockSkewWarning: RateLimitedWarning
     /// The mean of the round trips, in nanoseconds; nil before the first.
     private(set) var mean: UInt64?
     private var last: UInt64 = 0
@@ -29,7 +29,7 @@ struct PeerProbe {
     init(of member: UInt64, counts: PeerCounts, logger: Logger) {
         self.member = member
         self.counts = counts
-        clocksDiffer = RateLimitedWarning(logger)
+        clockSkewWarning = RateLimitedWarning(logger)
     }
 
     /// In nanoseconds; 0 before the first.
@@ -40,30 +40,30 @@ struct PeerProbe {
     /// What to ask any member.
     ///
     /// - Parameter now: of the monotonic clock, in nanoseconds.
-    static func question(at now: UInt64 = MonotonicClock.nanoseconds) -> [UInt8] {
+    static func request(at now: UInt64 = MonotonicClock.nanoseconds) -> [UInt8] {
         bytes(of: now) + bytes(of: 0)
     }
 
     /// What to answer any member.
     ///
     /// - Parameter timeOfDay: nanoseconds since 1970.
-    static func answer(
-        to question: [UInt8], timeOfDay: Int64 = WallClock.nanosecondsSince1970
+    static func response(
+        to request: [UInt8], timeOfDay: Int64 = WallClock.nanosecondsSince1970
     ) -> [UInt8] {
-        guard question.count == questionBytes else { return question }
-        return Array(question.prefix(8)) + bytes(of: UInt64(bitPattern: timeOfDay))
+        guard request.count == requestBytes else { return request }
+        return Array(request.prefix(8)) + bytes(of: UInt64(bitPattern: timeOfDay))
     }
 
     /// Takes the answer to a question; what is no answer is passed over.
     ///
     /// - Returns: by how many nanoseconds the member's clock is ahead, if that is known within half a second.
     @discardableResult
-    mutating func take(
-        _ answer: [UInt8], now: UInt64 = MonotonicClock.nanoseconds,
+    mutating func handleResponse(
+        _ response: [UInt8], now: UInt64 = MonotonicClock.nanoseconds,
         timeOfDay: Int64 = WallClock.nanosecondsSince1970
     ) -> Int64? {
-        guard answer.count == Self.questionBytes else { return nil }
-        let (sent, time) = answer.withUnsafeBytes {
+        guard response.count == Self.requestBytes else { return nil }
+        let (sent, time) = response.withUnsafeBytes {
             (
                 UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)),
                 Int64(littleEndian: $0.loadUnaligned(fromByteOffset: 8, as: Int64.self))
@@ -74,7 +74,7 @@ struct PeerProbe {
         counts.roundTrips.add(nanoseconds: now - sent)
         guard time != 0 else { return nil }
         compare(time, with: timeOfDay, roundTrip: now - sent, at: now)
-        guard now - sent < Self.differenceNanoseconds else { return nil }
+        guard now - sent < Self.clockSkewNanosecondsMax else { return nil }
         return time &- timeOfDay &+ Int64(now - sent) / 2
     }
 
@@ -93,12 +93,12 @@ struct PeerProbe {
         // Whatever the other one says must not overflow.
         let leadMin = time &- own
         let leadMax = leadMin &+ Int64(clamping: roundTrip)
-        let isAhead = leadMin > Self.differenceNanoseconds
-        clockLead = isAhead ? leadMin : leadMax < -Self.differenceNanoseconds ? leadMax : 0
+        let isAhead = leadMin > Self.clockSkewNanosecondsMax
+        clockLead = isAhead ? leadMin : leadMax < -Self.clockSkewNanosecondsMax ? leadMax : 0
         guard clockLead != 0 else { return }
         let difference = Int64(clamping: clockLead.magnitude)
         // Scripts look for etcd's words before the colon.
-        clocksDiffer.log(
+        clockSkewWarning.log(
             "high clock drift: this member's clock differs from a peer's. Synchronize both with NTP",
             [
                 "member": "\(member.idText)",

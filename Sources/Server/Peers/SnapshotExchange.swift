@@ -21,8 +21,8 @@ final class SnapshotExchange: @unchecked Sendable {
     private let bytesPerSecond: Int
     private let logger: Logger
     private let metrics: PeerMetrics
-    private let repeats: SnapshotRepeats
-    private let tell: @Sendable (ReplicaNotification) -> Void
+    private let repeats: RepeatedSnapshotDetector
+    private let notify: @Sendable (ReplicaNotification) -> Void
     private let completed: @Sendable () -> Void
     private let monitor = Monitor()
     private var senders: [SnapshotSender] = []
@@ -36,12 +36,12 @@ final class SnapshotExchange: @unchecked Sendable {
 
     /// - Parameters:
     ///   - bytesPerSecond: the pace of each snapshot sent; 0 for as fast as the receiver takes it.
-    ///   - tell: called with what the replica has to know of the database file.
+    ///   - notify: called with what the replica has to know of the database file.
     ///   - completed: called once when a snapshot lies ready to be installed by the next start.
     init(
         pages: PageStore, log: LogStore, disk: any Disk, directory: String, metrics: PeerMetrics,
         bytesPerSecond: Int, logger: Logger,
-        tell: @escaping @Sendable (ReplicaNotification) -> Void,
+        notify: @escaping @Sendable (ReplicaNotification) -> Void,
         completed: @escaping @Sendable () -> Void
     ) {
         self.pages = pages
@@ -51,26 +51,26 @@ final class SnapshotExchange: @unchecked Sendable {
         self.bytesPerSecond = bytesPerSecond
         self.logger = logger
         self.metrics = metrics
-        repeats = SnapshotRepeats(logger)
-        self.tell = tell
+        repeats = RepeatedSnapshotDetector(logger)
+        self.notify = notify
         self.completed = completed
     }
 
     /// Begins to fetch a snapshot; false if one is being fetched, or was tried a moment ago.
     func fetch(
-        from member: UInt64, urls: [PeerURL], damage: Corruption?, reaching index: UInt64 = 0,
+        from member: UInt64, urls: [PeerURL], corruption: Corruption?, reaching index: UInt64 = 0,
         over network: PeerNetwork
     ) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
         guard !isStopping, plan.begin(now: MonotonicClock.now) else { return false }
-        let begun = SnapshotReceiver(
-            member: member, pages: pages, log: log, damage: plan.doubting(damage), disk: disk,
+        let newReceiver = SnapshotReceiver(
+            member: member, pages: pages, log: log, corruption: plan.untrustedPages(corruption), disk: disk,
             directory: directory, counts: metrics.counts(of: member).snapshotsReceived,
-            logger: logger, tell: tell
+            logger: logger, notify: notify
         ) { [self] isComplete, error in ended(isComplete, error) }
-        begun.start(urls: urls, reaching: index, over: network, after: receiver)
-        receiver = begun
+        newReceiver.start(urls: urls, reaching: index, over: network, after: receiver)
+        receiver = newReceiver
         return true
     }
 
@@ -105,22 +105,22 @@ final class SnapshotExchange: @unchecked Sendable {
 
     func received(_ connection: PeerConnection, _ kind: PeerFrame?, _ bytes: [UInt8]) {
         if connection.isDialed { return receiving?.received(connection, kind, bytes) ?? () }
-        guard let question = SnapshotFetchRequest(kind, bytes) else {
+        guard let request = SnapshotFetchRequest(kind, bytes) else {
             logger.warning("received a malformed snapshot request")
             return connection.close()
         }
-        answer(question, on: connection)
+        respond(request, on: connection)
     }
 
-    private func answer(_ question: SnapshotFetchRequest, on connection: PeerConnection) {
+    private func respond(_ request: SnapshotFetchRequest, on connection: PeerConnection) {
         monitor.lock()
         defer { monitor.unlock() }
         if let known = senders.first(where: { $0.connection === connection }) {
-            return known.ask(question) ? () : connection.close()
+            return known.enqueue(request) ? () : connection.close()
         }
         guard !isStopping, senders.count < Self.sendersMax else { return connection.close() }
         let sender = SnapshotSender(
-            question, on: connection, pages: pages, bytesPerSecond: bytesPerSecond,
+            request, on: connection, pages: pages, bytesPerSecond: bytesPerSecond,
             counts: metrics.counts(of: connection.member), repeats: repeats, logger: logger)
         senders.append(sender)
         sender.start()

@@ -23,12 +23,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let member: UInt64
     private let pages: PageStore
     private let log: LogStore
-    private let damage: Corruption?
+    private let corruption: Corruption?
     private let disk: any Disk
     private let directory: String
     private let counts: TransferCounts
     private let logger: Logger
-    private let tell: @Sendable (ReplicaNotification) -> Void
+    private let notify: @Sendable (ReplicaNotification) -> Void
     private let ended: @Sendable (_ isComplete: Bool, StorageError?) -> Void
     private let monitor = Monitor()
     private let changed = MonitorCondition()
@@ -42,48 +42,48 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     private static let waitingBytesMax = 8 << 20
     /// How often it looks whether a checkpoint has ended.
-    private static let lookNanoseconds: UInt64 = 10_000_000
+    private static let pollNanoseconds: UInt64 = 10_000_000
     /// How often it looks whether the database has gone past what was left.
-    private static let leftoverLookNanoseconds: UInt64 = 1_000_000_000
+    private static let leftoverPollNanoseconds: UInt64 = 1_000_000_000
     /// How long it looks for more bad pages: a dying disk must not keep those that are known from being mended.
     private static let searchNanoseconds: UInt64 = 5_000_000_000
 
     /// What became of a transfer.
-    private enum Outcome { case brokenOff, mended, complete }
+    private enum Outcome { case interrupted, repaired, complete }
 
     /// - Parameters:
-    ///   - tell: called with what the replica has to know of the database file.
+    ///   - notify: called with what the replica has to know of the database file.
     ///   - ended: called at the end; complete is a snapshot that lies ready to be installed.
     init(
-        member: UInt64, pages: PageStore, log: LogStore, damage: Corruption?, disk: any Disk,
+        member: UInt64, pages: PageStore, log: LogStore, corruption: Corruption?, disk: any Disk,
         directory: String, counts: TransferCounts, logger: Logger,
-        tell: @escaping @Sendable (ReplicaNotification) -> Void,
+        notify: @escaping @Sendable (ReplicaNotification) -> Void,
         ended: @escaping @Sendable (_ isComplete: Bool, StorageError?) -> Void
     ) {
         self.member = member
         self.pages = pages
         self.log = log
-        self.damage = damage
+        self.corruption = corruption
         self.disk = disk
         self.directory = directory
         self.counts = counts
         self.logger = logger
-        self.tell = tell
+        self.notify = notify
         self.ended = ended
     }
 
     /// Begins.
     ///
-    /// - Parameter former: the one before, if there was any: what it left is its own until it has ended.
+    /// - Parameter previous: the one before, if there was any: what it left is its own until it has ended.
     func start(
         urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork,
-        after former: SnapshotReceiver?
+        after previous: SnapshotReceiver?
     ) {
         thread = SystemThread { [self] in
-            former?.stop()
-            former?.join()
-            let begun = MonotonicClock.nanoseconds
-            var outcome = Outcome.brokenOff
+            previous?.stop()
+            previous?.join()
+            let startedAt = MonotonicClock.nanoseconds
+            var outcome = Outcome.interrupted
             var failure: StorageError?
             counts.began()
             do throws(StorageError) {
@@ -96,18 +96,18 @@ final class SnapshotReceiver: @unchecked Sendable {
             }
             close()
             counts.ended(
-                isComplete: outcome != .brokenOff, nanoseconds: MonotonicClock.nanoseconds - begun)
+                isComplete: outcome != .interrupted, nanoseconds: MonotonicClock.nanoseconds - startedAt)
             ended(outcome == .complete, failure)
-            if outcome != .complete { clearAway() }
+            if outcome != .complete { discardLeftovers() }
         }
     }
 
     /// Waits until what a broken transfer left is of no more use, and takes it away, unless the next one begins.
-    private func clearAway() {
-        while waitForLook() {
+    private func discardLeftovers() {
+        while waitForNextPoll() {
             do throws(StorageError) {
                 let isGone = try SnapshotStaging.discard(
-                    overtakenBy: pages.checkpointState.index, disk: disk, directory: directory)
+                    supersededBy: pages.checkpointState.index, disk: disk, directory: directory)
                 if isGone { return }
             } catch {
                 // The next start of the process does it.
@@ -117,12 +117,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     /// Lets the time between two looks at what was left pass; false if there is to be none.
-    private func waitForLook() -> Bool {
-        let end = MonotonicClock.nanoseconds + Self.leftoverLookNanoseconds
+    private func waitForNextPoll() -> Bool {
+        let deadline = MonotonicClock.nanoseconds + Self.leftoverPollNanoseconds
         monitor.lock()
         defer { monitor.unlock() }
-        while !isStopped, MonotonicClock.nanoseconds < end {
-            changed.wait(monitor, untilNanoseconds: end)
+        while !isStopped, MonotonicClock.nanoseconds < deadline {
+            changed.wait(monitor, untilNanoseconds: deadline)
         }
         return !isStopped
     }
@@ -132,59 +132,59 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func run(
         urls: [PeerURL], reaching index: UInt64, over network: PeerNetwork
     ) throws(StorageError) -> Outcome {
-        guard damage == nil || holdCheckpoints() else { return .brokenOff }
+        guard corruption == nil || holdCheckpoints() else { return .interrupted }
         let fetch = SnapshotFetch(
-            damage, of: pages, log, disk: disk, directory: directory, tell: tell)
+            corruption, of: pages, log, disk: disk, directory: directory, notify: notify)
         fetch.indexMin = index
-        defer { log(mendedBy: fetch) }
+        defer { log(repairedBy: fetch) }
         try search(for: fetch)
-        guard let connection = connect(urls, network) else { return .brokenOff }
+        guard let connection = connect(urls, network) else { return .interrupted }
         let knowsPages = connection.version >= PeerFrame.snapshotTakesPages
-        var question = try fetch.begin(sendsSinglePages: knowsPages)
-        while ask(question, over: connection), let step = try answer(to: fetch) {
+        var request = try fetch.begin(sendsSinglePages: knowsPages)
+        while sendRequest(request, over: connection), let step = try receiveResponse(to: fetch) {
             switch step {
-            case .ask(let another): question = another
-            case .mended: return .mended
+            case .request(let another): request = another
+            case .repaired: return .repaired
             case .complete(let state):
                 logger.info("fetched a snapshot", metadata: ["index": "\(state.index)"])
                 return .complete
-            case .more, .outOfPlace:
+            case .more, .unexpected:
                 logger.warning(
                     "received a malformed snapshot",
                     metadata: ["member": "\(memberText)"])
-                return .brokenOff
+                return .interrupted
             }
         }
-        return .brokenOff
+        return .interrupted
     }
 
-    private func ask(_ question: SnapshotFetchRequest, over connection: PeerConnection) -> Bool {
-        let (kind, bytes) = question.frame
+    private func sendRequest(_ request: SnapshotFetchRequest, over connection: PeerConnection) -> Bool {
+        let (kind, bytes) = request.frame
         guard connection.send(kind: kind.rawValue, bytes) else { return false }
-        if case .state = question {
+        if case .state = request {
             logger.info("fetching a snapshot", metadata: ["member": "\(memberText)"])
         }
         return true
     }
 
     /// Takes the answer to a question, and returns what follows from its end; nil if it was broken off.
-    private func answer(to fetch: SnapshotFetch) throws(StorageError) -> SnapshotFetch.Step? {
+    private func receiveResponse(to fetch: SnapshotFetch) throws(StorageError) -> SnapshotFetch.Step? {
         while let (kind, bytes) = next() {
-            guard let piece = TransferPiece(kind, bytes) else { return .outOfPlace }
-            let step = try fetch.take(piece)
+            guard let chunk = TransferChunk(kind, bytes) else { return .unexpected }
+            let step = try fetch.take(chunk)
             guard case .more = step else { return step }
         }
-        try fetch.breakOff()
+        try fetch.suspend()
         return nil
     }
 
-    private func log(mendedBy fetch: SnapshotFetch) {
-        guard fetch.mendedCount > 0 else { return }
+    private func log(repairedBy fetch: SnapshotFetch) {
+        guard fetch.repairedCount > 0 else { return }
         logger.warning(
             "repaired database pages from another member's copies",
             metadata: [
-                "member": "\(memberText)", "pages": "\(fetch.mendedCount)",
-                "of": "\(fetch.mendedCount + fetch.badPages.count)",
+                "member": "\(memberText)", "pages": "\(fetch.repairedCount)",
+                "of": "\(fetch.repairedCount + fetch.badPages.count)",
             ])
     }
 
@@ -195,30 +195,30 @@ final class SnapshotReceiver: @unchecked Sendable {
         while !isClosed {
             if pages.holdCheckpoints() { return true }
             changed.wait(
-                monitor, untilNanoseconds: MonotonicClock.nanoseconds + Self.lookNanoseconds)
+                monitor, untilNanoseconds: MonotonicClock.nanoseconds + Self.pollNanoseconds)
         }
         return false
     }
 
     /// Looks for more bad pages around those that were met.
     private func search(for fetch: SnapshotFetch) throws(StorageError) {
-        let metCount = fetch.badPages.count
-        let end = MonotonicClock.nanoseconds + Self.searchNanoseconds
-        try fetch.search { !isOver && MonotonicClock.nanoseconds < end }
-        guard fetch.badPages.count > metCount else { return }
+        let knownCount = fetch.badPages.count
+        let deadline = MonotonicClock.nanoseconds + Self.searchNanoseconds
+        try fetch.search { !isTransferClosed && MonotonicClock.nanoseconds < deadline }
+        guard fetch.badPages.count > knownCount else { return }
         logger.warning(
             "found more corrupt database pages; repairing them too",
             metadata: ["pages": "\(fetch.badPages.count)"])
     }
 
-    private var isOver: Bool {
+    private var isTransferClosed: Bool {
         monitor.lock()
         defer { monitor.unlock() }
         return isClosed
     }
 
     private func connect(_ urls: [PeerURL], _ network: PeerNetwork) -> PeerConnection? {
-        for url in urls where !isOver {
+        for url in urls where !isTransferClosed {
             let promise = network.group.next().makePromise(of: PeerConnection.self)
             PeerDialer.connect(
                 to: url, member: member, channel: .snapshot, settings: network.settings
@@ -234,7 +234,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             monitor.lock()
             connection = found
             monitor.unlock()
-            return isOver ? nil : found
+            return isTransferClosed ? nil : found
         }
         return nil
     }
@@ -260,7 +260,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         monitor.lock()
         defer { monitor.unlock() }
         // An unknown kind ends the transfer, as one that is out of place.
-        waiting.append((kind ?? .snapshotHave, bytes))
+        waiting.append((kind ?? .snapshotBaseline, bytes))
         waitingBytes += bytes.count
         if !isPaused, waitingBytes > Self.waitingBytesMax {
             isPaused = true

@@ -16,12 +16,12 @@ final class SnapshotSender: @unchecked Sendable {
     private let pages: PageStore
     private let bytesPerSecond: Int
     private let counts: PeerCounts
-    private let repeats: SnapshotRepeats
+    private let repeats: RepeatedSnapshotDetector
     private let logger: Logger
     private let monitor = Monitor()
     private let changed = MonitorCondition()
     /// What was asked and not begun.
-    private var question: SnapshotFetchRequest?
+    private var request: SnapshotFetchRequest?
     private var isDrained = false
     private var isStopping = false
     private var thread: SystemThread?
@@ -29,13 +29,13 @@ final class SnapshotSender: @unchecked Sendable {
     private var due: UInt64 = 0
 
     /// Bytes of one piece: a few milliseconds of work.
-    private static let pieceBytes = 512 << 10
+    private static let chunkBytes = 512 << 10
 
     init(
-        _ question: SnapshotFetchRequest, on connection: PeerConnection, pages: PageStore,
-        bytesPerSecond: Int, counts: PeerCounts, repeats: SnapshotRepeats, logger: Logger
+        _ request: SnapshotFetchRequest, on connection: PeerConnection, pages: PageStore,
+        bytesPerSecond: Int, counts: PeerCounts, repeats: RepeatedSnapshotDetector, logger: Logger
     ) {
-        self.question = question
+        self.request = request
         self.connection = connection
         self.pages = pages
         self.bytesPerSecond = bytesPerSecond
@@ -46,7 +46,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     func start() {
         thread = SystemThread { [self] in
-            let begun = MonotonicClock.nanoseconds
+            let startedAt = MonotonicClock.nanoseconds
             var isComplete = false
             counts.snapshotsSent.began()
             do throws(StorageError) {
@@ -57,17 +57,17 @@ final class SnapshotSender: @unchecked Sendable {
                     metadata: ["member": "\(memberText)", "error": "\(error)"])
             }
             counts.snapshotsSent.ended(
-                isComplete: isComplete, nanoseconds: MonotonicClock.nanoseconds - begun)
+                isComplete: isComplete, nanoseconds: MonotonicClock.nanoseconds - startedAt)
             connection.close()
         }
     }
 
     /// Takes the next question; false if the one before was not answered yet.
-    func ask(_ next: SnapshotFetchRequest) -> Bool {
+    func enqueue(_ next: SnapshotFetchRequest) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        guard question == nil else { return false }
-        question = next
+        guard request == nil else { return false }
+        request = next
         changed.signal()
         return true
     }
@@ -97,8 +97,8 @@ final class SnapshotSender: @unchecked Sendable {
     ///
     /// The receiver closes once it has everything: closing first could cut off what it has not read.
     private func run() throws(StorageError) -> Bool {
-        while let question = next() {
-            guard try answer(question) else { return false }
+        while let request = next() {
+            guard try respond(request) else { return false }
         }
         return true
     }
@@ -106,26 +106,26 @@ final class SnapshotSender: @unchecked Sendable {
     private func next() -> SnapshotFetchRequest? {
         monitor.lock()
         defer { monitor.unlock() }
-        while !isStopping, question == nil { changed.wait(monitor) }
-        defer { question = nil }
-        return isStopping ? nil : question
+        while !isStopping, request == nil { changed.wait(monitor) }
+        defer { request = nil }
+        return isStopping ? nil : request
     }
 
     /// Sends the answer to one question; false once the transfer is over.
     ///
     /// A state is pinned no longer than this takes.
-    private func answer(_ question: SnapshotFetchRequest) throws(StorageError) -> Bool {
-        let reply = try SnapshotReply(to: question, from: pages)
+    private func respond(_ request: SnapshotFetchRequest) throws(StorageError) -> Bool {
+        let reply = try SnapshotResponder(to: request, from: pages)
         // The format may have been raised since the member was admitted.
         guard reply.source?.state.header.format ?? .plain <= connection.format else { return false }
         log(reply)
-        if case .state(let have) = question {
-            repeats.asked(have, by: connection.member, at: MonotonicClock.now)
+        if case .state(let baseline) = request {
+            repeats.requested(baseline, by: connection.member, at: MonotonicClock.now)
         }
         due = MonotonicClock.nanoseconds
-        while let piece = try reply.next(bytesMax: Self.pieceBytes) {
-            let (kind, bytes) = piece.frame
-            guard !piece.hasPages || isInTime(reply.source), send(kind, bytes, of: reply.source)
+        while let chunk = try reply.next(bytesMax: Self.chunkBytes) {
+            let (kind, bytes) = chunk.frame
+            guard !chunk.hasPages || awaitSendTime(reply.source), send(kind, bytes, of: reply.source)
             else { return false }
             if bytesPerSecond > 0 {
                 due += UInt64(bytes.count) * 1_000_000_000 / UInt64(bytesPerSecond)
@@ -137,7 +137,7 @@ final class SnapshotSender: @unchecked Sendable {
         return true
     }
 
-    private func log(_ reply: SnapshotReply) {
+    private func log(_ reply: SnapshotResponder) {
         guard let source = reply.source else {
             return logger.info("sending individual pages", metadata: ["member": "\(memberText)"])
         }
@@ -150,7 +150,7 @@ final class SnapshotSender: @unchecked Sendable {
     }
 
     /// Waits until a piece may leave; false once the transfer is over.
-    private func isInTime(_ source: SnapshotSource?) -> Bool {
+    private func awaitSendTime(_ source: SnapshotSource?) -> Bool {
         pause(until: due) && !isTooOld(source)
     }
 
@@ -181,9 +181,9 @@ final class SnapshotSender: @unchecked Sendable {
     private func waitUntilDrained() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        let end = MonotonicClock.nanoseconds + 1_000_000_000
-        while !isStopping, !isDrained, MonotonicClock.nanoseconds < end {
-            changed.wait(monitor, untilNanoseconds: end)
+        let deadline = MonotonicClock.nanoseconds + 1_000_000_000
+        while !isStopping, !isDrained, MonotonicClock.nanoseconds < deadline {
+            changed.wait(monitor, untilNanoseconds: deadline)
         }
         return !isStopping
     }

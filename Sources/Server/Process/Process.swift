@@ -20,7 +20,7 @@ public func runMartlet() -> Never {
     DescriptorLimit.raise()
     let program = ProcessArguments.program
     var arguments = Array(ProcessArguments.all.dropFirst())
-    let isK8sDqlite = K8sDqliteSettings.isMeant(by: program, arguments)
+    let isK8sDqlite = K8sDqliteSettings.isRequested(by: program, arguments)
     if isK8sDqlite {
         runK8sDqliteCommand(&arguments)
     } else {
@@ -31,15 +31,15 @@ public func runMartlet() -> Never {
         outcome = try Configuration.load(
             arguments: arguments, environment: ProcessArguments.environment)
     } catch {
-        say("martlet: \(error)")
+        printLine("martlet: \(error)")
         exit(2)
     }
     switch outcome {
     case .printVersion:
-        say(versionText(calledBy: program), to: STDOUT_FILENO)
+        printLine(versionText(calledBy: program), to: STDOUT_FILENO)
         exit(0)
     case .printHelp:
-        say(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full(), to: STDOUT_FILENO)
+        printLine(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full(), to: STDOUT_FILENO)
         exit(0)
     case .run(let configuration, let warnings):
         run(configuration, warnings, isCalledEtcd: isEtcd(program))
@@ -70,17 +70,17 @@ private func openStandardStreams() {
 ///
 /// Not by exit(3), which takes libraries apart that a command's threads may still use.
 private func runCommand(_ arguments: inout [String]) {
-    if ShellCommand.isDqlite { _exit(ShellCommand.command.status(arguments)) }
+    if ShellCommand.isDqlite { _exit(ShellCommand.command.execute(arguments)) }
     do throws(OfflineError) {
         switch try Command.request(arguments) {
         case .serve(let flags): arguments = flags
-        case .run(let command, let rest): _exit(command.status(rest))
+        case .run(let command, let rest): _exit(command.execute(rest))
         case .help(let text):
-            say(text, to: STDOUT_FILENO)
+            printLine(text, to: STDOUT_FILENO)
             exit(0)
         }
     } catch {
-        say("martlet: \(error)")
+        printLine("martlet: \(error)")
         exit(error.exitStatus)
     }
 }
@@ -89,11 +89,11 @@ private func runCommand(_ arguments: inout [String]) {
 private func runK8sDqliteCommand(_ arguments: inout [String]) {
     switch K8sDqliteCommand(arguments) {
     case .serve(let flags): arguments = flags
-    case .answer(let text):
-        say(text, to: STDOUT_FILENO)
+    case .output(let text):
+        printLine(text, to: STDOUT_FILENO)
         exit(0)
     case .refuse(let text):
-        say("martlet: \(text)")
+        printLine("martlet: \(text)")
         exit(2)
     }
 }
@@ -101,14 +101,14 @@ private func runK8sDqliteCommand(_ arguments: inout [String]) {
 private func run(_ configuration: Configuration, _ warnings: [String], isCalledEtcd: Bool) -> Never
 {
     let signals = StopSignals(
-        takesHangup: configuration.writesFiles,
+        handlesHangup: configuration.writesFiles,
         also: configuration.k8sDqlite.isOn ? [SIGQUIT, SIGPWR] : [])
     let (sink, logger) = openLog(configuration, warnings)
     let audit = openAudit(configuration, logger, sink)
-    signals.hungUp = { reopen(sink, audit, logger) }
+    signals.onHangup = { reopen(sink, audit, logger) }
     let stopped: @Sendable () -> Void = {
         logger.info("stopped during startup")
-        ServiceManager.tell(.stopping)
+        ServiceManager.notify(.stopping)
         end(0, audit, sink)
     }
     do throws(NodeError) {
@@ -129,16 +129,16 @@ private func run(_ configuration: Configuration, _ warnings: [String], isCalledE
             try node.start()
             forced?.start(node, ended: signals.end)
             let reason = awaitEnd(signals, node.makeWatchdog(), settings, logger)
-            forced?.stop(isLast: !reason.isAnotherStart)
+            forced?.stop(isLast: !reason.isRestart)
             // An end before the node was ready is a failure to systemd, which would start a removed member for ever.
-            if reason.isRemoval { ServiceManager.tell(.ready) }
-            let joinsAnew = reason.isRemoval && !settings.martletMembers.isEmpty
-            ServiceManager.tell(reason.isAnotherStart || joinsAnew ? .startingAnew : .stopping)
-            node.stop(startsAnew: reason.isAnotherStart)
-            signals.forgetEnd()
-            if joinsAnew || reason.isAnotherStart { loops = NodeLoops(configuration.memoryBudget) }
+            if reason.isRemoval { ServiceManager.notify(.ready) }
+            let rejoins = reason.isRemoval && !settings.martletMembers.isEmpty
+            ServiceManager.notify(reason.isRestart || rejoins ? .startingAnew : .stopping)
+            node.stop(restarts: reason.isRestart)
+            signals.clearExitReason()
+            if rejoins || reason.isRestart { loops = NodeLoops(configuration.memoryBudget) }
             switch reason {
-            case .node(.removed) where joinsAnew:
+            case .node(.removed) where rejoins:
                 try ServerNode.storing(in: directory) { () throws(StorageError) in
                     try directory.noteRemoval()
                 }
@@ -170,7 +170,7 @@ private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (L
             configuration.logOutputs, format: configuration.logFormat,
             rotation: configuration.enableLogRotation ? configuration.logRotation : .never)
     } catch {
-        say("martlet: \(error)")
+        printLine("martlet: \(error)")
         exit(2)
     }
     let logger = configuration.makeLogger(writingTo: sink)
@@ -209,14 +209,14 @@ private func awaitEnd(
     _ logger: Logger
 ) -> StopSignals.Reason {
     var reason = signals.wait(watchdog)
-    var looks = 0
-    while reason.isAnotherStart, let fault = configuration.faultOfFiles() {
-        if looks % 60 == 0 {
+    var checks = 0
+    while reason.isRestart, let fault = configuration.credentialFilesError() {
+        if checks % 60 == 0 {
             logger.error(
                 "the database is repaired, but the member cannot restart until a configured file is readable",
                 metadata: ["error": "\(fault)"])
         }
-        looks += 1
+        checks += 1
         watchdog.turn()
         reason = signals.wait(until: MonotonicClock.nanoseconds + 1_000_000_000) ?? reason
     }
@@ -233,7 +233,7 @@ private func openAudit(
         }
     } catch {
         sink.stop()
-        say("martlet: --martlet-audit-log: \(error)")
+        printLine("martlet: --martlet-audit-log: \(error)")
         exit(2)
     }
 }
@@ -246,20 +246,20 @@ private func end(_ status: Int32, _ audit: AuditLog?, _ sink: LogSink) -> Never 
     _exit(status)
 }
 
-private func say(_ text: String, to descriptor: Int32 = STDERR_FILENO) {
+private func printLine(_ text: String, to descriptor: Int32 = STDERR_FILENO) {
     let bytes = Array("\(text)\n".utf8)
     _ = bytes.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
 }
 
 /// Waits for the signal to stop, or for the node to end by itself.
 private final class StopSignals: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards `ending`; `hungUp` is set once, before anybody waits.
+    // @unchecked Sendable: `monitor` guards `exitReason`; `onHangup` is set once, before anybody waits.
     enum Reason {
         case signal
-        case node(NodeEnd)
+        case node(NodeExitReason)
 
         /// Whether the process goes on with a new node.
-        var isAnotherStart: Bool {
+        var isRestart: Bool {
             switch self {
             case .node(.reinstall), .node(.leaderless): true
             case .signal, .node(.failed), .node(.removed): false
@@ -273,22 +273,22 @@ private final class StopSignals: @unchecked Sendable {
     }
 
     /// What tells the process to stop.
-    private let stops: [Int32]
+    private let stopSignals: [Int32]
     private let monitor = Monitor()
-    private var ending: NodeEnd?
+    private var exitReason: NodeExitReason?
     private let set: sigset_t
     /// Called when the process is told to open its files anew.
-    var hungUp: () -> Void = {}
+    var onHangup: () -> Void = {}
 
     // Signals are blocked in every thread, and taken by `wait` and `stoppable` alone: no handler runs anywhere.
-    /// - Parameter takesHangup: whether SIGHUP means that files were moved; else it ends the process, as
+    /// - Parameter handlesHangup: whether SIGHUP means that files were moved; else it ends the process, as
     ///   when its terminal is closed.
     /// - Parameter others: signals to stop besides the usual ones.
-    init(takesHangup: Bool, also others: [Int32]) {
-        stops = [SIGTERM, SIGINT] + others
+    init(handlesHangup: Bool, also others: [Int32]) {
+        stopSignals = [SIGTERM, SIGINT] + others
         var set = sigset_t()
         sigemptyset(&set)
-        let signals = stops + [SIGUSR1] + (takesHangup ? [SIGHUP] : [])
+        let signals = stopSignals + [SIGUSR1] + (handlesHangup ? [SIGHUP] : [])
         for signal in signals { sigaddset(&set, signal) }
         pthread_sigmask(SIG_BLOCK, &set, nil)
         self.set = set
@@ -301,26 +301,26 @@ private final class StopSignals: @unchecked Sendable {
     func stoppable<Result>(
         by stop: @escaping @Sendable () -> Void, _ work: () throws(NodeError) -> Result
     ) throws(NodeError) -> Result {
-        let isOver = StopSignal()
+        let finished = StopSignal()
         let watcher = SystemThread { [self] in
-            while isOver.pause(until: MonotonicClock.nanoseconds + Self.lookNanoseconds) {
-                if takeStop() { stop() }
+            while finished.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
+                if consumeStopSignal() { stop() }
             }
         }
         defer {
-            isOver.give()
+            finished.trigger()
             watcher.join()
         }
         return try work()
     }
 
-    private static let lookNanoseconds: UInt64 = 50_000_000
+    private static let pollNanoseconds: UInt64 = 50_000_000
 
     /// Whether there was a signal to stop; others stay.
-    private func takeStop() -> Bool {
+    private func consumeStopSignal() -> Bool {
         var set = sigset_t()
         sigemptyset(&set)
-        for signal in stops { sigaddset(&set, signal) }
+        for signal in stopSignals { sigaddset(&set, signal) }
         var time = timespec()
         return sigtimedwait(&set, nil, &time) > 0
     }
@@ -333,44 +333,44 @@ private final class StopSignals: @unchecked Sendable {
     }
 
     /// Waits until a moment of the monotonic clock at most, in nanoseconds; nil if there was no reason to end.
-    func wait(until moment: UInt64) -> Reason? {
+    func wait(until deadline: UInt64) -> Reason? {
         var set = set
         let now = MonotonicClock.nanoseconds
-        let left = moment > now ? moment - now : 0
+        let left = deadline > now ? deadline - now : 0
         var time = timespec(
             tv_sec: Int(left / 1_000_000_000), tv_nsec: Int(left % 1_000_000_000))
-        let taken = sigtimedwait(&set, nil, &time)
-        return taken > 0 ? meaning(of: taken) : nil
+        let received = sigtimedwait(&set, nil, &time)
+        return received > 0 ? handleSignal(of: received) : nil
     }
 
     /// Does what a signal asks for; nil if that is not to end.
-    private func meaning(of signal: Int32) -> Reason? {
+    private func handleSignal(of signal: Int32) -> Reason? {
         if signal == SIGHUP {
-            hungUp()
+            onHangup()
             return nil
         }
         guard signal == SIGUSR1 else { return .signal }
         monitor.lock()
         defer { monitor.unlock() }
         // A node may report its end twice; the second report is about nothing any more.
-        guard let end = ending else { return nil }
-        ending = nil
+        guard let end = exitReason else { return nil }
+        exitReason = nil
         return .node(end)
     }
 
     /// Drops what a node that has stopped reported of its end a second time.
-    func forgetEnd() {
+    func clearExitReason() {
         monitor.lock()
-        ending = nil
+        exitReason = nil
         monitor.unlock()
     }
 
     /// Ends `wait` from another thread.
-    func end(_ reason: NodeEnd) {
+    func end(_ reason: NodeExitReason) {
         monitor.lock()
         // Whoever was removed, or has failed, must not found a cluster.
-        if case .leaderless = reason, ending != nil { return monitor.unlock() }
-        ending = reason
+        if case .leaderless = reason, exitReason != nil { return monitor.unlock() }
+        exitReason = reason
         monitor.unlock()
         kill(getpid(), SIGUSR1)
     }

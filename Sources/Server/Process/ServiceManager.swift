@@ -11,7 +11,7 @@ enum ServiceManager {
     enum State: String {
         case ready = "READY=1"
         case stopping = "STOPPING=1"
-        /// To be said again and again if `aliveNanoseconds` says so.
+        /// To be said again and again if `keepaliveNanoseconds` says so.
         case alive = "WATCHDOG=1"
         /// For ten minutes `alive` need not be said: a large snapshot takes long to install.
         case startingAnew = "EXTEND_TIMEOUT_USEC=600000000"
@@ -19,7 +19,7 @@ enum ServiceManager {
 
     /// Half of the time after which a process that has not said `alive` is ended; nil if this one need not
     /// (sd_watchdog_enabled(3)).
-    static var aliveNanoseconds: UInt64? {
+    static var keepaliveNanoseconds: UInt64? {
         guard let limit = variable("WATCHDOG_USEC").flatMap({ UInt64($0) }),
             (1..<UInt64.max / 1000).contains(limit)
         else { return nil }
@@ -28,8 +28,8 @@ enum ServiceManager {
     }
 
     /// Says that the node serves, and warns if that can't be said: the manager would wait for it without end.
-    static func tellReady(_ logger: Logger) {
-        guard let code = tell(.ready) else { return }
+    static func notifyReady(_ logger: Logger) {
+        guard let code = notify(.ready) else { return }
         logger.warning(
             """
             cannot report readiness to the service manager through NOTIFY_SOCKET; check that the unit's \
@@ -41,7 +41,7 @@ enum ServiceManager {
     ///
     /// - Returns: the errno if there is one that can't be reached.
     @discardableResult
-    static func tell(_ state: State) -> Int32? {
+    static func notify(_ state: State) -> Int32? {
         guard let path = variable("NOTIFY_SOCKET") else { return nil }
         guard let (address, size) = address(path) else { return EINVAL }
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)

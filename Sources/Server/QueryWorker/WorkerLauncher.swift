@@ -24,11 +24,11 @@ final class WorkerLauncher: Sendable {
     }
 
     /// Slots for queries that run in these workers.
-    func places(
-        memoryBytesMax: Int = Query.memoryBytesMax, figures: @escaping @Sendable () -> MemberFigures
+    func makeSlots(
+        memoryBytesMax: Int = Query.memoryBytesMax, statistics: @escaping @Sendable () -> MemberStatistics
     ) -> QuerySlots {
         QuerySlots(
-            makeWorker: { [self] in makeWorker() }, memoryBytesMax: memoryBytesMax, figures: figures
+            makeWorker: { [self] in makeWorker() }, memoryBytesMax: memoryBytesMax, statistics: statistics
         )
     }
 

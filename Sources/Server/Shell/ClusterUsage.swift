@@ -12,7 +12,7 @@ struct ClusterUsage {
     private struct Reading: Sendable {
         let url: EndpointURL
         var failure: String?
-        var status = StatusAnswer.empty
+        var status = DecodedStatusResponse.empty
         var members: [WireMember] = []
         var clients: [[QueryValue]] = []
         var token = ""
@@ -21,7 +21,7 @@ struct ClusterUsage {
     static let prefixColumns = ["prefix", "keys", "bytes", "writes_per_second"]
     static let clientColumns = ["address", "user", "requests", "received", "sent", "milliseconds"]
     /// A member that takes longer is left out, so that it does not hold up the others.
-    private static let patienceNanoseconds: UInt64 = 3_000_000_000
+    private static let timeoutNanoseconds: UInt64 = 3_000_000_000
 
     private let endpoints: EndpointFlags
     private let timeout: Int
@@ -31,7 +31,7 @@ struct ClusterUsage {
     /// The IDs of the members whose clients are included.
     private(set) var responded: [UInt64] = []
     /// That of the member with the newest revision.
-    private(set) var status = StatusAnswer.empty
+    private(set) var status = DecodedStatusResponse.empty
     /// Rows with `prefixColumns` and `clientColumns`.
     private(set) var prefixes: [[QueryValue]] = []
     private(set) var clients: [[QueryValue]] = []
@@ -44,26 +44,26 @@ struct ClusterUsage {
 
     /// Reads at most so many prefixes and clients.
     mutating func refresh(lines: Int) throws(OfflineError) {
-        let readings = askAll()
-        var good: [Reading] = []
+        let readings = queryAll()
+        var usable: [Reading] = []
         for reading in readings where reading.failure == nil {
             let header = reading.status.header
             // Several URLs may lead to one member, and a guessed one to another cluster.
-            if good.allSatisfy({ $0.status.header.memberID != header.memberID }),
-                good.first?.status.header.clusterID ?? header.clusterID == header.clusterID
+            if usable.allSatisfy({ $0.status.header.memberID != header.memberID }),
+                usable.first?.status.header.clusterID ?? header.clusterID == header.clusterID
             {
-                good.append(reading)
+                usable.append(reading)
             }
         }
-        token = good.first?.token ?? ""
-        guard let newest = good.max(by: { $0.status.header.revision < $1.status.header.revision })
+        token = usable.first?.token ?? ""
+        guard let newest = usable.max(by: { $0.status.header.revision < $1.status.header.revision })
         else {
             throw .refused(
                 readings.prefix(endpoints.urls.count).compactMap(\.failure).joined(separator: "; "))
         }
-        members = good.first { !$0.members.isEmpty }?.members ?? members
-        (responded, status) = (good.map(\.status.header.memberID), newest.status)
-        clients = Array(Self.sum(good.flatMap(\.clients)).prefix(lines))
+        members = usable.first { !$0.members.isEmpty }?.members ?? members
+        (responded, status) = (usable.map(\.status.header.memberID), newest.status)
+        clients = Array(Self.sum(usable.flatMap(\.clients)).prefix(lines))
         // Without a leader, or on a learner, the local state is all that can be shown.
         let readsLocally = isLocal || newest.status.leader == 0 || newest.members.isEmpty
         prefixes = try MemberConnection(endpoints.only(newest.url), timeout: timeout, token: token)
@@ -73,14 +73,14 @@ struct ClusterUsage {
             .filter { $0.count == Self.prefixColumns.count }
     }
 
-    private func askAll() -> [Reading] {
+    private func queryAll() -> [Reading] {
         let parallel = Parallel<Reading>()
         var urls: [EndpointURL] = []
         func start(_ more: [EndpointURL]) {
             for url in more where !urls.contains(url) && urls.count < 4 * ClusterLimits.membersMax {
                 urls.append(url)
                 parallel.start { [endpoints, timeout, token] in
-                    Self.ask(
+                    Self.query(
                         url, MemberConnection(endpoints.only(url), timeout: timeout, token: token))
                 }
             }
@@ -93,7 +93,7 @@ struct ClusterUsage {
         let follow = { (readings: [Reading?]) in
             start(clientURLs(readings.flatMap { $0?.members ?? [] }))
         }
-        var results = parallel.wait(until: began + Self.patienceNanoseconds, follow: follow)
+        var results = parallel.wait(until: began + Self.timeoutNanoseconds, follow: follow)
         if results.allSatisfy({ $0 == nil }) {
             results = parallel.wait(until: began + UInt64(timeout) * 1_000_000, follow: follow)
         }
@@ -102,7 +102,7 @@ struct ClusterUsage {
         }
     }
 
-    private static func ask(_ url: EndpointURL, _ connection: MemberConnection) -> Reading {
+    private static func query(_ url: EndpointURL, _ connection: MemberConnection) -> Reading {
         var reading = Reading(url: url)
         do throws(OfflineError) {
             reading.clients = try connection.rows("SELECT * FROM clients", isLocal: true)

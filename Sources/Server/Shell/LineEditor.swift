@@ -91,15 +91,15 @@ final class LineEditor {
         guard clearsOnInterrupt else { return line(prompt).map(ShellInput.line) ?? .end }
         Self.wasInterrupted.store(false, ordering: .relaxed)
         // Without SA_RESTART, so that the read ends.
-        var (action, usual) = (sigaction(), sigaction())
+        var (action, original) = (sigaction(), sigaction())
         action.__sigaction_handler.sa_handler = { _ in
             LineEditor.wasInterrupted.store(true, ordering: .relaxed)
         }
-        sigaction(SIGINT, &action, &usual)
-        defer { sigaction(SIGINT, &usual, nil) }
+        sigaction(SIGINT, &action, &original)
+        defer { sigaction(SIGINT, &original, nil) }
         let line = line(prompt)
         let isInterrupted = Self.wasInterrupted.load(ordering: .relaxed)
-        if line == nil || isInterrupted { Console.say("") }
+        if line == nil || isInterrupted { Console.printLine("") }
         return isInterrupted ? .interrupted : line.map(ShellInput.line) ?? .end
     }
 

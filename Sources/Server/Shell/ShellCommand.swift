@@ -11,7 +11,7 @@ internal import Offline
 enum ShellCommand {
     static let command = Command(
         words: ["shell"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "shell [DATABASE] [COMMAND]",
             purpose: "query the store with SQL",
             summary: """
@@ -25,7 +25,7 @@ enum ShellCommand {
             do throws(OfflineError) {
                 try ShellCommand.run(flags)
             } catch {
-                ShellCommand.complain(error)
+                ShellCommand.printError(error)
                 if isDqlite || error.exitStatus == 2 {
                     Console.warn(
                         "usage: martlet shell [flags] [DATABASE] [COMMAND]; see martlet shell --help"
@@ -56,7 +56,7 @@ enum ShellCommand {
     static let isDqlite = ProcessArguments.program.split(separator: "/").last == "dqlite"
 
     /// What SQLite and members say may quote what somebody stored or typed.
-    private static func complain(_ error: OfflineError) {
+    private static func printError(_ error: OfflineError) {
         Console.warn("Error: " + RowText.readable(Bytes("\(error)"), keepsLines: true))
     }
 
@@ -73,12 +73,12 @@ enum ShellCommand {
         guard words.count <= 1 else {
             throw .usage("accepts a DATABASE and a COMMAND: put quotes around SQL")
         }
-        guard let text = words.first else { return converse(session) }
+        guard let text = words.first else { return runInteractively(session) }
         for statement in StatementReader.statements(in: text) { try session.run(statement) }
     }
 
     /// Takes commands from a person, or from a file or a pipe.
-    private static func converse(_ session: ShellSession) {
+    private static func runInteractively(_ session: ShellSession) {
         let editor =
             isatty(STDIN_FILENO) == 1
             ? LineEditor(words: ShellSession.words, clearsOnInterrupt: !isDqlite) : nil
@@ -86,25 +86,25 @@ enum ShellCommand {
         var reader = StatementReader()
         var hasFailed = false
         func run(_ statements: [String]) {
-            for statement in statements where !session.isOver {
+            for statement in statements where !session.shouldExit {
                 do throws(OfflineError) {
                     try session.run(statement)
                 } catch {
-                    complain(error)
+                    printError(error)
                     hasFailed = true
                 }
             }
         }
-        while !session.isOver {
+        while !session.shouldExit {
             let prompt = isDqlite ? "dqlite> " : reader.isContinued ? "    ...> " : "martlet> "
-            switch editor?.read(prompt) ?? ScriptInput.read(waits: !reader.isContinued) {
+            switch editor?.read(prompt) ?? ScriptInput.read(blocking: !reader.isContinued) {
             case .line(let line) where isDqlite: run(StatementReader.statements(in: line))
             case .line(let line): run(editor == nil ? reader.add(scripted: line) : reader.add(line))
             case .interrupted: reader = StatementReader()
             case .paused: run(reader.finish())
             case .end:
                 run(reader.finish())
-                session.isOver = true
+                session.shouldExit = true
             }
         }
         // A person has seen it; a script looks at the status.
@@ -117,10 +117,10 @@ private enum ScriptInput {
     /// A program that has written a statement without a semicolon may be waiting for its rows.
     private static let pauseMilliseconds: Int32 = 50
 
-    /// - Parameter waits: whether to wait for a line that has not begun to arrive.
-    static func read(waits: Bool) -> ShellInput {
+    /// - Parameter blocking: whether to wait for a line that has not begun to arrive.
+    static func read(blocking: Bool) -> ShellInput {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-        guard waits || poll(&input, 1, pauseMilliseconds) != 0 else { return .paused }
+        guard blocking || poll(&input, 1, pauseMilliseconds) != 0 else { return .paused }
         // Byte by byte, because poll would not see what a buffer holds.
         var (bytes, byte) = ([UInt8](), UInt8(0))
         while Glibc.read(STDIN_FILENO, &byte, 1) == 1 {

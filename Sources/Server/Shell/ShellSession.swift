@@ -20,7 +20,7 @@ final class ShellSession {
     let timeout: Int
     let isLocal: Bool
     /// Whether it was told to exit.
-    var isOver = false
+    var shouldExit = false
 
     /// A command that begins with a dot, and what follows it.
     private typealias Entry = (name: String, words: String, summary: String)
@@ -90,13 +90,13 @@ final class ShellSession {
         let words = line.split(separator: " ").map(String.init)
         if !ShellCommand.isDqlite, try runOwn(words) { return }
         switch (words[0], words.count) {
-        case (".help", 1): Console.say(Self.help)
-        case (".cluster", 1): Console.say(text(of: try members()))
+        case (".help", 1): Console.printLine(Self.help)
+        case (".cluster", 1): Console.printLine(text(of: try members()))
         case (".leader", 1): try showLeader()
         case (".describe", 2):
             // There are no failure domains and weights here.
             let address = try member(at: words[1]).nodeAddress
-            Console.say(
+            Console.printLine(
                 format == .json
                     ? "{\n\t\"FailureDomain\": 0,\n\t\"Weight\": 0\n}" : "\(address)|0|0")
         case (".remove", 2):
@@ -105,7 +105,7 @@ final class ShellSession {
         case (".dump", 2), (".dump", 3):
             _ = try member(at: words[1])
             try KineDump.write(words.count == 3 ? words[2] : "db.bin", from: connection.endpoints)
-            Console.say("OK")
+            Console.printLine("OK")
         default:
             if let command = Self.commands.first(where: { $0.name == words[0] }) {
                 throw .refused("bad command format, should be: \(command.name)\(command.words)")
@@ -117,8 +117,8 @@ final class ShellSession {
     /// Runs a command that dqlite's shell does not have; false if it is none of these.
     private func runOwn(_ words: [String]) throws(OfflineError) -> Bool {
         switch (words[0].lowercased(), words.count) {
-        case ("exit", 1), ("quit", 1), (".exit", 1), (".quit", 1): isOver = true
-        case ("help", 1): Console.say(Self.help)
+        case ("exit", 1), ("quit", 1), (".exit", 1), (".quit", 1): shouldExit = true
+        case ("help", 1): Console.printLine(Self.help)
         case (".tables", 1): show(["name", "rows"], Query.tables.map { [$0.name, $0.summary] })
         case (".schema", 1), (".schema", 2):
             let tables = Query.tables.filter {
@@ -128,7 +128,7 @@ final class ShellSession {
                 throw .refused("no such table: \(words[1]); .tables lists them")
             }
             for table in tables {
-                Console.say(
+                Console.printLine(
                     "CREATE TABLE \(table.name)(\(table.columns.joined(separator: ", "))); -- \(table.summary)"
                 )
             }
@@ -215,7 +215,7 @@ final class ShellSession {
     }
 
     private func leaderID() throws(OfflineError) -> UInt64 {
-        (try connection.call(.status, StatusRequest.empty) as StatusAnswer).leader
+        (try connection.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader
     }
 
     private func showLeader() throws(OfflineError) {
@@ -225,7 +225,7 @@ final class ShellSession {
                 ShellCommand.isDqlite
                     ? "no available dqlite leader server found" : "there is no leader")
         }
-        Console.say(
+        Console.printLine(
             width == nil
                 ? member.nodeAddress : "\(RowText.line(member.name)) at \(member.nodeAddress)")
     }

@@ -23,7 +23,7 @@ struct StatementReader {
             return isCommand ? Self.statements(in: line) : []
         }
         pending += line + "\n"
-        return Query.isComplete(pending) || text.isEmpty && Query.isWhole(pending) ? finish() : []
+        return Query.isComplete(pending) || text.isEmpty && Query.endsAtStatementBoundary(pending) ? finish() : []
     }
 
     /// The same for a script, where each line may be a statement without a semicolon.
@@ -39,7 +39,7 @@ struct StatementReader {
         let depth = pending.count { $0 == "(" } - pending.count { $0 == ")" }
         let isAfterWith =
             tokens.first == "with" && pending.trimmed.hasSuffix(")") && !isSelectOutsideParentheses
-        return !Query.isWhole(pending) || depth > 0 || isAfterWith
+        return !Query.endsAtStatementBoundary(pending) || depth > 0 || isAfterWith
             || ["union", "all", "except", "intersect", "explain", "plan"].contains(tokens.last)
     }
 
@@ -61,9 +61,9 @@ struct StatementReader {
     static func statements(in text: String) -> [String] {
         var statements: [String] = []
         var open: String?
-        for piece in text.split(separator: ";", omittingEmptySubsequences: false) {
-            let statement = (open.map { $0 + ";" } ?? "") + piece
-            open = Query.isWhole(statement) ? nil : statement
+        for fragment in text.split(separator: ";", omittingEmptySubsequences: false) {
+            let statement = (open.map { $0 + ";" } ?? "") + fragment
+            open = Query.endsAtStatementBoundary(statement) ? nil : statement
             if open == nil { statements.append(statement) }
         }
         return (statements + [open ?? ""]).map { String($0.trimmed) }.filter { !$0.isEmpty }

@@ -9,7 +9,7 @@ internal import Offline
 enum TopCommand {
     static let command = Command(
         words: ["top"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "top", purpose: "show the largest prefixes and the busiest clients",
             summary: """
                 Shows the largest key prefixes with their writes per second, and the clients of all members with the
@@ -31,13 +31,13 @@ enum TopCommand {
         try usage.refresh(lines: lines)
         guard session.format == .tabular else { return write(usage, as: session.format) }
         guard isatty(STDOUT_FILENO) == 1 else {
-            return Console.say(screen(usage).joined(separator: "\n"))
+            return Console.printLine(screen(usage).joined(separator: "\n"))
         }
         quitOnKey()
         var text = screen(usage)
         while true {
             // To the upper left, and everything behind it is erased.
-            Console.say(
+            Console.printLine(
                 "\u{1b}[H\u{1b}[2J" + (text + ["", "Press q to quit."]).joined(separator: "\n"))
             sleep(interval)
             do throws(OfflineError) {
@@ -90,8 +90,8 @@ enum TopCommand {
             (before: "{\"prefixes\": ", columns: ClusterUsage.prefixColumns, rows: usage.prefixes),
             (before: ", \"clients\": ", columns: ClusterUsage.clientColumns, rows: usage.clients),
         ]
-        for (place, table) in tables.enumerated() {
-            Console.write(Array((format == .json ? table.before : place > 0 ? "\n" : "").utf8))
+        for (index, table) in tables.enumerated() {
+            Console.write(Array((format == .json ? table.before : index > 0 ? "\n" : "").utf8))
             var text = RowText(format)
             text.add(
                 QueryPart.with {
@@ -99,23 +99,23 @@ enum TopCommand {
                 })
             _ = text.flush(isLast: true)
         }
-        if format == .json { Console.say("}") }
+        if format == .json { Console.printLine("}") }
     }
 
     /// Ends the process at q or Ctrl-C, also while a member is being asked, and restores the terminal first.
     private static func quitOnKey() {
-        var usual = termios()
-        guard tcgetattr(STDIN_FILENO, &usual) == 0 else { return }
-        var raw = usual
+        var original = termios()
+        guard tcgetattr(STDIN_FILENO, &original) == 0 else { return }
+        var raw = original
         raw.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
         tcsetattr(STDIN_FILENO, TCSANOW, &raw)
-        _ = SystemThread { [usual] in
+        _ = SystemThread { [original] in
             let interrupt: UInt8 = 3
             var key: UInt8 = 0
             while read(STDIN_FILENO, &key, 1) == 1,
                 ![UInt8(ascii: "q"), UInt8(ascii: "Q"), interrupt].contains(key)
             {}
-            var restored = usual
+            var restored = original
             tcsetattr(STDIN_FILENO, TCSANOW, &restored)
             _exit(key == interrupt ? 128 + SIGINT : 0)
         }

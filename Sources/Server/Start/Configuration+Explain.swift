@@ -20,19 +20,19 @@ extension Configuration {
     }
 
     private func flags(listeningAt address: String) -> [String] {
-        let places = [
+        let listenFlags = [
             ("--listen-client-urls", listenClientURLs),
             ("--listen-client-http-urls", listenClientHTTPURLs),
             ("--listen-metrics-urls", listenMetricsURLs), ("--listen-peer-urls", listenPeerURLs),
         ]
-        return places.filter { (_, urls) in
+        return listenFlags.filter { (_, urls) in
             urls.contains { address == ($0.scheme.isUnix ? $0.host : "\($0.host):\($0.port)") }
         }.map(\.0)
     }
 
     private func flags(naming paths: [String]) -> [String] {
         // Those of our own make nobody gave, and another one is made where they are missing.
-        if isOwnCertificate, paths.contains(where: { [certFile, keyFile].contains($0) }) {
+        if isSelfSigned, paths.contains(where: { [certFile, keyFile].contains($0) }) {
             return ["--auto-tls"]
         }
         if !peerTLS.verifiesServers,

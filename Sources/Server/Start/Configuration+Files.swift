@@ -7,7 +7,7 @@ internal import Transport
 
 extension Configuration {
     /// Why a start would fail now for a certificate, or for a key of `--auth-token`; nil if it would not.
-    func faultOfFiles() -> String? {
+    func credentialFilesError() -> String? {
         do throws(TransportError) {
             try checkClientTLS()
             _ = try loadedPeerTLS { _ in }

@@ -16,20 +16,20 @@ internal import Transport
 /// Waits for a leader after a start with the flag; without one, and without a majority, the others count as lost.
 final class ForcedStart: Sendable {
     private let directory: DataDirectory
-    private let looksMin: Int
+    private let pollsMin: Int
     private let logger: Logger
     private let stopping = StopSignal()
     private let thread = Mutex<SystemThread?>(nil)
 
-    private static let lookMilliseconds = 100
+    private static let pollMilliseconds = 100
     /// Looks without a leader after which there is none to come: 30 s, or as many election timeouts if they are longer.
     ///
     /// Counted and not timed: a process that was paused has to have had the time to hear the others.
-    private static func looksMin(electionTimeoutMilliseconds: Int) -> Int {
-        30 * max(1000, electionTimeoutMilliseconds) / lookMilliseconds
+    private static func pollsMin(electionTimeoutMilliseconds: Int) -> Int {
+        30 * max(1000, electionTimeoutMilliseconds) / pollMilliseconds
     }
     /// Looks between two attempts to reach the others.
-    private static let looksPerAttempt = 50
+    private static let pollsPerAttempt = 50
 
     /// Nil if the flag is not given, or was heeded; before the store is opened.
     ///
@@ -39,14 +39,14 @@ final class ForcedStart: Sendable {
     ) throws(NodeError) {
         self.directory = directory
         self.logger = logger
-        looksMin = Self.looksMin(
+        pollsMin = Self.pollsMin(
             electionTimeoutMilliseconds: configuration.electionTimeoutMilliseconds)
-        let isWanted = try Self.reporting { () throws(OfflineError) in
+        let isWanted = try Self.withNodeErrors { () throws(OfflineError) in
             guard configuration.forceNewCluster else {
-                try ForcedCluster.forget(in: directory)
+                try ForcedCluster.clearMark(in: directory)
                 return false
             }
-            guard try !ForcedCluster.isSettled(in: directory) else {
+            guard try !ForcedCluster.isApplied(in: directory) else {
                 logger.warning(
                     "--force-new-cluster was already applied and is ignored: remove the flag")
                 return false
@@ -54,7 +54,7 @@ final class ForcedStart: Sendable {
             guard let cluster = try ForcedCluster.finishInterrupted(in: directory) else {
                 return true
             }
-            Self.tell(cluster, dropped: [], logger)
+            Self.logNewCluster(cluster, dropped: [], logger)
             return false
         }
         guard isWanted else { return nil }
@@ -63,13 +63,13 @@ final class ForcedStart: Sendable {
     /// Begins to wait.
     ///
     /// - Parameter ended: told to end the node if the others are lost: then `force` is due.
-    func start(_ node: ServerNode, ended: @escaping @Sendable (NodeEnd) -> Void) {
+    func start(_ node: ServerNode, ended: @escaping @Sendable (NodeExitReason) -> Void) {
         let (status, pages, ownID) = (node.status, node.pages, node.identity.memberID)
         let waiting = SystemThread { [self] in
-            var looks = 0
-            var isTold = false
+            var polls = 0
+            var hasWarned = false
             while stopping.pause(
-                until: MonotonicClock.nanoseconds + UInt64(Self.lookMilliseconds) * 1_000_000)
+                until: MonotonicClock.nanoseconds + UInt64(Self.pollMilliseconds) * 1_000_000)
             {
                 guard status.hadNoLeader else {
                     if settle() { return }
@@ -77,17 +77,17 @@ final class ForcedStart: Sendable {
                 }
                 // A loop that hangs hears nobody.
                 guard status.hungLoop == nil else { continue }
-                looks += 1
-                guard looks % Self.looksPerAttempt == 0 else { continue }
+                polls += 1
+                guard polls % Self.pollsPerAttempt == 0 else { continue }
                 if status.isURLUnconfirmed {
                     // The others never dial this address, so whether they run says nothing about this process.
-                    if looks == Self.looksPerAttempt { tellOfCopy() }
-                    if looks >= looksMin, !stopping.wasGiven { return ended(.leaderless) }
-                } else if let reached = majority(pages, ownID) {
+                    if polls == Self.pollsPerAttempt { warnOfCopy() }
+                    if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }
+                } else if let reached = reachableMajority(pages, ownID) {
                     // It may be about to elect a leader, however long that takes.
-                    if !isTold, !reached.isEmpty { tell(reached) }
-                    (looks, isTold) = (0, !reached.isEmpty)
-                } else if looks >= looksMin, !stopping.wasGiven {
+                    if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
+                    (polls, hasWarned) = (0, !reached.isEmpty)
+                } else if polls >= pollsMin, !stopping.isTriggered {
                     return ended(.leaderless)
                 }
             }
@@ -99,11 +99,11 @@ final class ForcedStart: Sendable {
     ///
     /// - Parameter isLast: whether the process ends: then an address that does not answer is not waited for.
     func stop(isLast: Bool) {
-        stopping.give()
+        stopping.trigger()
         if !isLast { thread.withLock { $0 }?.join() }
     }
 
-    private func tellOfCopy() {
+    private func warnOfCopy() {
         logger.warning(
             """
             --force-new-cluster: no member table lists this peer URL, so this directory counts as a copy. Unless a \
@@ -111,14 +111,14 @@ final class ForcedStart: Sendable {
             """)
     }
 
-    private func tell(_ reached: [String]) {
+    private func warnOfMajority(_ reached: [String]) {
         logger.warning(
             "--force-new-cluster: a majority can be reached, so no member is dropped",
             metadata: ["reached": "\(reached.joined(separator: ", "))"])
     }
 
     /// The other voters that take connections, if they are a majority with this one; empty if that can't be told.
-    private func majority(_ pages: PageStore, _ ownID: UInt64) -> [String]? {
+    private func reachableMajority(_ pages: PageStore, _ ownID: UInt64) -> [String]? {
         let voters: [MemberRow]
         do throws(StorageError) {
             voters = try LoopStore(pages: pages) { _ in }.read { (reader, _) throws(StorageError) in
@@ -130,8 +130,8 @@ final class ForcedStart: Sendable {
         }
         let reached = voters.filter { $0.id != ownID }.compactMap { row in
             row.peerURLs.first { text in
-                guard !stopping.wasGiven, let url = EndpointURL(valid: text) else { return false }
-                return ClientTarget(host: url.host, port: url.port).takesConnections
+                guard !stopping.isTriggered, let url = EndpointURL(valid: text) else { return false }
+                return ClientTarget(host: url.host, port: url.port).acceptsConnections
             }
         }
         return reached.count + 1 > voters.count / 2 ? reached : nil
@@ -140,7 +140,7 @@ final class ForcedStart: Sendable {
     /// Notes that the flag was heeded; false if that can't be written down yet.
     private func settle() -> Bool {
         do throws(OfflineError) {
-            try ForcedCluster.settle(in: directory)
+            try ForcedCluster.markApplied(in: directory)
         } catch {
             return false
         }
@@ -153,13 +153,13 @@ final class ForcedStart: Sendable {
     /// Makes the member of a directory the only one of a new cluster; nothing runs on it.
     static func force(in directory: DataDirectory, _ logger: Logger) throws(NodeError) {
         logger.warning("--force-new-cluster: the other members are lost, and are dropped")
-        let (members, cluster) = try reporting { () throws(OfflineError) in
-            try ForcedCluster.drop(in: directory)
+        let (members, cluster) = try withNodeErrors { () throws(OfflineError) in
+            try ForcedCluster.dropOtherMembers(in: directory)
         }
-        tell(cluster, dropped: members, logger)
+        logNewCluster(cluster, dropped: members, logger)
     }
 
-    private static func tell(_ cluster: UInt64, dropped members: [String], _ logger: Logger) {
+    private static func logNewCluster(_ cluster: UInt64, dropped members: [String], _ logger: Logger) {
         logger.warning(
             """
             --force-new-cluster: this member is the only one of a new cluster, and keeps all of its data. Remove \
@@ -170,13 +170,13 @@ final class ForcedStart: Sendable {
             ])
     }
 
-    private static func reporting<Result>(
+    private static func withNodeErrors<Result>(
         _ body: () throws(OfflineError) -> Result
     ) throws(NodeError) -> Result {
         do throws(OfflineError) {
             return try body()
         } catch {
-            throw .takeover(error)
+            throw .offline(error)
         }
     }
 }

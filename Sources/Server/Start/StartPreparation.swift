@@ -45,12 +45,12 @@ struct StartPreparation {
             try configuration.makeCertificates(in: directory, logger: logger)
             loops.openProbePortsEarly(configuration, logger: logger)
         }
-        let takeover = EtcdMigration(configuration, directory, opened.etcd, logger)
-        if migrates { try takeover.migrate() }
-        try takeover.keepEtcdOut()
-        try takeover.addRest()
-        try configuration.heedObjections(in: directory, logger: logger)
-        try configuration.discoverCluster(in: directory, by: SystemNames(), logger: logger)
+        let migration = EtcdMigration(configuration, directory, opened.etcd, logger)
+        if migrates { try migration.migrate() }
+        try migration.preventEtcdStart()
+        try migration.backfillV2Keys()
+        try configuration.checkUnsupportedSettings(in: directory, logger: logger)
+        try configuration.discoverCluster(in: directory, by: SystemResolver(), logger: logger)
         if !migrates { try configuration.makeCertificates(in: directory, logger: logger) }
         return (directory, configuration)
     }
@@ -66,7 +66,7 @@ struct StartPreparation {
         do throws(OfflineError) {
             let found = try DataLayout(try path())
             let disk = found.disk(skipsSync: given.unsafeNoFsync)
-            let layout = try found.settled(on: disk)
+            let layout = try found.finishingInterruptedMove(on: disk)
             let etcd = EtcdFiles(layout, walDirectory: given.walDirectory)
             let logFolder = layout.logFolder(for: given)
             let decision = try decide(layout, etcd, logFolder)
@@ -74,7 +74,7 @@ struct StartPreparation {
             let directory = try layout.open(
                 logFolder: logFolder, on: disk, upgrades: !given.k8sDqlite.isOn
             ) { text, isWarning in logger.log(level: isWarning ? .warning : .info, "\(text)") }
-            try storing(in: directory.path) { () throws(StorageError) in
+            try withStorageErrors(in: directory.path) { () throws(StorageError) in
                 // Otherwise the member would fail only when it needs its next file.
                 for folder in [directory.path, directory.logPath]
                 where access(folder, W_OK) != 0 && errno == EACCES {
@@ -84,7 +84,7 @@ struct StartPreparation {
             }
             return Opened(directory: directory, etcd: etcd, decision: decision)
         } catch {
-            throw .takeover(error)
+            throw .offline(error)
         }
     }
 

@@ -21,10 +21,10 @@ package struct CallFailure: Error, Equatable {
     init(_ error: StorageError) {
         switch error {
         case .corrupt, .corruptPage: status = EtcdError.corrupt.status
-        case .tooLarge: status = EtcdError.answerTooLarge.status
+        case .tooLarge: status = EtcdError.responseTooLarge.status
         case .queueFull, .recovering, .changedInMemory, .busy:
             status = EtcdError.tooManyRequests.status
-        case .disk, .incompatible, .sqlite, .unfinished, .occupied, .apart, .twoHistories:
+        case .disk, .incompatible, .sqlite, .unfinished, .occupied, .logDirectoryMismatch, .logDivergence:
             status = RPCStatus(.unavailable, "etcdserver: the store cannot be read: \(error)")
         }
     }

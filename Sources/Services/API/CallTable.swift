@@ -14,7 +14,7 @@ struct CallTable {
         /// The one response of a unary call.
         case unary
         /// One of many responses of a stream, by the number of its question.
-        case stream(KeepAliveStream, question: Int)
+        case stream(KeepAliveStream, requestNumber: Int)
         /// The login behind a token of this secret, which only this member knows.
         case login(secret: String)
         /// That a compaction has begun, whose client waits until rows up to this revision are gone.
@@ -25,7 +25,7 @@ struct CallTable {
         var generation: UInt32 = 0
         var call: (any ServiceCall)?
         var purpose = Purpose.unary
-        var interregnum: Int?
+        var leaderlessPeriod: Int?
         var isProposal = false
         var deadline = Tick(milliseconds: 0)
         /// Where the request is counted, and with how many bytes.
@@ -47,13 +47,13 @@ struct CallTable {
     private(set) var keepAliveCount = 0
 
     /// - Parameters:
-    ///   - interregnum: of `SharedStatus`, before the request is handed over.
+    ///   - leaderlessPeriod: of `SharedStatus`, before the request is handed over.
     ///   - isProposal: whether operators count it if it fails for want of a leader or a quorum.
     ///   - load: counts the request until the call waits no more. A client that hangs up does not end that: the
     ///     request keeps its place.
     ///   - byteCount: the request's encoded size.
     mutating func insert(
-        _ call: any ServiceCall, _ purpose: Purpose, deadline: Tick, interregnum: Int? = nil,
+        _ call: any ServiceCall, _ purpose: Purpose, deadline: Tick, leaderlessPeriod: Int? = nil,
         isProposal: Bool = false, load: ConnectionLoad? = nil, byteCount: Int = 0
     ) -> CallTicket {
         let slot: UInt32
@@ -63,62 +63,62 @@ struct CallTable {
             slot = UInt32(slots.count)
             slots.append(Slot())
         }
-        let place = Int(slot)
-        slots[place].call = call
-        slots[place].purpose = purpose
+        let index = Int(slot)
+        slots[index].call = call
+        slots[index].purpose = purpose
         if case .stream = purpose { keepAliveCount += 1 }
-        slots[place].deadline = deadline
-        slots[place].interregnum = interregnum
-        slots[place].isProposal = isProposal
+        slots[index].deadline = deadline
+        slots[index].leaderlessPeriod = leaderlessPeriod
+        slots[index].isProposal = isProposal
         if let load {
             load.requestCount += 1
             load.byteCount += byteCount
-            slots[place].load = load
-            slots[place].byteCount = byteCount
+            slots[index].load = load
+            slots[index].byteCount = byteCount
         }
-        return CallTicket(loop: loop, slot: slot, generation: slots[place].generation)
+        return CallTicket(loop: loop, slot: slot, generation: slots[index].generation)
     }
 
     /// The call of a ticket, which then waits no more; nil if it timed out.
     mutating func take(
         _ ticket: CallTicket
     ) -> (call: any ServiceCall, purpose: Purpose, isProposal: Bool)? {
-        let place = Int(ticket.slot)
-        guard slots.indices.contains(place), slots[place].generation == ticket.generation,
-            let call = slots[place].call
+        let index = Int(ticket.slot)
+        guard slots.indices.contains(index), slots[index].generation == ticket.generation,
+            let call = slots[index].call
         else { return nil }
-        let purpose = slots[place].purpose
-        let isProposal = slots[place].isProposal
-        release(place)
+        let purpose = slots[index].purpose
+        let isProposal = slots[index].isProposal
+        release(index)
         return (call, purpose, isProposal)
     }
 
     /// The calls whose time is over, which then wait no more, with what `insert` was told.
-    mutating func takeOverdue(
+    mutating func takeExpired(
         now: Tick
-    ) -> [(call: any ServiceCall, purpose: Purpose, interregnum: Int?, isProposal: Bool)] {
-        var overdue: [(any ServiceCall, Purpose, Int?, Bool)] = []
-        for place in slots.indices {
-            guard let call = slots[place].call, slots[place].deadline <= now else { continue }
-            overdue.append(
-                (call, slots[place].purpose, slots[place].interregnum, slots[place].isProposal))
-            release(place)
+    ) -> [(call: any ServiceCall, purpose: Purpose, leaderlessPeriod: Int?, isProposal: Bool)] {
+        var expired: [(any ServiceCall, Purpose, Int?, Bool)] = []
+        for index in slots.indices {
+            guard let call = slots[index].call, slots[index].deadline <= now else { continue }
+            expired.append(
+                (call, slots[index].purpose, slots[index].leaderlessPeriod, slots[index].isProposal))
+            release(index)
         }
-        return overdue
+        return expired
     }
 
-    private mutating func release(_ place: Int) {
-        precondition(slots[place].call != nil, "place \(place) is free: two calls would share it")
-        slots[place].call = nil
-        if case .stream = slots[place].purpose { keepAliveCount -= 1 }
-        slots[place].purpose = .unary
-        if let load = slots[place].load {
+    private mutating func release(_ index: Int) {
+        precondition(slots[index].call != nil, "place \(index) is free: two calls would share it")
+        slots[index].call = nil
+        if case .stream = slots[index].purpose { keepAliveCount -= 1 }
+        slots[index].purpose = .unary
+        if let load = slots[index].load {
             load.requestCount -= 1
-            load.byteCount -= slots[place].byteCount
-            slots[place].load = nil
+            load.byteCount -= slots[index].byteCount
+            slots[index].load = nil
         }
-        slots[place].generation &+= 1
-        free.append(UInt32(place))
+        slots[index].generation &+= 1
+        free.append(UInt32(index))
     }
 }
 
@@ -127,9 +127,9 @@ struct CallTable {
 /// The replica answers in any order, for some answers wait until this member knows of the end of a lease. The client
 /// gets those about one lease in the order of its requests (L3); those about others that live are not held up.
 package final class KeepAliveStream {
-    private struct Question {
+    private struct Request {
         let lease: Int64
-        var answer: [UInt8]?
+        var response: [UInt8]?
         var isDone = false
     }
 
@@ -137,45 +137,45 @@ package final class KeepAliveStream {
     let load: ConnectionLoad
     var isHalfClosed = false
     /// From the oldest on that the client has no answer to.
-    private var questions: [Question] = []
+    private var requests: [Request] = []
     /// The number of the first of them.
-    private var oldest = 0
+    private var oldestNumber = 0
 
     init(call: any ServiceCall) {
         (self.call, load) = (call, call.load ?? ConnectionLoad())
     }
 
-    deinit { load.keepAliveCount -= questions.count }
+    deinit { load.keepAliveCount -= requests.count }
 
     /// Questions since the oldest whose answer the client has yet to get.
-    var waiting: Int { questions.count }
+    var pendingCount: Int { requests.count }
 
     /// Notes a question; its number.
-    func ask(_ lease: Int64) -> Int {
-        questions.append(Question(lease: lease))
+    func addRequest(_ lease: Int64) -> Int {
+        requests.append(Request(lease: lease))
         load.keepAliveCount += 1
-        return oldest + questions.count - 1
+        return oldestNumber + requests.count - 1
     }
 
     /// Takes an answer; returns what the client may have now.
-    func take(_ answer: [UInt8], to question: Int) -> [[UInt8]] {
-        let place = question - oldest
-        let lease = questions[place].lease
-        questions[place].answer = answer
-        guard !questions[..<place].contains(where: { $0.lease == lease && !$0.isDone }) else {
+    func complete(_ response: [UInt8], to requestNumber: Int) -> [[UInt8]] {
+        let index = requestNumber - oldestNumber
+        let lease = requests[index].lease
+        requests[index].response = response
+        guard !requests[..<index].contains(where: { $0.lease == lease && !$0.isDone }) else {
             return []
         }
         var ready: [[UInt8]] = []
-        for later in place..<questions.count where questions[later].lease == lease {
-            guard let answer = questions[later].answer else { break }
-            ready.append(answer)
-            questions[later].isDone = true
-            questions[later].answer = nil
+        for laterIndex in index..<requests.count where requests[laterIndex].lease == lease {
+            guard let response = requests[laterIndex].response else { break }
+            ready.append(response)
+            requests[laterIndex].isDone = true
+            requests[laterIndex].response = nil
         }
-        let done = questions.prefix { $0.isDone }.count
-        questions.removeFirst(done)
+        let done = requests.prefix { $0.isDone }.count
+        requests.removeFirst(done)
         load.keepAliveCount -= done
-        oldest += done
+        oldestNumber += done
         return ready
     }
 }

@@ -16,7 +16,7 @@ package enum CallWork {
     case observation(LeaderObservation)
     case hashing(HashingSlot)
     /// Changes something, and leaves its answer for the audit log.
-    case change(AnswerNote)
+    case change(AuditResponseSlot)
 
     package var isNone: Bool {
         if case .none = self { true } else { false }

@@ -6,7 +6,7 @@ package import Calls
 /// A call of a client, whose time is measured and which the audit log tells of.
 package protocol ClientCall: ServiceCall {
     /// When it began, in nanoseconds of the monotonic clock.
-    var began: Int64 { get }
+    var startNanoseconds: Int64 { get }
     /// Where the client is.
     var remoteAddress: String { get }
     /// The common name of the client's certificate, if it showed one.

@@ -10,20 +10,20 @@ internal import Storage
 /// The members, as far as clients ask about them.
 final class ClusterService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
     }
 
     var handlers: [Method: MethodHandler] {
         [
             .memberList: MethodHandler(list), .memberAdd: MethodHandler(add),
             .memberUpdate: MethodHandler(update),
-            .memberRemove: MethodHandler(by: desk) { .memberRemove($0) },
-            .memberPromote: MethodHandler(by: desk) { .memberPromote($0) },
+            .memberRemove: MethodHandler(by: replicaClient) { .memberRemove($0) },
+            .memberPromote: MethodHandler(by: replicaClient) { .memberPromote($0) },
         ]
     }
 
@@ -31,11 +31,11 @@ final class ClusterService {
     private func list(
         _ call: any ServiceCall, _ request: MemberListRequest
     ) throws(CallFailure) {
-        guard request.linearizable else { return try answer(call) }
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in try answer(call) }
+        guard request.linearizable else { return try respondWithMembers(call) }
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in try respondWithMembers(call) }
     }
 
-    private func answer(_ call: any ServiceCall) throws(CallFailure) {
+    private func respondWithMembers(_ call: any ServiceCall) throws(CallFailure) {
         try pacer.respond(to: call) { [self] () throws(CallFailure) in
             let (rows, view) = try context.reading { (reader, view) throws(StorageError) in
                 (try MemberTable(connection: reader.connection).all(), view)
@@ -53,7 +53,7 @@ final class ClusterService {
     ) throws(CallFailure) {
         var request = request
         request.peerURLs = try Self.peerURLs(request.peerURLs)
-        try desk.submit(call, .memberAdd(request, nonce: context.environment.nonce), message.count)
+        try replicaClient.submit(call, .memberAdd(request, nonce: context.environment.nonce), message.count)
     }
 
     private func update(
@@ -61,7 +61,7 @@ final class ClusterService {
     ) throws(CallFailure) {
         var request = request
         request.peerURLs = try Self.peerURLs(request.peerURLs)
-        try desk.submit(call, .memberUpdate(request), message.count)
+        try replicaClient.submit(call, .memberUpdate(request), message.count)
     }
 
     /// The URLs of a member, checked, sorted and each once: they are compared as they are stored.
@@ -69,15 +69,15 @@ final class ClusterService {
     /// etcd does not check those of an update; nobody can dial what it then stores.
     private static func peerURLs(_ texts: [String]) throws(CallFailure) -> [String] {
         guard !texts.isEmpty else { throw CallFailure(.memberBadURLs) }
-        do throws(ValueProblem) {
+        do throws(ValueError) {
             var urls = Set<String>()
             for text in texts {
                 // A list that holds one would take a comma for the end of a URL.
-                guard !text.contains(",") else { throw ValueProblem(expected: "one URL") }
+                guard !text.contains(",") else { throw ValueError(expected: "one URL") }
                 urls.insert(try EndpointURL(text).description)
             }
             let sorted = urls.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
-            guard ClusterLimits.allow(urls: sorted) else { throw ValueProblem(expected: "less") }
+            guard ClusterLimits.allow(urls: sorted) else { throw ValueError(expected: "less") }
             return sorted
         } catch {
             throw CallFailure(.memberBadURLs)

@@ -20,7 +20,7 @@ final class HashOperation {
     private var live: RangeCursor?
     private var hasLiveKeys = false
     /// How far the search that decides about the change under the cursor has come; nil if none was paused.
-    private var searched: PackedRevision?
+    private var searchPosition: PackedRevision?
     private var checksum = RunningChecksum()
     private let hasher = ChangeHasher()
 
@@ -46,7 +46,7 @@ final class HashOperation {
     }
 
     /// What HashKV is answered by, at a revision that a client may ask for.
-    static func answering(
+    static func make(
         _ request: HashKVRequest, reader: KeyReader, state: StoreView
     ) throws(StorageError) -> HashOperation {
         var compaction: CompactionHash?
@@ -71,15 +71,15 @@ final class HashOperation {
             self.live = nil
         }
         // A search that was paused is for the change under the cursor.
-        try cursor.wake()
+        try cursor.resume()
         for _ in 0..<Self.changesPerStep {
-            if searched == nil, try !cursor.next() { return finish() }
-            let place = cursor.revision
-            guard place.main <= compaction?.former ?? revision else {
+            if searchPosition == nil, try !cursor.next() { return finish() }
+            let position = cursor.revision
+            guard position.main <= compaction?.previousRevision ?? revision else {
                 cursor.close()
                 return finish()
             }
-            guard let isCounted = try counts(place, until: bound) else { return false }
+            guard let isCounted = try isIncluded(position, until: bound) else { return false }
             if isCounted { hasher.add(&checksum, cursor.key, cursor.record, try cursor.value()) }
             if reader.isPast(bound) { return false }
         }
@@ -92,9 +92,9 @@ final class HashOperation {
     }
 
     /// Ends the statements between two steps, of which the next has to follow in the same transaction.
-    func rest() {
-        live?.rest()
-        cursor.rest()
+    func suspend() {
+        live?.suspend()
+        cursor.suspend()
     }
 
     /// Frees the statements of a hash that is given up.
@@ -105,34 +105,34 @@ final class HashOperation {
 
     // What a finished compaction would have removed does not count, whether it is gone yet or not; nil if the search
     // for what replaced it was paused.
-    private func counts(
-        _ place: PackedRevision, until bound: ReadingBound
+    private func isIncluded(
+        _ position: PackedRevision, until bound: ReadBudget
     ) throws(StorageError) -> Bool? {
-        guard place.main <= state.compacted else { return true }
+        guard position.main <= state.compacted else { return true }
         #if SIMULATION
             if ServerBug.hashCountsReplaced.isPlanted { return true }
         #endif
         guard cursor.record.isLive else { return false }
         // etcd keeps what is alive at the asked revision; where nothing is, what was at the compacted one.
-        let keepsAsked = hasLiveKeys || compaction != nil
-        let kept = PackedRevision.last(of: keepsAsked ? revision : state.compacted)
-        if searched == nil { searched = try reader.record(of: cursor.key)?.revision }
-        guard let newest = searched else { return false }
+        let keepsRequested = hasLiveKeys || compaction != nil
+        let kept = PackedRevision.last(of: keepsRequested ? revision : state.compacted)
+        if searchPosition == nil { searchPosition = try reader.record(of: cursor.key)?.revision }
+        guard let newest = searchPosition else { return false }
         let found = try reader.revision(of: newest, asOf: kept, until: bound)
         guard found <= kept else {
-            searched = found
+            searchPosition = found
             return nil
         }
-        searched = nil
-        return found == place
+        searchPosition = nil
+        return found == position
     }
 
     /// The whole answer.
-    func answer(_ context: LoopContext) -> [UInt8] {
+    func response(_ context: LoopContext) -> [UInt8] {
         var writer = ProtoWriter()
         writer.hashKVResponse(
             context.header(revision: state.revision), hash: checksum.value,
-            compactRevision: compaction?.former ?? state.compacted, hashRevision: revision)
+            compactRevision: compaction?.previousRevision ?? state.compacted, hashRevision: revision)
         return writer.take()
     }
 }

@@ -5,9 +5,9 @@ internal import Etcd
 
 /// Whether this server serves: whoever gets an answer knows.
 final class HealthService {
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
 
-    init(_ desk: ReplicaClient) { self.desk = desk }
+    init(_ replicaClient: ReplicaClient) { self.replicaClient = replicaClient }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -20,7 +20,7 @@ final class HealthService {
     private func list(_ call: any ServiceCall) {
         var writer = ProtoWriter()
         writer.healthListResponse([("", .serving)])
-        desk.answer(call, writer.take())
+        replicaClient.complete(call, writer.take())
     }
 
     private func check(
@@ -29,7 +29,7 @@ final class HealthService {
         guard request.service.isEmpty else { throw CallFailure(.unknownHealthService) }
         var writer = ProtoWriter()
         writer.healthCheckResponse(.serving)
-        desk.answer(call, writer.take())
+        replicaClient.complete(call, writer.take())
     }
 
     /// Says how a service is and stays open: as long as this process answers, that does not change.

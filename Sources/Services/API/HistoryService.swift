@@ -8,18 +8,18 @@ internal import Storage
 /// Answers whoever may read the keys that are asked about.
 final class HistoryService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
     }
 
     var handlers: [Method: MethodHandler] {
         [
             .changes: MethodHandler(changes),
-            .archive: MethodHandler(by: desk) { (request: ArchiveRequest) in
+            .archive: MethodHandler(by: replicaClient) { (request: ArchiveRequest) in
                 .archive(ArchiveRequest(request.action.isInternal ? .read : request.action))
             },
         ]
@@ -28,7 +28,7 @@ final class HistoryService {
     private func changes(_ call: any ServiceCall, _ request: ChangesRequest) throws(CallFailure) {
         let range = RangeRequest.with { ($0.key, $0.rangeEnd) = (request.key, request.rangeEnd) }
         guard !request.key.isEmpty else { throw CallFailure(.emptyKey) }
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             try pacer.respond(to: call) { [self] () throws(CallFailure) in
                 try auth.authorize(call) { (access) throws(EtcdError) in try access.check(range) }
                 var (response, view) = try context.reading { (reader, view) throws(StorageError) in
@@ -37,8 +37,8 @@ final class HistoryService {
                 try auth.authorize(call, reading: view) { (access) throws(EtcdError) in
                     try access.check(range)
                 }
-                let ownPlace = context.limits.archiveLocation
-                if !ownPlace.isEmpty { response.archive = ownPlace }
+                let localLocation = context.limits.archiveLocation
+                if !localLocation.isEmpty { response.archive = localLocation }
                 if !isRoot(call) { response.archive = "" }
                 response.clock = context.environment.wallClockNanoseconds / 1_000_000_000
                 return response.encoded()

@@ -15,7 +15,7 @@ extension KVService {
     func compact(
         _ call: any ServiceCall, _ request: CompactionRequest, _ message: [UInt8]
     ) throws(CallFailure) {
-        try desk.submit(
+        try replicaClient.submit(
             call, .compact(request), message,
             purpose: request.physical ? .compaction(revision: request.revision) : .unary)
     }
@@ -23,27 +23,27 @@ extension KVService {
     /// Gives an answer once this member has no row left that a compaction removes.
     ///
     /// Without a leader nobody removes any: then the call ends as a stream would that needs one (G9).
-    func answerOnceRemoved(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
+    func respondWhenRowsRemoved(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
         leaderWatch.add(call)
-        lookForRows(call, revision: revision, message)
+        pollRowRemoval(call, revision: revision, message)
     }
 
-    private func lookForRows(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
+    private func pollRowRemoval(_ call: any ServiceCall, revision: Int64, _ message: [UInt8]) {
         guard call.isOpen else { return }
         do throws(CallFailure) {
             let isDone = try context.reading { (reader, _) throws(StorageError) in
                 try MetaTable(connection: reader.connection).hasRemovedRows(through: revision)
             }
-            if isDone { return desk.answer(call, message) }
+            if isDone { return replicaClient.complete(call, message) }
         } catch {
-            return desk.end(call, error.status)
+            return replicaClient.end(call, error.status)
         }
         // Under this alarm nobody removes any, until an operator ends it.
-        guard !context.status.isCorrupt else { return desk.end(call, EtcdError.corrupt.status) }
-        context.environment.after(milliseconds: Self.rowsLookMilliseconds) { [self] in
-            lookForRows(call, revision: revision, message)
+        guard !context.status.isCorrupt else { return replicaClient.end(call, EtcdError.corrupt.status) }
+        context.environment.after(milliseconds: Self.rowsPollMilliseconds) { [self] in
+            pollRowRemoval(call, revision: revision, message)
         }
     }
 
-    private static let rowsLookMilliseconds: UInt64 = 20
+    private static let rowsPollMilliseconds: UInt64 = 20
 }

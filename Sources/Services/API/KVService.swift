@@ -11,7 +11,7 @@ internal import Storage
 /// Keys: reading them here, having the leader change them.
 final class KVService {
     let context: LoopContext
-    let desk: ReplicaClient
+    let replicaClient: ReplicaClient
     let leaderWatch: LeaderWatch
     private let auth: LoopAuth
     private let reads: LongReads
@@ -19,12 +19,12 @@ final class KVService {
     private let pacer: ReadPacer
 
     init(
-        _ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads,
+        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads,
         _ leaderWatch: LeaderWatch
     ) {
-        (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
+        (self.context, self.replicaClient, self.auth, self.reads) = (context, replicaClient, auth, reads)
         self.leaderWatch = leaderWatch
-        txns = ReadTxns(context, desk, auth)
+        txns = ReadTxns(context, replicaClient, auth)
         pacer = reads.pacer
     }
 
@@ -53,7 +53,7 @@ final class KVService {
         }
         let read = LongRead(call: call, work: .range(request))
         call.work = .read(read)
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             if try rangeSingle(call, request) { return }
             try reads.begin(read)
         }
@@ -71,7 +71,7 @@ final class KVService {
         _ call: any ServiceCall, isSerializable: Bool, _ read: @escaping ReadPacer.Read
     ) throws(CallFailure) {
         guard isSerializable || context.status.readsLocally else {
-            return try desk.whenLinearizable(call, read)
+            return try replicaClient.whenLinearizable(call, read)
         }
         try pacer.run(call, read)
     }
@@ -97,32 +97,32 @@ final class KVService {
         guard request.rangeEnd.isEmpty, request.revision <= 0, request.isPlain, !request.countOnly
         else { return false }
         try auth.authorize(call) { (access) throws(EtcdError) in try access.check(request) }
-        let began = context.environment.nowNanoseconds
+        let startTime = context.environment.nowNanoseconds
         let message: [UInt8]??
         do throws(StorageError) {
             message = try request.key.withUnsafeBytes { (key) throws(StorageError) in
-                try context.store.live(key) { state, record, value -> [UInt8]? in
+                try context.store.readLiveKey(key) { state, record, value -> [UInt8]? in
                     // Users changed just now: the longer way looks at them again.
                     guard auth.isCurrent(state) else { return nil }
-                    let shown =
+                    let returnedValue =
                         request.keysOnly ? UnsafeRawBufferPointer(rebasing: value[..<0]) : value
                     // A long read waits for memory.
-                    guard context.memory.admits(response: key.count + shown.count) else {
+                    guard context.memory.admits(response: key.count + returnedValue.count) else {
                         return nil
                     }
-                    return Self.singleAnswer(
-                        context.header(revision: state.revision), KeyValueView(key, record, shown))
+                    return Self.singleKeyResponse(
+                        context.header(revision: state.revision), KeyValueView(key, record, returnedValue))
                 }
             }
         } catch {
             context.store.report(error)
             throw CallFailure(error)
         }
-        let found = if let message { message } else { try absentAnswer(request.key) }
+        let found = if let message { message } else { try missingKeyResponse(request.key) }
         guard let found else { return false }
         context.status.counts.ranges.add(1)
-        context.status.counts.addRange(since: began, now: context.environment.nowNanoseconds)
-        desk.answer(call, found)
+        context.status.counts.addRange(since: startTime, now: context.environment.nowNanoseconds)
+        replicaClient.complete(call, found)
         return true
     }
 
@@ -130,13 +130,13 @@ final class KVService {
     ///
     /// That needs a transaction, to tell at which revision it is so, but not to wait behind lists: kube-apiserver looks
     /// at such keys to learn whether the server lives, and which revision is the newest.
-    private func absentAnswer(_ key: Bytes) throws(CallFailure) -> [UInt8]? {
+    private func missingKeyResponse(_ key: Bytes) throws(CallFailure) -> [UInt8]? {
         return try context.reading { (reader, state) throws(StorageError) in
             guard auth.isCurrent(state) else { return nil }
-            let isThere = try key.withUnsafeBytes { (key) throws(StorageError) in
+            let exists = try key.withUnsafeBytes { (key) throws(StorageError) in
                 try reader.record(of: key)?.isLive ?? false
             }
-            if isThere { return nil }
+            if exists { return nil }
             let header = context.header(revision: state.revision)
             var writer = ProtoWriter(capacity: header.fieldSize + 2)
             writer.beginRangeResponse(header)
@@ -145,7 +145,7 @@ final class KVService {
         }
     }
 
-    private static func singleAnswer(_ header: ResponseHeader, _ kv: KeyValueView) -> [UInt8] {
+    private static func singleKeyResponse(_ header: ResponseHeader, _ kv: KeyValueView) -> [UInt8] {
         var writer = ProtoWriter(capacity: header.fieldSize + kv.fieldSize(2) + 2)
         writer.beginRangeResponse(header)
         writer.appendRangeKV(kv)
@@ -161,12 +161,12 @@ final class KVService {
         if !isOverQuota(Executor.cost(of: request)) {
             try validated { () throws(EtcdError) in try request.validate() }
         }
-        try desk.submit(call, .put(request), message)
+        try replicaClient.submit(call, .put(request), message)
     }
 
     // The quota, which raises an alarm, comes before the form of the request (P6).
     private func isOverQuota(_ cost: Int64) -> Bool {
-        guard let quota = context.limits.quotaBytes.map(QuotaMarks.limit) else { return false }
+        guard let quota = context.limits.quotaBytes.map(QuotaThresholds.limit) else { return false }
         return context.status.bytesInUse + cost > quota
     }
 
@@ -174,7 +174,7 @@ final class KVService {
         _ call: any ServiceCall, _ request: DeleteRangeRequest, _ message: [UInt8]
     ) throws(CallFailure) {
         try validated { () throws(EtcdError) in try request.validate() }
-        try desk.submit(call, .deleteRange(request), message)
+        try replicaClient.submit(call, .deleteRange(request), message)
     }
 
     private func txn(
@@ -183,7 +183,7 @@ final class KVService {
         let operationsMax = context.limits.operationsMax
         try validated { () throws(EtcdError) in try request.validate(operationsMax: operationsMax) }
         try context.admit(call, bytes: request.decodedBytes)
-        guard request.isReadOnly else { return try desk.submit(call, .txn(request), message) }
+        guard request.isReadOnly else { return try replicaClient.submit(call, .txn(request), message) }
         try whenReadable(call, isSerializable: request.isSerializable) {
             [self] () throws(CallFailure) in
             try txns.begin(call, request, message.count)

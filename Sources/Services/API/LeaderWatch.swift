@@ -9,14 +9,14 @@ internal import Member
 /// The open streams of one event loop whose clients want to know when there is no leader; confined to it.
 final class LeaderWatch {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let hub: WatchHub
     private var calls: [any ServiceCall] = []
     private var leaderlessSince: Tick?
-    private var isLooking = false
+    private var isCheckScheduled = false
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ hub: WatchHub) {
-        (self.context, self.desk, self.hub) = (context, desk, hub)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ hub: WatchHub) {
+        (self.context, self.replicaClient, self.hub) = (context, replicaClient, hub)
     }
 
     func abandon() { calls = [] }
@@ -25,10 +25,10 @@ final class LeaderWatch {
     ///
     /// Clients of a leader that died come here in just that moment, and Go's give a watch up for good when they are
     /// told of no leader. etcd's members go on naming the dead one for that long.
-    func hasLeaderOrWill(for method: Method) -> Bool {
+    func hasOrExpectsLeader(for method: Method) -> Bool {
         let status = context.status
         // Go's clients want a leader for keep-alives, too, and those are passed on all the same.
-        guard !status.standsStill || method == .leaseKeepAlive else { return false }
+        guard !status.isStalled || method == .leaseKeepAlive else { return false }
         return status.leader != 0
             || context.environment.now.since(status.leaderLost)
                 < context.limits.electionTimeoutMilliseconds
@@ -37,18 +37,18 @@ final class LeaderWatch {
     /// Ends a call that needs a leader once there has been none for three election timeouts (G9).
     func add(_ call: any ServiceCall) {
         calls.append(call)
-        guard !isLooking else { return }
-        isLooking = true
-        lookLater()
+        guard !isCheckScheduled else { return }
+        isCheckScheduled = true
+        scheduleCheck()
     }
 
-    private func lookLater() {
+    private func scheduleCheck() {
         context.environment.after(milliseconds: context.limits.electionTimeoutMilliseconds) {
             [self] in
-            for call in takeLeaderless() { desk.end(call, EtcdError.noLeader.status) }
-            isLooking = !calls.isEmpty
+            for call in takeLeaderless() { replicaClient.end(call, EtcdError.noLeader.status) }
+            isCheckScheduled = !calls.isEmpty
             // Without calls nobody sees the leader come back from now on.
-            if isLooking { lookLater() } else { leaderlessSince = nil }
+            if isCheckScheduled { scheduleCheck() } else { leaderlessSince = nil }
         }
     }
 
@@ -75,9 +75,9 @@ final class LeaderWatch {
     /// Those that come meanwhile go an election timeout later, not at once: a client that knows no other member would
     /// come again without a pause.
     func endWatches() {
-        guard context.status.standsStill else { return }
-        for call in takeWatches() { desk.end(call, EtcdError.noLeader.status) }
-        for stream in hub.streams { desk.end(stream.call, EtcdError.stopped.status) }
+        guard context.status.isStalled else { return }
+        for call in takeWatches() { replicaClient.end(call, EtcdError.noLeader.status) }
+        for stream in hub.streams { replicaClient.end(stream.call, EtcdError.stopped.status) }
         let pause = context.limits.electionTimeoutMilliseconds
         context.environment.after(milliseconds: pause) { [self] in endWatches() }
     }

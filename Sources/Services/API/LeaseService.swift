@@ -10,19 +10,19 @@ internal import Storage
 /// The leases, as far as clients ask about them.
 final class LeaseService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let reads: LongReads
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
-        (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
+        (self.context, self.replicaClient, self.auth, self.reads) = (context, replicaClient, auth, reads)
     }
 
     var handlers: [Method: MethodHandler] {
         [
-            .leaseGrant: MethodHandler(by: desk) { .leaseGrant($0) },
-            .leaseRevoke: MethodHandler(by: desk) { .leaseRevoke($0) },
-            .leaseTimeToLive: MethodHandler(by: desk) { .leaseTimeToLive($0) },
+            .leaseGrant: MethodHandler(by: replicaClient) { .leaseGrant($0) },
+            .leaseRevoke: MethodHandler(by: replicaClient) { .leaseRevoke($0) },
+            .leaseTimeToLive: MethodHandler(by: replicaClient) { .leaseTimeToLive($0) },
             .leaseLeases: MethodHandler(list), .leaseKeepAlive: MethodHandler(keepAlive),
         ]
     }
@@ -35,16 +35,16 @@ final class LeaseService {
         }
         // Behind one that the replica has to answer, all go there: answers keep the order of requests. So do
         // those that have to be checked against the lease's keys.
-        if stream.waiting == 0, try !auth.isEnabled(),
-            let ttl = context.status.leaseBoard.renew(request.id, now: context.environment.now)
+        if stream.pendingCount == 0, try !auth.isEnabled(),
+            let ttl = context.status.sharedLeases.renew(request.id, now: context.environment.now)
         {
-            var writer = ProtoWriter(capacity: Executor.answerBytesExpected)
+            var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
             writer.leaseKeepAliveResponse(context.newestHeader, id: request.id, ttl: ttl)
             return stream.call.send(writer.take())
         }
-        try desk.submit(
+        try replicaClient.submit(
             stream.call, .leaseKeepAlive(request), 0,
-            purpose: .stream(stream, question: stream.ask(request.id)))
+            purpose: .stream(stream, requestNumber: stream.addRequest(request.id)))
         if isCongested(stream) { stream.call.pauseReceiving() }
     }
 
@@ -53,23 +53,23 @@ final class LeaseService {
     /// A connection may have as many keepalives waiting as its event loop has slots left. One connection therefore gets
     /// half of the slots, and several share them equally.
     private func isCongested(_ stream: KeepAliveStream) -> Bool {
-        guard stream.waiting > 0 else { return false }
-        guard stream.waiting < Self.keepAlivesPerStreamMax, context.memory.admits(response: 0)
+        guard stream.pendingCount > 0 else { return false }
+        guard stream.pendingCount < Self.keepAlivesPerStreamMax, context.memory.admits(response: 0)
         else { return true }
         return stream.load.isKeepAliveBurst
-            && stream.load.keepAliveCount >= context.limits.keepAlivesMax - desk.keepAliveCount
+            && stream.load.keepAliveCount >= context.limits.keepAlivesMax - replicaClient.keepAliveCount
     }
 
     /// An answer of a keep-alive stream has come: the client gets what is its turn (L3).
-    func keptAlive(_ stream: KeepAliveStream, _ bytes: [UInt8], to question: Int) {
+    func deliverKeepAlive(_ stream: KeepAliveStream, _ bytes: [UInt8], to requestNumber: Int) {
         guard stream.call.isOpen else { return }
-        for answer in stream.take(bytes, to: question) { stream.call.send(answer) }
+        for response in stream.complete(bytes, to: requestNumber) { stream.call.send(response) }
         if !isCongested(stream) { stream.call.resumeReceiving() }
     }
 
     /// Ends a keep-alive stream whose client is done, once each of its messages has its answer.
-    func finishIfAnswered(_ stream: KeepAliveStream) {
-        guard stream.isHalfClosed, stream.waiting == 0, stream.call.isOpen else { return }
+    func finishIfDrained(_ stream: KeepAliveStream) {
+        guard stream.isHalfClosed, stream.pendingCount == 0, stream.call.isOpen else { return }
         stream.call.finish(.ok)
     }
 
@@ -98,13 +98,13 @@ extension LongReads {
     }
 
     /// Ends a list of leases, or has the replica do so.
-    func answerLeases(_ call: any ServiceCall, _ list: [UInt8]?, refusal: EtcdError?) {
-        if let refusal { return desk.end(call, refusal.status) }
+    func respondWithLeases(_ call: any ServiceCall, _ list: [UInt8]?, refusal: EtcdError?) {
+        if let refusal { return replicaClient.end(call, refusal.status) }
         if let list {
-            return desk.respond(to: call, with: list) { [self] () throws(CallFailure) in
+            return replicaClient.respond(to: call, with: list) { [self] () throws(CallFailure) in
                 try begin(.leases, for: call)
             }
         }
-        desk.attempt(call) { () throws(CallFailure) in try desk.submit(call, .leaseLeases, 0) }
+        replicaClient.attempt(call) { () throws(CallFailure) in try replicaClient.submit(call, .leaseLeases, 0) }
     }
 }

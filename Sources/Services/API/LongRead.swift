@@ -46,10 +46,10 @@ package final class LongRead {
     var hasSentPart = false
     var isWaitingForMemory = false
     /// When it began, or its client last took something of a snapshot or of an answer that is sent in parts.
-    var progressed = Tick(milliseconds: 0)
+    var lastProgress = Tick(milliseconds: 0)
 
     /// When its reader saw its state, in nanoseconds.
-    var opened: Int64 = 0
+    var openedNanoseconds: Int64 = 0
 
     /// Whether the answer is a stream of messages.
     var isStream: Bool {
@@ -63,12 +63,12 @@ package final class LongRead {
     }
 
     /// Whether the server asks for itself: nobody sees what is read.
-    let isOwn: Bool
+    let isInternal: Bool
 
-    package init(call: any ServiceCall, work: Work, isOwn: Bool = false) {
+    package init(call: any ServiceCall, work: Work, isInternal: Bool = false) {
         self.call = call
         self.work = work
-        self.isOwn = isOwn
+        self.isInternal = isInternal
     }
 
     /// Whether its answer is being sent from the state it was gathered in.
@@ -78,8 +78,8 @@ package final class LongRead {
     }
 
     /// Whether its client has taken nothing for long.
-    func isStuck(now: Tick) -> Bool {
-        now.since(progressed) > LongReadQueue.patienceMilliseconds
+    func isStalled(now: Tick) -> Bool {
+        now.since(lastProgress) > LongReadQueue.stallTimeoutMilliseconds
     }
 
     /// Whether little can come of it, however much there is.
@@ -104,7 +104,7 @@ struct LongReadQueue {
     /// `RouterLimits.partsHeldBytesMax`.
     private let heldBytesMax: Int
     /// A client that takes nothing for so long, while others wait, loses its answer; in milliseconds.
-    static let patienceMilliseconds: UInt64 = 30_000
+    static let stallTimeoutMilliseconds: UInt64 = 30_000
 
     /// How often a read that pins a state checks the memory of page versions, in milliseconds: writes may wait for it.
     static let checkMilliseconds: UInt64 = 100
@@ -117,11 +117,11 @@ struct LongReadQueue {
     private var heldBytes = 0
     private(set) var snapshots: [LongRead] = []
     /// For answers whose rows need not be read twice.
-    let partsRoom: PartsBudget
+    let partsBudget: PartsBudget
 
     init(_ limits: RouterLimits) {
         heldBytesMax = limits.partsHeldBytesMax
-        partsRoom = PartsBudget(bytesMax: limits.partsGatheredBytesMax)
+        partsBudget = PartsBudget(bytesMax: limits.partsEncodedBytesMax)
     }
 
     /// Whether a read may begin now.
@@ -131,8 +131,8 @@ struct LongReadQueue {
 
     /// The next read that may begin.
     mutating func popAdmitted() -> LongRead? {
-        guard let place = reads.firstIndex(where: admits) else { return nil }
-        return reads.remove(at: place)
+        guard let index = reads.firstIndex(where: admits) else { return nil }
+        return reads.remove(at: index)
     }
 
     /// Notes that an answer is being sent in parts.
@@ -142,8 +142,8 @@ struct LongReadQueue {
     }
 
     mutating func endSending(_ read: LongRead) {
-        guard let place = sending.firstIndex(where: { $0.read === read }) else { return }
-        heldBytes -= sending.remove(at: place).heldBytes
+        guard let index = sending.firstIndex(where: { $0.read === read }) else { return }
+        heldBytes -= sending.remove(at: index).heldBytes
     }
 
     mutating func beginSnapshot(_ read: LongRead) { snapshots.append(read) }
@@ -157,7 +157,7 @@ struct LongReadQueue {
 
     /// Of the answers that are being sent from a reader, the one whose client has taken nothing for the longest time.
     var slowestWithReader: LongRead? {
-        sending.lazy.map(\.read).filter(\.hasReader).min { $0.progressed < $1.progressed }
+        sending.lazy.map(\.read).filter(\.hasReader).min { $0.lastProgress < $1.lastProgress }
     }
 
     /// False if too many wait.

@@ -24,7 +24,7 @@ extension LongReads {
         let (view, isV2Open) = try context.reading { (keys, view) throws(StorageError) in
             // etcd's format has no keys or users of v2.
             guard format == .sqlite else { return (view, true) }
-            let refusal = try answeringV2 { () throws(V2Failure) in
+            let refusal = try respondingV2 { () throws(V2Failure) in
                 let login = name.map { V2Login(name: $0.utf8Bytes, hash: []) }
                 try V2Reader(keys.tree).check(.root, login)
                 return .empty
@@ -45,19 +45,19 @@ extension LongReads {
         func fits() -> Bool {
             queue.snapshots.isEmpty
                 || queue.snapshots.count < LongReadQueue.snapshotsMax
-                    && context.memory.admits(lasting: bytes, isModest: false)
+                    && context.memory.admits(longLived: bytes, isLightlyLoaded: false)
         }
         while !fits(),
-            let stuck = queue.snapshots.first(where: { $0.isStuck(now: context.environment.now) })
+            let stalled = queue.snapshots.first(where: { $0.isStalled(now: context.environment.now) })
         {
-            end(stuck)
-            desk.end(stuck.call, context.refusal(.slowClient, of: stuck.call).status)
+            end(stalled)
+            replicaClient.end(stalled.call, context.refusal(.slowClient, of: stalled.call).status)
         }
         guard fits() else {
             context.note(.snapshotRefused, of: read.call)
             throw CallFailure(Self.tooManySnapshots)
         }
-        read.charge = MemoryCharge(bytes, to: context.memory.memory, isLasting: true)
+        read.charge = MemoryCharge(bytes, to: context.memory.memory, isLongLived: true)
     }
 
     static let tooManySnapshots = RPCStatus(
@@ -80,7 +80,7 @@ extension LongReads {
         guard context.memory.admits(response: 0) else {
             return waitForMemory(read) { [self] in context.memory.admits(response: 0) }
         }
-        read.progressed = context.environment.now
+        read.lastProgress = context.environment.now
         var message = operation.next()
         if message == nil {
             try operation.step()
@@ -96,17 +96,17 @@ extension LongReads {
     }
 
     /// Checks periodically whether a snapshot may go on: its client alone decides how long it lasts.
-    func lookAfter(snapshot read: LongRead) {
+    func monitor(snapshot read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .snapshot(let operation) = read.phase else { return }
-            let isStuck = read.isStuck(now: context.environment.now)
+            let isStalled = read.isStalled(now: context.environment.now)
             let limit = context.limits.snapshotOverlayBytesMax
             // Writes are slowed down for a snapshot that goes on, but not for one that does not.
-            if operation.isTooOld(overlayBytesMax: isStuck ? limit / 4 : limit) {
+            if operation.isTooOld(overlayBytesMax: isStalled ? limit / 4 : limit) {
                 context.note(.oldState, of: read.call)
-                return desk.end(read.call, Self.snapshotTooSlow)
+                return replicaClient.end(read.call, Self.snapshotTooSlow)
             }
-            lookAfter(snapshot: read)
+            monitor(snapshot: read)
         }
     }
 

@@ -11,15 +11,15 @@ internal import Storage
 /// The long reads of one event loop; confined to it.
 package final class LongReads {
     let context: LoopContext
-    let desk: ReplicaClient
+    let replicaClient: ReplicaClient
     let auth: LoopAuth
     let pacer: ReadPacer
     /// Reads that wait for a free reader.
     private(set) var queue: LongReadQueue
     private var counts = CountCache()
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
         queue = LongReadQueue(context.limits)
     }
 
@@ -65,25 +65,25 @@ package final class LongReads {
         var reader = try context.store.checkOut()
         // Nobody waits for somebody else's client.
         if reader == nil, let slowest = queue.slowestWithReader {
-            letGo(slowest)
+            releaseReader(slowest)
             reader = try context.store.checkOut()
         }
         if reader != nil { context.status.counts.openReads.add(1) }
         return reader
     }
 
-    private func giveBack(_ reader: LoopReader) {
+    private func checkIn(_ reader: LoopReader) {
         context.status.counts.openReads.add(-1)
         context.store.checkIn(reader)
     }
 
     private func open(_ read: LongRead, on reader: LoopReader) throws(CallFailure) {
-        read.progressed = context.environment.now
-        read.opened = context.environment.nowNanoseconds
+        read.lastProgress = context.environment.now
+        read.openedNanoseconds = context.environment.nowNanoseconds
         var access: KeyAccess?
         var snapshot: SnapshotOperation?
         switch read.work {
-        case .range(let request) where !read.isOwn, .rangeStream(let request):
+        case .range(let request) where !read.isInternal, .rangeStream(let request):
             try auth.authorize(read.call, reading: reader.view) { (access) throws(EtcdError) in
                 try access.check(request)
             }
@@ -107,10 +107,10 @@ package final class LongReads {
             case .snapshot:
                 guard let snapshot else { preconditionFailure("a snapshot that was not opened") }
                 // It has a connection of its own: it lasts as long as its client likes, and lists need this one.
-                giveBack(reader)
+                checkIn(reader)
                 read.phase = .snapshot(snapshot)
                 queue.beginSnapshot(read)
-                lookAfter(snapshot: read)
+                monitor(snapshot: read)
                 admitNext()
             }
         } catch {
@@ -121,30 +121,30 @@ package final class LongReads {
 
     /// Checks periodically whether an answer in parts may go on, and keep its reader: its client alone decides how long
     /// it lasts.
-    private func lookAfter(parts read: LongRead) {
+    private func monitor(parts read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .parts(_, let reader) = read.phase else { return }
-            let isStuck = read.isStuck(now: context.environment.now)
-            if isStuck, queue.isWaitingForBytes {
-                return desk.end(read.call, context.refusal(.slowClient, of: read.call).status)
+            let isStalled = read.isStalled(now: context.environment.now)
+            if isStalled, queue.isWaitingForBytes {
+                return replicaClient.end(read.call, context.refusal(.slowClient, of: read.call).status)
             }
             // Half of a snapshot's bound: no write is slowed down for what can go on without.
             let limit = context.limits.snapshotOverlayBytesMax / 2
-            if let reader, isStuck || reader.isTooOld(overlayBytesMax: limit) {
-                letGo(read)
+            if let reader, isStalled || reader.isTooOld(overlayBytesMax: limit) {
+                releaseReader(read)
                 admitNext()
             }
-            lookAfter(parts: read)
+            monitor(parts: read)
         }
     }
 
     /// Takes the reader of an answer in parts back, which goes on by the places of its rows.
     ///
     /// Only a compaction can end it then: one that takes a row which was overwritten since.
-    private func letGo(_ read: LongRead) {
+    private func releaseReader(_ read: LongRead) {
         guard case .parts(let operation, let reader?) = read.phase else { return }
         read.phase = .parts(operation, nil)
-        giveBack(reader)
+        checkIn(reader)
     }
 
     private func openRange(
@@ -161,7 +161,7 @@ package final class LongReads {
         let operation = try RangeOperation(
             request: request, reader: reader.keys, revision: isNewest ? nil : request.revision,
             header: context.header(revision: state.revision), splits: true, streams: streams,
-            heldBytesMax: context.limits.listBytesMax, room: queue.partsRoom, knownCount: known)
+            heldBytesMax: context.limits.listBytesMax, partsBudget: queue.partsBudget, knownCount: known)
         read.phase = .range(operation, reader)
         context.status.counts.ranges.add(1)
     }
@@ -174,7 +174,7 @@ package final class LongReads {
             finish(read, reader)
             return read.call.finish(refusal.status)
         }
-        let operation = try HashOperation.answering(request, reader: reader.keys, state: state)
+        let operation = try HashOperation.make(request, reader: reader.keys, state: state)
         read.phase = .hash(operation, reader)
     }
 
@@ -191,7 +191,7 @@ package final class LongReads {
     /// Does one step of a read, and comes again if there is more.
     func advance(_ read: LongRead) {
         guard read.call.isOpen else { return end(read) }
-        guard !keepsTooMuch(read) else {
+        guard !pinsTooMuchMemory(read) else {
             context.note(.oldState, of: read.call)
             end(read)
             return read.call.finish(Self.readTooSlow)
@@ -202,20 +202,20 @@ package final class LongReads {
             case .range(let operation, let reader): try step(read, operation, reader)
             case .parts(let operation, let reader): try sendPart(read, operation, reader)
             case .hash(let operation, let reader):
-                let isDone = try reader.readRested(
+                let isDone = try reader.readResumable(
                     { (_) throws(StorageError) in try operation.step() },
-                    rest: { operation.rest() })
+                    suspend: { operation.suspend() })
                 guard isDone else { break }
-                giveBack(reader)
+                checkIn(reader)
                 read.phase = .ended
-                desk.answer(read.call, operation.answer(context))
+                replicaClient.complete(read.call, operation.response(context))
                 admitNext()
             case .leases(let check, let reader): try step(read, check, reader)
             case .snapshot(let operation):
                 return try advance(snapshot: read, operation)
             }
         } catch {
-            let cause = explain(error, read)
+            let cause = underlyingError(error, read)
             context.store.report(cause)
             end(read)
             return read.call.finish(CallFailure(cause).status)
@@ -227,10 +227,10 @@ package final class LongReads {
     /// Whether the state that rows are still read from keeps more in memory than a snapshot may.
     ///
     /// What the next checkpoint writes is there anyway.
-    private func keepsTooMuch(_ read: LongRead) -> Bool {
+    private func pinsTooMuchMemory(_ read: LongRead) -> Bool {
         switch read.phase {
         case .range(_, let reader), .hash(_, let reader), .leases(_, let reader):
-            guard context.environment.now.since(read.progressed) >= Self.shortReadMilliseconds
+            guard context.environment.now.since(read.lastProgress) >= Self.shortReadMilliseconds
             else { return false }
             let limit = context.limits.snapshotOverlayBytesMax + context.pages.dirtyBytes
             return reader.isTooOld(overlayBytesMax: limit)
@@ -239,7 +239,7 @@ package final class LongReads {
     }
 
     // SQLite knows only that a page could not be read; the reader knows which.
-    private func explain(_ error: StorageError, _ read: LongRead) -> StorageError {
+    private func underlyingError(_ error: StorageError, _ read: LongRead) -> StorageError {
         switch read.phase {
         case .range(_, let reader), .hash(_, let reader), .leases(_, let reader),
             .parts(_, let reader?):
@@ -267,8 +267,8 @@ package final class LongReads {
         _ read: LongRead, _ operation: RangeOperation, _ reader: LoopReader
     ) throws(StorageError) {
         operation.hasMemory = context.memory.admitsLarge()
-        let progress = try reader.readRested(
-            { (_) throws(StorageError) in try operation.step() }, rest: { operation.rest() })
+        let progress = try reader.readResumable(
+            { (_) throws(StorageError) in try operation.step() }, suspend: { operation.suspend() })
         switch progress {
         case .more:
             charge(read, bytes: operation.chargedBytes)
@@ -276,29 +276,29 @@ package final class LongReads {
             guard operation.heldBytes > ClientMemory.smallBytesMax,
                 !context.memory.admits(response: 0)
             else { return }
-            note(read, succeeded: false)
+            recordMetrics(read, succeeded: false)
             finish(read, reader)
             read.call.finish(context.refusal(.requestRefused, of: read.call).status)
         case .tooLarge:
             context.note(.tooLarge, of: read.call)
-            note(read, succeeded: false)
+            recordMetrics(read, succeeded: false)
             finish(read, reader)
-            read.call.finish(EtcdError.answerTooLarge.status)
+            read.call.finish(EtcdError.responseTooLarge.status)
         case .message(let bytes):
-            note(read)
-            remember(operation, reader.view)
-            giveBack(reader)
+            recordMetrics(read)
+            cacheCount(operation, reader.view)
+            checkIn(reader)
             read.phase = .ended
-            desk.answer(read.call, read.isStream ? Self.streamed(bytes) : bytes)
+            replicaClient.complete(read.call, read.isStream ? Self.streamed(bytes) : bytes)
             admitNext()
         case .parts(let total):
-            note(read)
-            remember(operation, reader.view)
+            recordMetrics(read)
+            cacheCount(operation, reader.view)
             // As long as the reader sees this state, no compaction takes a row away.
             read.phase = .parts(operation, reader)
-            read.progressed = context.environment.now
+            read.lastProgress = context.environment.now
             queue.beginSending(read, operation)
-            lookAfter(parts: read)
+            monitor(parts: read)
             read.unsentBytes = total
             charge(read, bytes: operation.chargedBytes)
             admitNext()
@@ -308,23 +308,23 @@ package final class LongReads {
     private func step(
         _ read: LongRead, _ check: LeaseKeyCheck, _ reader: LoopReader
     ) throws(StorageError) {
-        let isDone = try reader.readRested(
-            { (_) throws(StorageError) in try check.step() }, rest: { check.rest() })
+        let isDone = try reader.readResumable(
+            { (_) throws(StorageError) in try check.step() }, suspend: { check.suspend() })
         guard isDone else { return }
         var list: [UInt8]?
         if check.refusal == nil {
-            list = try reader.readRested({ (_) throws(StorageError) in try leaseList(reader) })
+            list = try reader.readResumable({ (_) throws(StorageError) in try leaseList(reader) })
         }
         finish(read, reader)
-        answerLeases(read.call, list, refusal: check.refusal)
+        respondWithLeases(read.call, list, refusal: check.refusal)
     }
 
-    private func note(_ read: LongRead, succeeded: Bool = true) {
+    private func recordMetrics(_ read: LongRead, succeeded: Bool = true) {
         context.status.counts.addRange(
-            since: read.opened, now: context.environment.nowNanoseconds, succeeded: succeeded)
+            since: read.openedNanoseconds, now: context.environment.nowNanoseconds, succeeded: succeeded)
     }
 
-    private func remember(_ operation: RangeOperation, _ state: StoreView) {
+    private func cacheCount(_ operation: RangeOperation, _ state: StoreView) {
         guard let continuation = operation.continuation else { return }
         let request = operation.request
         counts.insert(
@@ -347,7 +347,7 @@ package final class LongReads {
         }
         let part =
             if let reader {
-                try reader.readRested(next)
+                try reader.readResumable(next)
             } else {
                 try context.store.read { (reader, _) throws(StorageError) in try next(reader) }
             }
@@ -355,7 +355,7 @@ package final class LongReads {
             end(read)
             return read.call.finish(EtcdError.compacted.status)
         }
-        read.progressed = context.environment.now
+        read.lastProgress = context.environment.now
         if !read.isStream, !read.hasSentPart { read.call.beginMessage(length: read.unsentBytes) }
         read.hasSentPart = true
         read.unsentBytes = max(0, read.unsentBytes - part.count)
@@ -384,7 +384,7 @@ package final class LongReads {
         context.memoryQueue.wait(read.call, until: fits) { [self] hasMemory in
             read.isWaitingForMemory = false
             guard hasMemory else {
-                return desk.end(read.call, context.refusal(.requestRefused, of: read.call).status)
+                return replicaClient.end(read.call, context.refusal(.requestRefused, of: read.call).status)
             }
             advance(read)
         }
@@ -411,7 +411,7 @@ package final class LongReads {
             read.phase = .ended
             admitNext()
         case .parts:
-            letGo(read)
+            releaseReader(read)
             queue.endSending(read)
             read.phase = .ended
             admitNext()
@@ -424,7 +424,7 @@ package final class LongReads {
         if case .hash(let operation, _) = read.phase { operation.close() }
         if case .leases(let check, _) = read.phase { check.close() }
         read.phase = .ended
-        giveBack(reader)
+        checkIn(reader)
         admitNext()
     }
 
@@ -437,7 +437,7 @@ package final class LongReads {
             do throws(CallFailure) {
                 try begin(next)
             } catch {
-                desk.end(next.call, error.status)
+                replicaClient.end(next.call, error.status)
             }
         }
     }

@@ -32,7 +32,7 @@ package final class LoopContext {
     ) {
         self.memory = memory
         memoryQueue = MemoryQueue(
-            memory, environment, patienceMilliseconds: limits.requestTimeoutMilliseconds)
+            memory, environment, timeoutMilliseconds: limits.requestTimeoutMilliseconds)
         self.identity = identity
         self.limits = limits
         self.status = status
@@ -87,11 +87,11 @@ package struct RouterLimits: Sendable {
     /// By default a list of ten million keys, or ten of a million.
     var partsHeldBytesMax = 80 << 20
     /// Bytes of such answers whose rows need not be read twice: by default four lists of 10,000 keys of 1 kB.
-    var partsGatheredBytesMax = 40 << 20
+    var partsEncodedBytesMax = 40 << 20
     /// What one list may hold to order its rows.
     var listBytesMax = Int.max
     /// The maximum size of a response that cannot be sent in parts.
-    var responseBytesMax = RangeLimits.wholeAnswerBytesMax
+    var responseBytesMax = RangeLimits.unsplitResponseBytesMax
     /// The waiting keepalives that the connections of one event loop share.
     var keepAlivesMax = MemoryBudget().keepAlivesMax(loops: 1)
     /// What a snapshot download is charged.
@@ -122,10 +122,10 @@ package struct RouterLimits: Sendable {
     }
 
     /// Applies the limits that follow from a memory budget.
-    package mutating func keep(to budget: MemoryBudget, loops: Int) {
+    package mutating func constrain(to budget: MemoryBudget, loops: Int) {
         snapshotOverlayBytesMax = budget.pinnedBytes
         partsHeldBytesMax = min(partsHeldBytesMax, budget.listBytes / loops)
-        partsGatheredBytesMax = budget.encodedListBytes(loops: loops)
+        partsEncodedBytesMax = budget.encodedListBytes(loops: loops)
         (listBytesMax, responseBytesMax) = (budget.listBytes, budget.messageBytes)
         snapshotBytes = budget.snapshotBytes
         keepAlivesMax = budget.keepAlivesMax(loops: loops)

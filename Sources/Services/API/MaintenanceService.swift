@@ -10,32 +10,32 @@ internal import Storage
 /// What operators ask of one member.
 final class MaintenanceService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let reads: LongReads
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
-        (self.context, self.desk, self.auth, self.reads) = (context, desk, auth, reads)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads) {
+        (self.context, self.replicaClient, self.auth, self.reads) = (context, replicaClient, auth, reads)
     }
 
     var handlers: [Method: MethodHandler] {
         [
-            .alarm: MethodHandler(by: desk) { .alarm($0) }, .status: MethodHandler(status),
+            .alarm: MethodHandler(by: replicaClient) { .alarm($0) }, .status: MethodHandler(status),
             .defragment: MethodHandler(defragment), .hash: MethodHandler(hash),
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
-            .format: MethodHandler(by: desk) { .format($0) }, .report: MethodHandler(report),
+            .format: MethodHandler(by: replicaClient) { .format($0) }, .report: MethodHandler(report),
         ]
     }
 
     private func report(_ call: any ServiceCall) throws(CallFailure) {
         guard let reporter = context.reporter else { throw CallFailure(.notCapable) }
-        reporter { [context, desk] message in
+        reporter { [context, replicaClient] message in
             guard call.isOpen else { return }
             guard context.admits(report: message.count, client: call.address) else {
-                return desk.end(call, EtcdError.tooManyRequests.status)
+                return replicaClient.end(call, EtcdError.tooManyRequests.status)
             }
-            desk.answer(call, message)
+            replicaClient.complete(call, message)
         }
     }
 
@@ -62,7 +62,7 @@ final class MaintenanceService {
         response.storageVersion = Product.storageVersion
         response.dbSizeQuota = context.limits.quotaBytes ?? 0
         response.downgradeInfo = .empty
-        if response.leader == 0 || context.status.standsStill {
+        if response.leader == 0 || context.status.isStalled {
             response.errors.append(EtcdError.noLeader.rawValue)
         }
         response.errors += alarms.map { "memberID:\($0.member) alarm:\(Self.alarmName($0.kind)) " }
@@ -87,7 +87,7 @@ final class MaintenanceService {
         writer.hashResponse(
             context.header(revision: context.status.revision),
             hash: UInt32(truncatingIfNeeded: hash ^ hash >> 32))
-        desk.answer(call, writer.take())
+        replicaClient.complete(call, writer.take())
     }
 
     private func hashKV(_ call: any ServiceCall, _ request: HashKVRequest) throws(CallFailure) {
@@ -102,7 +102,7 @@ final class MaintenanceService {
         let read = LongRead(call: call, work: .snapshot(format))
         call.work = .read(read)
         guard context.status.leader != 0 else { return try reads.begin(read) }
-        try desk.whenLinearizable(call) { [reads] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [reads] () throws(CallFailure) in
             try reads.begin(read)
         }
     }
@@ -111,7 +111,7 @@ final class MaintenanceService {
     private func defragment(_ call: any ServiceCall) {
         context.environment.submit(
             ReplicaRequest(origin: .nobody, body: .defragment, byteCount: 0))
-        desk.answer(call, [])
+        replicaClient.complete(call, [])
     }
 
     /// Moves leadership to another member; the answer comes when that one leads (M9).
@@ -121,7 +121,7 @@ final class MaintenanceService {
         guard context.status.leader == context.identity.memberID else {
             throw CallFailure(.notLeader)
         }
-        try desk.submit(call, .moveLeader(to: request.targetID), 0)
+        try replicaClient.submit(call, .moveLeader(to: request.targetID), 0)
     }
 
     /// Says why the cluster cannot be made an older version's (M10).
@@ -142,7 +142,7 @@ final class MaintenanceService {
             var writer = ProtoWriter()
             writer.downgradeResponse(
                 context.header(revision: context.status.revision), version: Product.clusterVersion)
-            desk.answer(call, writer.take())
+            replicaClient.complete(call, writer.take())
         default: throw CallFailure(.unknownMethod)
         }
     }

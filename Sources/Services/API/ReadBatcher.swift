@@ -19,7 +19,7 @@ struct ReadBatcher {
     private static let slot = UInt32.max
 
     /// Questions of a loop that may wait for their answer; the reads of later turns then share the next one.
-    static let questionsMax = 64
+    static let requestsMax = 64
 
     /// Reads that share a question.
     private struct Group {
@@ -61,7 +61,7 @@ struct ReadBatcher {
     /// The ticket to ask under for the reads that wait for a question; nil if none do, or enough are asked.
     mutating func next(turn: UInt64) -> CallTicket? {
         guard let last = groups.indices.last, groups[last].turn == nil,
-            groups.count <= Self.questionsMax
+            groups.count <= Self.requestsMax
         else { return nil }
         guard !groups[last].reads.isEmpty else {
             groups.removeLast()
@@ -73,23 +73,23 @@ struct ReadBatcher {
 
     /// Takes the reads that a question was asked for.
     mutating func take(_ ticket: CallTicket) -> [Read] {
-        guard let place = groups.firstIndex(where: { $0.number == ticket.generation }) else {
+        guard let index = groups.firstIndex(where: { $0.number == ticket.generation }) else {
             return []
         }
-        let ready = groups.remove(at: place).reads
+        let ready = groups.remove(at: index).reads
         count -= ready.count
         return ready
     }
 
     /// The reads whose time is over, which then wait no more.
-    mutating func takeOverdue(now: Tick) -> [Read] {
+    mutating func takeExpired(now: Tick) -> [Read] {
         guard count > 0 else { return [] }
-        var overdue: [Read] = []
-        for place in groups.indices {
-            overdue += groups[place].reads.filter { $0.deadline <= now }
-            groups[place].reads.removeAll { $0.deadline <= now }
+        var expired: [Read] = []
+        for index in groups.indices {
+            expired += groups[index].reads.filter { $0.deadline <= now }
+            groups[index].reads.removeAll { $0.deadline <= now }
         }
-        count -= overdue.count
-        return overdue
+        count -= expired.count
+        return expired
     }
 }

@@ -11,9 +11,9 @@ final class ReadPacer {
     typealias Read = () throws(CallFailure) -> Void
 
     private let context: LoopContext
-    private let replica: ReplicaClient
+    private let replicaClient: ReplicaClient
     /// The duration of the reads since the last step, in milliseconds.
-    private var busy: UInt64 = 0
+    private var busyMilliseconds: UInt64 = 0
     private var isScheduled = false
     private var waiting: [(call: any ServiceCall, read: Read)] = []
 
@@ -21,8 +21,8 @@ final class ReadPacer {
     static let stepMilliseconds: UInt64 = 20
     private static let waitingReadBytes = 1 << 10
 
-    init(_ context: LoopContext, _ replica: ReplicaClient) {
-        (self.context, self.replica) = (context, replica)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient) {
+        (self.context, self.replicaClient) = (context, replicaClient)
     }
 
     /// Forgets what waits: the loop has ended.
@@ -36,11 +36,11 @@ final class ReadPacer {
     /// A step resets the time at half of the limit, so reads are never postponed on a loop that is merely busy.
     @inline(__always)
     func runNow<Failure: Error>(_ read: () throws(Failure) -> Void) throws(Failure) -> Bool {
-        guard busy < 2 * Self.stepMilliseconds else { return false }
-        let began = context.environment.now
+        guard busyMilliseconds < 2 * Self.stepMilliseconds else { return false }
+        let startTime = context.environment.now
         defer {
-            busy += context.environment.now.since(began)
-            if busy >= Self.stepMilliseconds { schedule() }
+            busyMilliseconds += context.environment.now.since(startTime)
+            if busyMilliseconds >= Self.stepMilliseconds { schedule() }
         }
         try read()
         return true
@@ -58,7 +58,7 @@ final class ReadPacer {
         to call: any ServiceCall, with encode: @escaping () throws(CallFailure) -> [UInt8]
     ) throws(CallFailure) {
         try run(call) { [self] () throws(CallFailure) in
-            replica.respond(to: call, with: try encode()) { [self] () throws(CallFailure) in
+            replicaClient.respond(to: call, with: try encode()) { [self] () throws(CallFailure) in
                 try respond(to: call, with: encode)
             }
         }
@@ -66,7 +66,7 @@ final class ReadPacer {
 
     /// Runs a read in a later step.
     func postpone(_ call: any ServiceCall, _ read: @escaping Read) throws(CallFailure) {
-        guard context.memory.admits(request: Self.waitingReadBytes, isModest: false) else {
+        guard context.memory.admits(request: Self.waitingReadBytes, isLightlyLoaded: false) else {
             throw context.refusal(.requestRefused, of: call)
         }
         context.memory.charge(Self.waitingReadBytes)
@@ -77,17 +77,17 @@ final class ReadPacer {
         guard !isScheduled else { return }
         isScheduled = true
         context.environment.step { [self] in
-            let began = context.environment.now
+            let startTime = context.environment.now
             var done = 0
-            while done < waiting.count, context.environment.now.since(began) < Self.stepMilliseconds
+            while done < waiting.count, context.environment.now.since(startTime) < Self.stepMilliseconds
             {
                 let (call, read) = waiting[done]
-                replica.attemptIfOpen(call, read)
+                replicaClient.attemptIfOpen(call, read)
                 done += 1
             }
             waiting.removeFirst(done)
             context.memory.charge(-done * Self.waitingReadBytes)
-            (busy, isScheduled) = (0, false)
+            (busyMilliseconds, isScheduled) = (0, false)
             if !waiting.isEmpty { schedule() }
         }
     }

@@ -10,13 +10,13 @@ internal import Storage
 /// Carries out the transactions of one event loop that change nothing.
 final class ReadTxns {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private var queue = ReadTxnQueue()
     private let allowance: ProcessorAllowance
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
         let environment = context.environment
         allowance = ProcessorAllowance(
             clock: { environment.processorMilliseconds },
@@ -45,9 +45,9 @@ final class ReadTxns {
     private func schedule() {
         context.environment.step { [self] in
             var (done, work) = (0, 0)
-            let began = context.environment.now
+            let startTime = context.environment.now
             while done < queue.waiting.count, work < RangeLimits.workPerStep,
-                context.environment.now.since(began) < ReadPacer.stepMilliseconds
+                context.environment.now.since(startTime) < ReadPacer.stepMilliseconds
             {
                 let (call, request, _) = queue.waiting[done]
                 done += 1
@@ -56,7 +56,7 @@ final class ReadTxns {
                 do throws(CallFailure) {
                     work += try read(call, request)
                 } catch {
-                    desk.end(call, error.status)
+                    replicaClient.end(call, error.status)
                 }
             }
             queue.remove(first: done)
@@ -110,20 +110,20 @@ final class ReadTxns {
             }
         }
         if let failure { throw failure }
-        let isCut = refusal == .answerTooLarge && bytesMax < responseBytesMax
-        if isCut
+        let isTruncated = refusal == .responseTooLarge && bytesMax < responseBytesMax
+        if isTruncated
             || message.count <= ClientMemory.smallBytesMax
                 && !context.memory.admits(response: message.count)
         {
-            let bytes = isCut ? ClientMemory.smallBytesMax + 1 : message.count
-            desk.whenMemoryAdmits(response: bytes, to: call) { [self] () throws(CallFailure) in
+            let bytes = isTruncated ? ClientMemory.smallBytesMax + 1 : message.count
+            replicaClient.whenMemoryAdmits(response: bytes, to: call) { [self] () throws(CallFailure) in
                 try begin(call, request, 0)
             }
             return work
         }
-        if refusal == .answerTooLarge { context.note(.tooLarge, of: call) }
+        if refusal == .responseTooLarge { context.note(.tooLarge, of: call) }
         if let refusal { throw CallFailure(refusal) }
-        desk.answer(call, message)
+        replicaClient.complete(call, message)
         return work
     }
 }
@@ -152,14 +152,14 @@ extension TxnView {
     func run(
         _ txn: TxnRequest, _ path: TxnPath, header: ResponseHeader
     ) throws(RequestFailure) -> [UInt8] {
-        var answers = DeferredLengths()
+        var responses = DeferredLengths()
         for case .range(let request) in path.succeeded ? txn.success : txn.failure {
             try admitRange()
             let bytes = try RangeOperation.inTxn(
-                request, in: self, shown: revision, newest: revision, answered: answers.count)
-            answers.responseOp(.range, encoded: bytes)
+                request, in: self, headerRevision: revision, newest: revision, responseBytes: responses.count)
+            responses.responseOp(.range, encoded: bytes)
         }
-        return answers.take { $0.beginTxnResponse(header, succeeded: path.succeeded) }
+        return responses.take { $0.beginTxnResponse(header, succeeded: path.succeeded) }
     }
 }
 

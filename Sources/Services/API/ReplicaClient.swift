@@ -12,19 +12,19 @@ package final class ReplicaClient {
     private let auth: LoopAuth
     /// Told of each call that ended with an error, and of what it was doing: the carrier tells only of calls that the
     /// client ended.
-    var failed: (any ServiceCall, CallWork) -> Void = { _, _ in }
+    var onFailure: (any ServiceCall, CallWork) -> Void = { _, _ in }
     private var table: CallTable
     private var reads: ReadBatcher
     /// The charge for the calls in both, which stay there even if their clients cancel them.
     private var waitingBytes = 0
     private var isSweeping = false
     /// When the newest question for a read index was asked.
-    private var askedReadIndex = Tick(milliseconds: 0)
+    private var readIndexRequestTime = Tick(milliseconds: 0)
     /// Bytes of all whole answers so far.
-    private var answeredBytes = 0
+    private var respondedBytes = 0
 
     private static let sweepMilliseconds: UInt64 = 500
-    private static let answeredBytesPerStep = 16 << 20
+    private static let respondedBytesPerStep = 16 << 20
     /// What a waiting call takes in these tables and in the replica's queues.
     private static let waitingCallBytes = 1 << 10
 
@@ -47,10 +47,10 @@ package final class ReplicaClient {
 
     // MARK: the end of a call
 
-    func answer(_ call: any ServiceCall, _ message: [UInt8]) {
-        answeredBytes += message.count
+    func complete(_ call: any ServiceCall, _ message: [UInt8]) {
+        respondedBytes += message.count
         call.send(message)
-        if case .change(let note) = call.work, call.isOpen { note.leave(message) }
+        if case .change(let note) = call.work, call.isOpen { note.store(message) }
         call.finish(.ok)
     }
 
@@ -60,7 +60,7 @@ package final class ReplicaClient {
     ) {
         let bytes = message.count
         if bytes <= ClientMemory.tinyBytesMax || context.memory.admits(response: bytes) {
-            return answer(call, message)
+            return complete(call, message)
         }
         whenMemoryAdmits(response: bytes, to: call, retry)
     }
@@ -86,7 +86,7 @@ package final class ReplicaClient {
             call.finish(status)
             call.work = .none
         }
-        failed(call, work)
+        onFailure(call, work)
     }
 
     /// Does something for a call, whose error ends it.
@@ -115,7 +115,7 @@ package final class ReplicaClient {
         _ call: any ServiceCall, _ body: ReplicaRequest.Body, _ byteCount: Int,
         encoded: [UInt8] = [], purpose: CallTable.Purpose = .unary
     ) throws(CallFailure) {
-        try refuseAtStandstill(call, body)
+        try refuseIfStalled(call, body)
         guard byteCount + RouterLimits.proposalOverheadBytes <= context.limits.requestBytesMax
         else {
             // Otherwise the cause is --max-request-bytes, and more memory would not help.
@@ -125,21 +125,21 @@ package final class ReplicaClient {
             throw CallFailure(.requestTooLarge)
         }
         // A login proves itself by its password: the token that Go's client sends along may have ended.
-        var authority = Authority.nobody
-        if case .login = purpose {} else { authority = try auth.authority(of: call.credentials) }
+        var principal = Principal.anonymous
+        if case .login = purpose {} else { principal = try auth.principal(of: call.credentials) }
         // What is vital has places of its own.
         let kind = body.kind
-        let load = kind.isVital ? nil : call.load
-        let isModest = load?.isModest ?? false
+        let load = kind.isHighPriority ? nil : call.load
+        let isLightlyLoaded = load?.isLightlyLoaded ?? false
         let isBurst = (body.isKeepAlive ? call.load?.isKeepAliveBurst : load?.isBurst) ?? false
-        if !kind.isVital { try admitWaiting(call) }
+        if !kind.isHighPriority { try admitWaiting(call) }
         let ticket = table.insert(
-            call, purpose, deadline: requestDeadline, interregnum: context.status.interregnum,
+            call, purpose, deadline: requestDeadline, leaderlessPeriod: context.status.leaderlessPeriod,
             isProposal: kind.isLogged && !kind.changesMembers, load: load, byteCount: byteCount)
         var request = ReplicaRequest(
-            origin: .call(ticket), body: body, byteCount: byteCount, authority: authority,
+            origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
-        (request.isModest, request.isBurst) = (isModest, isBurst)
+        (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
         // Before the call ends, by more than a turn of the replica takes: nothing may come of a request whose client
         // was told that it can be sent again.
         let expires = context.environment.now.advanced(
@@ -147,13 +147,13 @@ package final class ReplicaClient {
         request.expires = min(expires, call.expires ?? expires)
         context.environment.submit(request)
         chargeWaiting()
-        sweepLater()
+        scheduleSweep()
     }
 
     private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {
         // The calls of a connection with few are bounded by the transport, and by the replica's queue.
         guard
-            call.load?.isModest ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
+            call.load?.isLightlyLoaded ?? true || context.memory.admitsLarge(Self.waitingCallBytes)
                 || call.isCleanup
         else {
             throw context.refusal(.requestRefused, of: call)
@@ -170,10 +170,10 @@ package final class ReplicaClient {
     /// far.
     ///
     /// That a lease lives can be told at once, and what nobody waits for needs no answer.
-    private func refuseAtStandstill(
+    private func refuseIfStalled(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body
     ) throws(CallFailure) {
-        guard context.status.standsStill, !body.isKeepAlive,
+        guard context.status.isStalled, !body.isKeepAlive,
             !call.isCleanup
         else { return }
         throw CallFailure(.noLeader)
@@ -187,7 +187,7 @@ package final class ReplicaClient {
     }
 
     /// A request of a call, or a question for a read index, has failed.
-    func refused(_ ticket: CallTicket, _ status: RPCStatus) {
+    func requestFailed(_ ticket: CallTicket, _ status: RPCStatus) {
         if ReadBatcher.owns(ticket) {
             context.status.counts.failedReadIndexes.add(1)
             for read in takeReads(ticket) { end(read.call, status) }
@@ -210,33 +210,33 @@ package final class ReplicaClient {
             if ServerBug.localRead.isPlanted { return try read() }
         #endif
         if context.status.readsLocally { return try read() }
-        guard !context.status.standsStill else { throw CallFailure(.noLeader) }
+        guard !context.status.isStalled else { throw CallFailure(.noLeader) }
         try admitWaiting(call)
         let waiting = ReadBatcher.Read(
             call: call,
             run: { [self] in attemptIfOpen(call, read) }, deadline: requestDeadline)
         context.status.countRead()
-        if let ticket = reads.add(waiting, turn: context.environment.turn) { ask(ticket) }
+        if let ticket = reads.add(waiting, turn: context.environment.turn) { requestReadIndex(ticket) }
         chargeWaiting()
-        sweepLater()
+        scheduleSweep()
     }
 
     /// Runs a read that has waited, unless its client has left.
     func attemptIfOpen(_ call: any ServiceCall, _ read: () throws(CallFailure) -> Void) {
         // Nobody else may learn that its client has left.
-        guard call.isOpen else { return failed(call, .none) }
+        guard call.isOpen else { return onFailure(call, .none) }
         attempt(call, read)
     }
 
-    private func ask(_ ticket: CallTicket) {
-        askedReadIndex = context.environment.now
+    private func requestReadIndex(_ ticket: CallTicket) {
+        readIndexRequestTime = context.environment.now
         context.environment.submit(
             ReplicaRequest(ticket: ticket, body: .readIndex, byteCount: 0))
     }
 
     /// The reads of a question may run.
-    func readable(_ ticket: CallTicket) {
-        let waited = context.environment.now.since(askedReadIndex)
+    func readIndexApplied(_ ticket: CallTicket) {
+        let waited = context.environment.now.since(readIndexRequestTime)
         if waited >= LoopCounts.slowReadIndexMilliseconds {
             context.status.counts.slowReadIndexes.add(1)
         }
@@ -247,7 +247,7 @@ package final class ReplicaClient {
     private func takeReads(_ ticket: CallTicket) -> [ReadBatcher.Read] {
         let taken = reads.take(ticket)
         chargeWaiting()
-        if let next = reads.next(turn: context.environment.turn) { ask(next) }
+        if let next = reads.next(turn: context.environment.turn) { requestReadIndex(next) }
         return taken
     }
 
@@ -257,11 +257,11 @@ package final class ReplicaClient {
     /// bounded, before the next are read.
     private func run(_ reads: ArraySlice<ReadBatcher.Read>) {
         var rest = reads
-        let end = answeredBytes + Self.answeredBytesPerStep
-        let began = context.environment.now
-        while answeredBytes < end, let read = rest.popFirst() {
+        let end = respondedBytes + Self.respondedBytesPerStep
+        let startTime = context.environment.now
+        while respondedBytes < end, let read = rest.popFirst() {
             read.run()
-            if context.environment.now.since(began) >= ReadPacer.stepMilliseconds { break }
+            if context.environment.now.since(startTime) >= ReadPacer.stepMilliseconds { break }
         }
         guard !rest.isEmpty else { return }
         context.environment.step { [self] in run(rest) }
@@ -271,25 +271,25 @@ package final class ReplicaClient {
 
     /// Does work away from this loop and goes on with what came of it, if the call still is.
     ///
-    /// - Parameter place: where a password is hashed; nil for other work.
+    /// - Parameter slot: where a password is hashed; nil for other work.
     func compute(
-        _ call: any ServiceCall, in place: HashingSlot? = nil,
+        _ call: any ServiceCall, in slot: HashingSlot? = nil,
         _ work: @escaping @Sendable () -> [UInt8]?,
         then next: @escaping ([UInt8]?) throws(CallFailure) -> Void
     ) throws(CallFailure) {
         // So the place hears of the call's end.
-        place?.join(call)
-        let wanted: @Sendable () -> [UInt8]? = {
-            guard let place else { return work() }
-            return place.use(work)
+        slot?.join(call)
+        let job: @Sendable () -> [UInt8]? = {
+            guard let slot else { return work() }
+            return slot.use(work)
         }
-        let isTaken = context.environment.compute(wanted) { [self] result in
+        let isAccepted = context.environment.compute(job) { [self] result in
             guard call.isOpen else { return }
             call.work = .none
             attempt(call) { () throws(CallFailure) in try next(result) }
         }
-        guard isTaken else {
-            place?.giveBack()
+        guard isAccepted else {
+            slot?.release()
             throw CallFailure(.tooManyPasswords)
         }
     }
@@ -301,30 +301,30 @@ package final class ReplicaClient {
     }
 
     // Looks for calls that have waited too long, as long as any wait.
-    private func sweepLater() {
+    private func scheduleSweep() {
         guard !isSweeping else { return }
         isSweeping = true
         context.environment.after(milliseconds: Self.sweepMilliseconds) { [self] in
             isSweeping = false
             let now = context.environment.now
-            for (call, purpose, interregnum, isProposal) in table.takeOverdue(now: now) {
+            for (call, purpose, leaderlessPeriod, isProposal) in table.takeExpired(now: now) {
                 if isProposal { context.status.countFailedProposals(1) }
-                end(call, overdueError(purpose, interregnum).status)
+                end(call, timeoutError(purpose, leaderlessPeriod).status)
             }
-            let lateReads = reads.takeOverdue(now: now)
+            let lateReads = reads.takeExpired(now: now)
             if !lateReads.isEmpty { context.status.counts.addMissedReadIndex() }
             for read in lateReads { end(read.call, EtcdError.timeout.status) }
             chargeWaiting()
-            if table.count + reads.count > 0 { sweepLater() }
+            if table.count + reads.count > 0 { scheduleSweep() }
         }
     }
 
     // What etcd says depends on whether anybody leads (G8). Go's client repeats a request whose deadline was exceeded
     // here and not there, writes too: that is said only of what nobody can have carried out.
-    private func overdueError(_ purpose: CallTable.Purpose, _ interregnum: Int?) -> EtcdError {
+    private func timeoutError(_ purpose: CallTable.Purpose, _ leaderlessPeriod: Int?) -> EtcdError {
         switch purpose {
         case .unary, .login, .compaction:
-            interregnum != nil && interregnum == context.status.interregnum
+            leaderlessPeriod != nil && leaderlessPeriod == context.status.leaderlessPeriod
                 ? .contextDeadlineExceeded : .timeout
         case .stream: context.status.leader == 0 ? .noLeader : .timeout
         }

@@ -34,19 +34,19 @@ struct WaitingCalls {
     mutating func add(
         _ message: [UInt8], of call: any ServiceCall, _ method: Method
     ) throws(CallFailure) {
-        let place = calls.firstIndex { $0.call === call }
-        if place == nil {
+        let index = calls.firstIndex { $0.call === call }
+        if index == nil {
             // Nobody tells of a unary call whose client has left.
-            for gone in calls where !gone.call.isOpen { forget(gone.call) }
+            for closed in calls where !closed.call.isOpen { forget(closed.call) }
         }
-        let count = place.map { calls[$0].messages.count } ?? calls.count
+        let count = index.map { calls[$0].messages.count } ?? calls.count
         let cost = Self.cost(of: message)
         guard count < AuthLimits.waitingMessagesMax,
             byteCount + cost <= AuthLimits.waitingBytesMax
         else { throw CallFailure(.tooManyRequests) }
         byteCount += cost
-        if let place {
-            calls[place].messages.append(message)
+        if let index {
+            calls[index].messages.append(message)
         } else {
             calls.append(Waiting(call: call, method: method, messages: [message]))
         }
@@ -54,8 +54,8 @@ struct WaitingCalls {
 
     /// The messages of a call, which then waits no more.
     mutating func take(_ call: any ServiceCall) -> (method: Method, messages: [[UInt8]])? {
-        guard let place = calls.firstIndex(where: { $0.call === call }) else { return nil }
-        let found = calls.remove(at: place)
+        guard let index = calls.firstIndex(where: { $0.call === call }) else { return nil }
+        let found = calls.remove(at: index)
         byteCount -= found.messages.reduce(0) { $0 + Self.cost(of: $1) }
         return (found.method, found.messages)
     }
@@ -81,41 +81,41 @@ extension RequestRouter {
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool
     ) throws(CallFailure) -> Bool {
         let rule = method.access
-        guard rule.need != .nothing else { return true }
+        guard rule.requirement != .nothing else { return true }
         if !waiting.isEmpty, waiting.contains(call) {
             try waiting.add(message, of: call, method)
             return false
         }
         let caller: Caller?
-        switch try proof(of: call, method) {
-        case .nobody: caller = nil
+        switch try authenticate(of: call, method) {
+        case .anonymous: caller = nil
         case .caller(let known): caller = known
-        case .notYet where !mayWait:
+        case .pending where !mayWait:
             guard method == .watch else { throw CallFailure(.invalidAuthToken) }
             caller = nil
-        case .notYet:
+        case .pending:
             // Told of no leader, as all others are, a client would give the watch up.
-            if method == .watch, context.status.standsStill { throw CallFailure(.stopped) }
+            if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()
-            try desk.whenLinearizable(call) { () throws(CallFailure) in try self.resume(call) }
+            try replicaClient.whenLinearizable(call) { () throws(CallFailure) in try self.resume(call) }
             return false
         }
-        if rule.place == .onArrival || rule.place == .onArrivalAndReading {
+        if rule.stage == .onArrival || rule.stage == .onArrivalAndReading {
             try auth.check(method, caller)
         }
         return true
     }
 
     // A watch with a bad token is refused in its own way, and the stream goes on (W20).
-    private func proof(
+    private func authenticate(
         of call: any ServiceCall, _ method: Method
-    ) throws(CallFailure) -> LoopAuth.Proof {
+    ) throws(CallFailure) -> LoopAuth.Authentication {
         do throws(CallFailure) {
-            return try auth.proof(call.credentials)
+            return try auth.authenticate(call.credentials)
         } catch {
             guard method == .watch else { throw error }
-            return .nobody
+            return .anonymous
         }
     }
 

@@ -10,7 +10,7 @@ package import Member
 package final class RequestRouter {
     package let context: LoopContext
     let auth: LoopAuth
-    package let desk: ReplicaClient
+    package let replicaClient: ReplicaClient
     package let reads: LongReads
     private let pacer: ReadPacer
     private let keys: KVService
@@ -25,12 +25,12 @@ package final class RequestRouter {
     /// What answers each method.
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
-        queries.handlers, ClusterService(context, desk, auth, pacer).handlers,
-        MaintenanceService(context, desk, auth, reads).handlers, HealthService(desk).handlers,
-        CoordinationService(self).handlers, HistoryService(context, desk, auth, pacer).handlers,
+        queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
+        MaintenanceService(context, replicaClient, auth, reads).handlers, HealthService(replicaClient).handlers,
+        CoordinationService(self).handlers, HistoryService(context, replicaClient, auth, pacer).handlers,
     ])
     /// Watches of API v2.
-    package private(set) lazy var v2 = V2Watches(front: self)
+    package private(set) lazy var v2 = V2Watches(router: self)
 
     package init(context: LoopContext, watches hub: WatchHub) {
         self.context = context
@@ -38,17 +38,17 @@ package final class RequestRouter {
             settings: context.limits.auth, status: context.status, store: context.store,
             environment: context.environment)
         auth.settings.passwords.begin(key: auth.randomBytes(SecretDigest.byteCount))
-        desk = ReplicaClient(context, auth)
-        pacer = ReadPacer(context, desk)
-        reads = LongReads(context, desk, auth, pacer)
-        leaderWatch = LeaderWatch(context, desk, hub)
-        keys = KVService(context, desk, auth, reads, leaderWatch)
-        watches = WatchService(context, desk, auth, hub)
-        leases = LeaseService(context, desk, auth, reads)
-        logins = LoginService(context, desk, auth)
-        users = AuthService(context, desk, auth, pacer)
-        queries = QueryService(context, desk, auth)
-        desk.failed = { [weak self] call, work in
+        replicaClient = ReplicaClient(context, auth)
+        pacer = ReadPacer(context, replicaClient)
+        reads = LongReads(context, replicaClient, auth, pacer)
+        leaderWatch = LeaderWatch(context, replicaClient, hub)
+        keys = KVService(context, replicaClient, auth, reads, leaderWatch)
+        watches = WatchService(context, replicaClient, auth, hub)
+        leases = LeaseService(context, replicaClient, auth, reads)
+        logins = LoginService(context, replicaClient, auth)
+        users = AuthService(context, replicaClient, auth, pacer)
+        queries = QueryService(context, replicaClient, auth)
+        replicaClient.onFailure = { [weak self] call, work in
             self?.waiting.forget(call)
             self?.cancel(work)
         }
@@ -58,7 +58,7 @@ package final class RequestRouter {
     ///
     /// What waits holds the services, which hold it.
     package func abandon() {
-        desk.abandon()
+        replicaClient.abandon()
         context.memoryQueue.abandon()
         pacer.abandon()
         reads.abandon()
@@ -75,7 +75,7 @@ package final class RequestRouter {
     /// - Parameter needsLeader: the client sent `hasleader: true` (G9).
     package func start(_ call: any ServiceCall, _ method: Method, needsLeader: Bool = false) {
         if needsLeader {
-            guard leaderWatch.hasLeaderOrWill(for: method) else {
+            guard leaderWatch.hasOrExpectsLeader(for: method) else {
                 return call.finish(EtcdError.noLeader.status)
             }
             if method.kind != .unary { leaderWatch.add(call) }
@@ -94,11 +94,11 @@ package final class RequestRouter {
                 throw CallFailure(.requestTooLarge)
             }
             if method.kind != .bidi {
-                try context.admit(call, bytes: message.count, isLasting: method.isEndless)
+                try context.admit(call, bytes: message.count, isLongLived: method.isLongLived)
             }
             try dispatch(call, method, message)
         } catch {
-            desk.end(call, error.status)
+            replicaClient.end(call, error.status)
         }
         // What the services keep holds the call: it must not outlive it.
         if !call.isOpen { call.work = .none }
@@ -145,9 +145,9 @@ package final class RequestRouter {
     /// Ends a stream whose client is done, unless messages of it wait for their token.
     func finishIfDone(_ work: CallWork) {
         switch work {
-        case .watch(let stream) where !waiting.contains(stream.call): watches.finishIfLeft(stream)
+        case .watch(let stream) where !waiting.contains(stream.call): watches.finishIfAbandoned(stream)
         case .keepAlive(let stream) where !waiting.contains(stream.call):
-            leases.finishIfAnswered(stream)
+            leases.finishIfDrained(stream)
         default: break
         }
     }
@@ -163,7 +163,7 @@ package final class RequestRouter {
         case .query(let operation): queries.cancel(operation)
         case .queue(let queue): queue.cancel()
         case .observation(let observation): observation.cancel()
-        case .hashing(let place): place.abandon()
+        case .hashing(let slot): slot.abandon()
         case .none, .change: break
         }
     }
@@ -193,17 +193,17 @@ package final class RequestRouter {
         case .events(let batch): watches.reviewedHub().deliver(batch)
         case .skipped(let revision): watches.reviewedHub().skipped(through: revision)
         case .subscribed(let revision): watches.reviewedHub().subscribed(at: revision)
-        case .standsStill:
+        case .stalled:
             leaderWatch.endWatches()
             v2.endAll()
         case .published: v2.published()
-        case .answer(let ticket, let bytes):
-            guard let (call, purpose) = desk.take(ticket) else { return }
+        case .response(let ticket, let bytes):
+            guard let (call, purpose) = replicaClient.take(ticket) else { return }
             take(bytes, for: call, purpose)
         case .failure(let ticket, _) where WatchHub.owns(ticket):
             watches.hub.subscriptionRefused(ticket)
-        case .failure(let ticket, let status): desk.refused(ticket, status)
-        case .readable(let ticket): desk.readable(ticket)
+        case .failure(let ticket, let status): replicaClient.requestFailed(ticket, status)
+        case .readable(let ticket): replicaClient.readIndexApplied(ticket)
         }
     }
 
@@ -214,14 +214,14 @@ package final class RequestRouter {
         case .unary:
             guard context.memory.admits(result: bytes.count) else {
                 context.note(.responseDropped, of: call)
-                return desk.end(call, EtcdError.responseDropped.status)
+                return replicaClient.end(call, EtcdError.responseDropped.status)
             }
-            desk.answer(call, bytes)
-        case .stream(let stream, let question):
-            leases.keptAlive(stream, bytes, to: question)
+            replicaClient.complete(call, bytes)
+        case .stream(let stream, let requestNumber):
+            leases.deliverKeepAlive(stream, bytes, to: requestNumber)
             finishIfDone(.keepAlive(stream))
         case .login(let secret): logins.loggedIn(call, secret: secret, bytes)
-        case .compaction(let revision): keys.answerOnceRemoved(call, revision: revision, bytes)
+        case .compaction(let revision): keys.respondWhenRowsRemoved(call, revision: revision, bytes)
         }
     }
 }

@@ -12,31 +12,31 @@ struct MethodHandler {
     let receive: (any ServiceCall, [UInt8]) throws(CallFailure) -> Void
 
     /// For a method whose requests say nothing.
-    init(_ answer: @escaping (any ServiceCall) throws(CallFailure) -> Void) {
-        receive = { (call, _) throws(CallFailure) in try answer(call) }
+    init(_ handler: @escaping (any ServiceCall) throws(CallFailure) -> Void) {
+        receive = { (call, _) throws(CallFailure) in try handler(call) }
     }
 
     init<Request: WireMessage>(
-        _ answer: @escaping (any ServiceCall, Request) throws(CallFailure) -> Void
+        _ handler: @escaping (any ServiceCall, Request) throws(CallFailure) -> Void
     ) {
-        receive = { (call, message) throws(CallFailure) in try answer(call, Self.decode(message)) }
+        receive = { (call, message) throws(CallFailure) in try handler(call, Self.decode(message)) }
     }
 
     /// For a method whose requests go on to the leader in their own bytes, or count them.
     init<Request: WireMessage>(
-        _ answer: @escaping (any ServiceCall, Request, [UInt8]) throws(CallFailure) -> Void
+        _ handler: @escaping (any ServiceCall, Request, [UInt8]) throws(CallFailure) -> Void
     ) {
         receive = { (call, message) throws(CallFailure) in
-            try answer(call, Self.decode(message), message)
+            try handler(call, Self.decode(message), message)
         }
     }
 
     /// For a method whose requests the replica carries out as they are.
     init<Request: WireMessage>(
-        by desk: ReplicaClient, _ body: @escaping (Request) -> ReplicaRequest.Body
+        by replicaClient: ReplicaClient, _ body: @escaping (Request) -> ReplicaRequest.Body
     ) {
         receive = { (call, message) throws(CallFailure) in
-            try desk.submit(call, body(try Self.decode(message)), message)
+            try replicaClient.submit(call, body(try Self.decode(message)), message)
         }
     }
 

@@ -25,9 +25,9 @@ final class SnapshotOperation {
     private var source: Source?
     /// Nil once the checksum is taken.
     private var digest: SHA256? = SHA256()
-    /// What was read, of which `taken` bytes are sent.
+    /// What was read, of which `sentBytes` bytes are sent.
     private var content: [UInt8] = []
-    private var taken = 0
+    private var sentBytes = 0
     /// Of the whole file, without the checksum; nil as long as it is measured.
     private var remaining: UInt64?
 
@@ -40,7 +40,7 @@ final class SnapshotOperation {
             do throws(StorageError) {
                 try reader.open()
                 // It rests until the first step, which a client that takes nothing never lets begin.
-                try reader.readRested { _ in }
+                try reader.readResumable { _ in }
             } catch {
                 throw reader.explain(error)
             }
@@ -54,7 +54,7 @@ final class SnapshotOperation {
     /// The next message; nil if `step` has to read more for it, or after the last.
     func next() -> [UInt8]? {
         guard let digest else { return nil }
-        let count = min(content.count - taken, Self.chunkBytes)
+        let count = min(content.count - sentBytes, Self.chunkBytes)
         guard source == nil || count == Self.chunkBytes, let remaining else { return nil }
         guard count > 0 else {
             self.digest = nil
@@ -63,8 +63,8 @@ final class SnapshotOperation {
         let left = remaining - UInt64(count)
         self.remaining = left
         return content.withUnsafeBytes { bytes in
-            let chunk = UnsafeRawBufferPointer(rebasing: bytes[taken..<(taken + count)])
-            taken += count
+            let chunk = UnsafeRawBufferPointer(rebasing: bytes[sentBytes..<(sentBytes + count)])
+            sentBytes += count
             digest.update(chunk)
             return Self.message(chunk, remaining: left)
         }
@@ -72,8 +72,8 @@ final class SnapshotOperation {
 
     /// Reads a bounded part.
     func step() throws(StorageError) {
-        content.removeSubrange(..<taken)
-        taken = 0
+        content.removeSubrange(..<sentBytes)
+        sentBytes = 0
         switch source {
         case .sqlite(let reader):
             guard try reader.measure() else { return }
@@ -81,12 +81,12 @@ final class SnapshotOperation {
             if try reader.read(pages: Self.pagesPerStep, into: &content) == 0 { close() }
         case .etcd(let exporter, let reader):
             do throws(StorageError) {
-                let isMore = try reader.readRested(
+                let hasMore = try reader.readResumable(
                     { (_) throws(StorageError) in try exporter.step() },
-                    rest: { exporter.rest() })
+                    suspend: { exporter.suspend() })
                 exporter.takeOutput(into: &content)
                 if remaining == nil { remaining = exporter.byteCount }
-                if !isMore { close() }
+                if !hasMore { close() }
             } catch {
                 throw reader.explain(error)
             }

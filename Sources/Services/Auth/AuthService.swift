@@ -11,12 +11,12 @@ internal import Storage
 /// Users and roles, as far as clients ask about them.
 final class AuthService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
-        (self.context, self.desk, self.auth, self.pacer) = (context, desk, auth, pacer)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer) {
+        (self.context, self.replicaClient, self.auth, self.pacer) = (context, replicaClient, auth, pacer)
     }
 
     var handlers: [Method: MethodHandler] {
@@ -25,35 +25,35 @@ final class AuthService {
             .authStatus: MethodHandler(status),
             .userAdd: MethodHandler(addUser), .userGet: MethodHandler(getUser),
             .userList: MethodHandler(listUsers),
-            .userDelete: MethodHandler(by: desk) { .auth(.deleteUser($0)) },
+            .userDelete: MethodHandler(by: replicaClient) { .auth(.deleteUser($0)) },
             .userChangePassword: MethodHandler(changePassword),
-            .userGrantRole: MethodHandler(by: desk) { .auth(.grantRole($0)) },
-            .userRevokeRole: MethodHandler(by: desk) { .auth(.revokeRole($0)) },
-            .roleAdd: MethodHandler(by: desk) { .auth(.addRole($0)) },
+            .userGrantRole: MethodHandler(by: replicaClient) { .auth(.grantRole($0)) },
+            .userRevokeRole: MethodHandler(by: replicaClient) { .auth(.revokeRole($0)) },
+            .roleAdd: MethodHandler(by: replicaClient) { .auth(.addRole($0)) },
             .roleGet: MethodHandler(getRole), .roleList: MethodHandler(listRoles),
-            .roleDelete: MethodHandler(by: desk) { .auth(.deleteRole($0)) },
-            .roleGrantPermission: MethodHandler(by: desk) { .auth(.grantPermission($0)) },
-            .roleRevokePermission: MethodHandler(by: desk) { .auth(.revokePermission($0)) },
+            .roleDelete: MethodHandler(by: replicaClient) { .auth(.deleteRole($0)) },
+            .roleGrantPermission: MethodHandler(by: replicaClient) { .auth(.grantPermission($0)) },
+            .roleRevokePermission: MethodHandler(by: replicaClient) { .auth(.revokePermission($0)) },
         ]
     }
 
     private func enable(_ call: any ServiceCall) throws(CallFailure) {
-        try desk.submit(call, .auth(.enable), 0)
+        try replicaClient.submit(call, .auth(.enable), 0)
     }
 
     private func disable(_ call: any ServiceCall) throws(CallFailure) {
-        try desk.submit(call, .auth(.disable), 0)
+        try replicaClient.submit(call, .auth(.disable), 0)
     }
 
     // MARK: reading, on local state
 
     private func status(_ call: any ServiceCall) throws(CallFailure) {
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             let isEnabled = try auth.isEnabled()
             var writer = ProtoWriter()
             writer.authStatusResponse(
                 context.newestHeader, isEnabled: isEnabled, revision: auth.state.revision)
-            desk.answer(call, writer.take())
+            replicaClient.complete(call, writer.take())
         }
     }
 
@@ -105,12 +105,12 @@ final class AuthService {
         _ call: any ServiceCall, _ method: Method,
         _ body: @escaping (AuthState, Caller?) throws(EtcdError) -> [UInt8]
     ) throws(CallFailure) {
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             try pacer.respond(to: call) { [self] () throws(CallFailure) in
                 let caller = try auth.isEnabled() ? auth.caller(call.credentials) : nil
                 let state = auth.state
                 do throws(EtcdError) {
-                    if state.isEnabled { try state.check(method.access.need, caller) }
+                    if state.isEnabled { try state.check(method.access.requirement, caller) }
                     return try body(state, caller)
                 } catch {
                     throw CallFailure(error)
@@ -130,11 +130,11 @@ final class AuthService {
         stored.password = ""
         stored.hashedPassword = ""
         guard !request.options.noPassword else {
-            return try desk.submit(call, .auth(.addUser(stored)), byteCount)
+            return try replicaClient.submit(call, .auth(.addUser(stored)), byteCount)
         }
-        try hash(call, request.password, for: .userAdd) { [desk] (hash) throws(CallFailure) in
+        try hash(call, request.password, for: .userAdd) { [replicaClient] (hash) throws(CallFailure) in
             stored.hashedPassword = hash
-            try desk.submit(call, .auth(.addUser(stored)), byteCount)
+            try replicaClient.submit(call, .auth(.addUser(stored)), byteCount)
         }
     }
 
@@ -147,12 +147,12 @@ final class AuthService {
         stored.password = ""
         if request.password.isEmpty {
             stored.hashedPassword = try Self.checkedHash(request.hashedPassword)
-            return try desk.submit(call, .auth(.changePassword(stored)), byteCount)
+            return try replicaClient.submit(call, .auth(.changePassword(stored)), byteCount)
         }
         try hash(call, request.password, for: .userChangePassword) {
-            [desk] (hash) throws(CallFailure) in
+            [replicaClient] (hash) throws(CallFailure) in
             stored.hashedPassword = hash
-            try desk.submit(call, .auth(.changePassword(stored)), byteCount)
+            try replicaClient.submit(call, .auth(.changePassword(stored)), byteCount)
         }
     }
 
@@ -176,18 +176,18 @@ final class AuthService {
         guard bytes.count <= AuthLimits.passwordBytesMax else {
             throw CallFailure(.passwordTooLong)
         }
-        guard !bytes.contains(0) else { throw CallFailure(.passwordHoldsNUL) }
+        guard !bytes.contains(0) else { throw CallFailure(.passwordContainsNUL) }
         // Hashing is work: nobody gets it for nothing.
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             try auth.check(method, call)
             let cost = auth.settings.bcryptCost
             let salt = auth.randomBytes(PasswordHash.saltBytes)
-            let places = auth.settings.hashing
-            guard case .place(let place) = places.take(for: call.host) else {
+            let slots = auth.settings.hashing
+            guard case .slot(let slot) = slots.acquire(for: call.host) else {
                 throw CallFailure(.tooManyPasswords)
             }
-            try desk.compute(
-                call, in: place, { PasswordHash.make(bytes, cost: cost, salt: salt) },
+            try replicaClient.compute(
+                call, in: slot, { PasswordHash.make(bytes, cost: cost, salt: salt) },
                 then: { (hash) throws(CallFailure) in
                     guard let hash else { throw CallFailure(.tooManyRequests) }
                     try next(String(decoding: hash, as: UTF8.self))

@@ -8,15 +8,15 @@ internal import Synchronization
 /// Counts the running and queued password hashes of each host; shared by all event loops.
 final class HashingSlots: Sendable {
     /// What whoever asks for a place gets.
-    enum Answer: Sendable {
-        case place(HashingSlot)
+    enum Outcome: Sendable {
+        case slot(HashingSlot)
         /// The same password has one already, which another event loop took.
-        case sameElsewhere
+        case alreadyInProgress
         /// All are taken; or half of them, and the host has its share.
         case full
     }
 
-    private struct Taken {
+    private struct Usage {
         // Looked up by host, never iterated. Hosts without any are not in it.
         var byHost: [String: Int] = [:]
         /// Digests of the passwords that are compared with a stored hash.
@@ -24,33 +24,33 @@ final class HashingSlots: Sendable {
         var count = 0
     }
 
-    private let taken = Mutex(Taken())
+    private let usage = Mutex(Usage())
 
     /// Takes a place, which is given back by the work that is done in it.
     ///
     /// - Parameter password: the digest of one that is compared (`PasswordCache.digest`); nil for one that is set.
-    func take(for host: String, comparing password: [UInt8]? = nil) -> Answer {
-        taken.withLock { taken -> Answer in
-            if let password, taken.compared.contains(password) { return .sameElsewhere }
-            let count = taken.byHost[host, default: 0]
+    func acquire(for host: String, comparing password: [UInt8]? = nil) -> Outcome {
+        usage.withLock { usage -> Outcome in
+            if let password, usage.compared.contains(password) { return .alreadyInProgress }
+            let count = usage.byHost[host, default: 0]
             // Many users may come by one address, as behind a proxy.
-            guard taken.count < AuthLimits.hashesWaitingMax,
-                count < AuthLimits.hashesPerHostMax || taken.count < AuthLimits.hashesFreeMax
+            guard usage.count < AuthLimits.hashesWaitingMax,
+                count < AuthLimits.hashesPerHostMax || usage.count < AuthLimits.hashesFreeMax
             else { return .full }
-            taken.byHost[host] = count + 1
-            taken.count += 1
-            if let password { taken.compared.insert(password) }
-            return .place(HashingSlot(of: host, comparing: password, in: self))
+            usage.byHost[host] = count + 1
+            usage.count += 1
+            if let password { usage.compared.insert(password) }
+            return .slot(HashingSlot(of: host, comparing: password, in: self))
         }
     }
 
-    fileprivate func giveBack(_ host: String, _ password: [UInt8]?) {
-        taken.withLock { taken in
-            let count = taken.byHost[host, default: 0]
+    fileprivate func release(_ host: String, _ password: [UInt8]?) {
+        usage.withLock { usage in
+            let count = usage.byHost[host, default: 0]
             precondition(count > 0, "\(host) has no place")
-            taken.byHost[host] = count == 1 ? nil : count - 1
-            taken.count -= 1
-            if let password { taken.compared.remove(password) }
+            usage.byHost[host] = count == 1 ? nil : count - 1
+            usage.count -= 1
+            if let password { usage.compared.remove(password) }
         }
     }
 }
@@ -61,18 +61,18 @@ final class HashingSlots: Sendable {
 package final class HashingSlot: Sendable {
     private let host: String
     private let password: [UInt8]?
-    private let places: HashingSlots
+    private let slots: HashingSlots
     /// Calls that wait for the work.
     private let callers = Atomic(0)
 
-    fileprivate init(of host: String, comparing password: [UInt8]?, in places: HashingSlots) {
+    fileprivate init(of host: String, comparing password: [UInt8]?, in slots: HashingSlots) {
         self.host = host
         self.password = password
-        self.places = places
+        self.slots = slots
     }
 
     /// Whether any call still waits.
-    var isWanted: Bool { callers.load(ordering: .relaxed) > 0 }
+    var hasWaiters: Bool { callers.load(ordering: .relaxed) > 0 }
 
     /// Lets a call wait for the work, before or after it has begun.
     func join(_ call: any ServiceCall) {
@@ -87,10 +87,10 @@ package final class HashingSlot: Sendable {
 
     /// Does the work, if anybody waits for it, and gives the place back; on any thread, once.
     func use(_ work: () -> [UInt8]?) -> [UInt8]? {
-        defer { giveBack() }
-        return isWanted ? work() : nil
+        defer { release() }
+        return hasWaiters ? work() : nil
     }
 
     /// Gives the place back; to be called only if `use` never is.
-    func giveBack() { places.giveBack(host, password) }
+    func release() { slots.release(host, password) }
 }

@@ -14,12 +14,12 @@ internal import Storage
 /// The logins under way on one event loop; confined to it.
 final class LoginService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private var checks = PasswordChecks()
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
     }
 
     /// Forgets what waits: the loop has ended.
@@ -31,8 +31,8 @@ final class LoginService {
         _ call: any ServiceCall, _ request: AuthenticateRequest
     ) throws(CallFailure) {
         // After this text clients ask the next member; after that of no leader they would give their watches up.
-        guard !context.status.standsStill else { throw CallFailure(.tooManyPasswords) }
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        guard !context.status.isStalled else { throw CallFailure(.tooManyPasswords) }
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             guard try auth.isEnabled() else { throw CallFailure(.authNotEnabled) }
             try checkPassword(call, request)
         }
@@ -61,7 +61,7 @@ final class LoginService {
         then next: @escaping () throws(CallFailure) -> Void
     ) throws(CallFailure) {
         let digest = auth.settings.passwords.digest(name: name, hash: hash, password: password)
-        if !hash.isEmpty, auth.settings.passwords.holds(digest, now: context.environment.now) {
+        if !hash.isEmpty, auth.settings.passwords.containsAndRenews(digest, now: context.environment.now) {
             return try next()
         }
         let login = PasswordCheck.Login(
@@ -69,11 +69,11 @@ final class LoginService {
             next: next)
         if let check = checks[digest] {
             guard checks.add(login, to: check) else { throw CallFailure(.tooManyPasswords) }
-            check.place?.join(call)
+            check.slot?.join(call)
             return
         }
         // A name that there is not takes as long as a wrong password: nobody learns who there is.
-        let compared = hash.isEmpty ? PasswordHash.ofNobody(cost: auth.settings.bcryptCost) : hash
+        let compared = hash.isEmpty ? PasswordHash.dummy(cost: auth.settings.bcryptCost) : hash
         let check = PasswordCheck(digest: digest, host: call.host) {
             #if SIMULATION
                 if ServerBug.anyPassword.isPlanted { return true }
@@ -86,39 +86,39 @@ final class LoginService {
 
     /// Has a password compared away from this loop, or waits for another loop that does so.
     private func compare(_ check: PasswordCheck) {
-        let (memory, now) = (auth.settings.passwords, context.environment.now)
+        let (cache, now) = (auth.settings.passwords, context.environment.now)
         let callers = check.logins.map { $0.call }.filter { $0.isOpen }
         // Another loop may have found it to be right.
-        guard !callers.isEmpty, !memory.holds(check.digest, now: now) else {
+        guard !callers.isEmpty, !cache.containsAndRenews(check.digest, now: now) else {
             return finish(check, nil)
         }
-        switch auth.settings.hashing.take(for: check.host, comparing: check.digest) {
+        switch auth.settings.hashing.acquire(for: check.host, comparing: check.digest) {
         case .full: finish(check, .tooManyPasswords)
-        case .sameElsewhere:
-            context.environment.after(milliseconds: AuthLimits.hashLookMilliseconds) { [self] in
+        case .alreadyInProgress:
+            context.environment.after(milliseconds: AuthLimits.hashPollMilliseconds) { [self] in
                 compare(check)
             }
-        case .place(let place):
-            check.place = place
-            for call in callers { place.join(call) }
+        case .slot(let slot):
+            check.slot = slot
+            for call in callers { slot.join(call) }
             let digest = check.digest
             let matches = check.matches
             let work: @Sendable () -> [UInt8]? = {
-                place.use {
-                    let isRight = matches()
+                slot.use {
+                    let isCorrect = matches()
                     // Before the place is given back: then other loops look for it.
-                    if isRight { memory.add(digest, now: now) }
-                    return [isRight ? 1 : 0]
+                    if isCorrect { cache.add(digest, now: now) }
+                    return [isCorrect ? 1 : 0]
                 }
             }
-            let isTaken = context.environment.compute(work) { [self] result in
-                check.place = nil
+            let isAccepted = context.environment.compute(work) { [self] result in
+                check.slot = nil
                 // Nobody waited when its turn came, but somebody may do so by now.
                 guard let result else { return compare(check) }
                 finish(check, result == [1] ? nil : .authenticationFailed)
             }
-            guard !isTaken else { return }
-            place.giveBack()
+            guard !isAccepted else { return }
+            slot.release()
             finish(check, .tooManyPasswords)
         }
     }
@@ -133,7 +133,7 @@ final class LoginService {
                 if let refusal { throw CallFailure(refusal) }
                 try login.next()
             } catch {
-                desk.end(login.call, error.status)
+                replicaClient.end(login.call, error.status)
             }
         }
     }
@@ -154,17 +154,17 @@ final class LoginService {
                 $0.hash = Bytes(user.hash)
                 $0.digest = Bytes(SecretDigest.of(secret.utf8Bytes))
             }
-            try desk.submit(call, .auth(.login(login)), 0, purpose: .login(secret: secret))
+            try replicaClient.submit(call, .auth(.login(login)), 0, purpose: .login(secret: secret))
         case .jwt(let provider):
             guard provider.canSign else { throw CallFailure(.verifyOnlyKey) }
             let now = context.environment.wallClockSeconds
             let name = user.name
             // Only a right password leads here: it takes nobody's place, and waits its turn.
-            try desk.compute(
+            try replicaClient.compute(
                 call, { provider.sign(user: name, revision: revision, now: now) },
                 then: { [self] (token) throws(CallFailure) in
                     guard let token else { throw CallFailure(.authenticationFailed) }
-                    answer(
+                    respond(
                         call, token: String(decoding: token, as: UTF8.self),
                         header: context.newestHeader)
                 })
@@ -177,15 +177,15 @@ final class LoginService {
         guard call.isOpen else { return }
         do throws(WireError) {
             let login = try LoginResponse(decoding: message)
-            answer(call, token: "\(secret).\(login.index)", header: login.header)
+            respond(call, token: "\(secret).\(login.index)", header: login.header)
         } catch {
             call.finish(error.unaryStatus)
         }
     }
 
-    private func answer(_ call: any ServiceCall, token: String, header: ResponseHeader) {
+    private func respond(_ call: any ServiceCall, token: String, header: ResponseHeader) {
         var writer = ProtoWriter()
         writer.authenticateResponse(header, token: token)
-        desk.answer(call, writer.take())
+        replicaClient.complete(call, writer.take())
     }
 }

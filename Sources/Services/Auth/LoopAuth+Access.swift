@@ -7,15 +7,15 @@ internal import Member
 
 extension LoopAuth {
     /// On whose authority the leader is asked for something.
-    func authority(of credentials: Credentials) throws(CallFailure) -> Authority {
-        guard try isEnabled(), let caller = try caller(credentials) else { return .nobody }
+    func principal(of credentials: Credentials) throws(CallFailure) -> Principal {
+        guard try isEnabled(), let caller = try caller(credentials) else { return .anonymous }
         return .user(caller)
     }
 
     /// The name of a caller, as the audit log tells it; nil where there is none, or no good token.
     func userName(of credentials: Credentials) -> String? {
         do throws(CallFailure) {
-            guard case .user(let caller) = try authority(of: credentials) else { return nil }
+            guard case .user(let caller) = try principal(of: credentials) else { return nil }
             return String(decoding: caller.name, as: UTF8.self)
         } catch {
             // The call gets that error itself.
@@ -26,7 +26,7 @@ extension LoopAuth {
     /// Refuses whoever does not have what a method needs, as far as that does not depend on the request.
     func check(_ method: Method, _ caller: Caller?) throws(CallFailure) {
         do throws(EtcdError) {
-            try state.check(method.access.need, caller)
+            try state.check(method.access.requirement, caller)
         } catch {
             throw CallFailure(error)
         }
@@ -70,7 +70,7 @@ extension LoopAuth {
     ) throws(CallFailure) {
         let caller = try caller(call.credentials)
         do throws(EtcdError) {
-            try check(KeyAccess(try state.checkUserOfNow(caller)))
+            try check(KeyAccess(try state.checkUserAndRevision(caller)))
         } catch {
             throw CallFailure(error)
         }
@@ -79,7 +79,7 @@ extension LoopAuth {
 
 extension AuthState {
     /// Refuses whoever does not have what a need asks for, as far as that does not depend on the request.
-    func check(_ need: AccessNeed, _ caller: Caller?) throws(EtcdError) {
+    func check(_ need: AccessRequirement, _ caller: Caller?) throws(EtcdError) {
         switch need {
         case .nothing: return
         case .user, .alarm, .keys: _ = try checkUser(caller)

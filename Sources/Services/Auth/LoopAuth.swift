@@ -13,22 +13,22 @@ internal import Storage
 /// The users as one event loop knows them; confined to it.
 final class LoopAuth {
     /// What credentials prove.
-    enum Proof {
+    enum Authentication {
         /// Nothing was brought along.
-        case nobody
+        case anonymous
         case caller(Caller)
         /// A token of a login that another member wrote down, and that has not come here yet.
-        case notYet
+        case pending
     }
 
-    private struct KnownToken {
+    private struct CachedToken {
         let caller: Caller
         /// Until then nothing needs to be looked up.
-        let isGoodUntil: Tick
+        let validUntil: Tick
         /// Seconds since 1970 at which it ends by itself.
-        let ends: Int64?
+        let expirySeconds: Int64?
         /// The keys it was checked with; 0 where there are none.
-        var keys: UInt64 = 0
+        var keyGeneration: UInt64 = 0
     }
 
     let settings: AuthSettings
@@ -38,7 +38,7 @@ final class LoopAuth {
     private(set) var state = AuthState()
     private var mark: AuthMark?
     // Looked up by token, never iterated.
-    private var tokens: [String: KnownToken] = [:]
+    private var tokens: [String: CachedToken] = [:]
 
     init(
         settings: AuthSettings, status: SharedStatus, store: LoopStore,
@@ -86,43 +86,43 @@ final class LoopAuth {
 
     /// Who calls, for a request that was let wait already: what is not known by now, is not.
     func caller(_ credentials: Credentials) throws(CallFailure) -> Caller? {
-        switch try proof(credentials) {
-        case .nobody: return nil
+        switch try authenticate(credentials) {
+        case .anonymous: return nil
         case .caller(let caller): return caller
-        case .notYet: throw CallFailure(.invalidAuthToken)
+        case .pending: throw CallFailure(.invalidAuthToken)
         }
     }
 
     /// Who calls, where calls are checked.
     ///
     /// - Throws: `invalidAuthToken` for a token that is none.
-    func proof(_ credentials: Credentials) throws(CallFailure) -> Proof {
+    func authenticate(_ credentials: Credentials) throws(CallFailure) -> Authentication {
         if let name = credentials.formerUser {
             return .caller(Caller(name: name.utf8Bytes, revision: state.revision))
         }
         guard let given = credentials.token else {
             guard settings.trustsCertificates, let name = credentials.commonName, !name.isEmpty
-            else { return .nobody }
+            else { return .anonymous }
             return .caller(Caller(name: name.utf8Bytes, revision: state.revision))
         }
         guard given.utf8.count <= AuthLimits.tokenBytesMax else {
             throw CallFailure(.invalidAuthToken)
         }
-        if let known = tokens[given], known.keys == keys, environment.now < known.isGoodUntil,
-            known.ends.map({ environment.wallClockSeconds < $0 }) ?? true
+        if let cached = tokens[given], cached.keyGeneration == keyGeneration, environment.now < cached.validUntil,
+            cached.expirySeconds.map({ environment.wallClockSeconds < $0 }) ?? true
         {
-            return .caller(known.caller)
+            return .caller(cached.caller)
         }
         let token = Self.withoutScheme(given)
         switch settings.tokens {
-        case .simple: return try simpleProof(token, as: given)
-        case .jwt(let provider): return try jwtProof(token, provider, as: given)
+        case .simple: return try authenticateSimple(token, as: given)
+        case .jwt(let provider): return try authenticateJWT(token, provider, as: given)
         case .none: throw CallFailure(.invalidAuthToken)
         }
     }
 
     /// Which keys tokens are checked with.
-    private var keys: UInt64 {
+    private var keyGeneration: UInt64 {
         if case .jwt(let provider) = settings.tokens { provider.generation } else { 0 }
     }
 
@@ -137,7 +137,7 @@ final class LoopAuth {
 
     // MARK: simple tokens: secret "." log index
 
-    private func simpleProof(_ token: String, as given: String) throws(CallFailure) -> Proof {
+    private func authenticateSimple(_ token: String, as given: String) throws(CallFailure) -> Authentication {
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
         // One token has one spelling: "+7" and "07" are none.
         guard parts.count == 2, !parts[0].isEmpty, let index = UInt64(parts[1]),
@@ -157,12 +157,12 @@ final class LoopAuth {
             throw CallFailure(error)
         }
         guard let row, row.index == index else {
-            if row == nil, isAhead { return .notYet }
+            if row == nil, isAhead { return .pending }
             throw CallFailure(.invalidAuthToken)
         }
         let caller = Caller(name: row.user, revision: state.revision)
-        remember(
-            given, KnownToken(caller: caller, isGoodUntil: nextRenewal, ends: nil))
+        cache(
+            given, CachedToken(caller: caller, validUntil: nextRenewal, expirySeconds: nil))
         renew(digest)
         return .caller(caller)
     }
@@ -183,9 +183,9 @@ final class LoopAuth {
     /// A fresh secret for a token.
     func makeSecret() -> String {
         var letters: [UInt8] = []
-        while letters.count < AuthLimits.secretLetters {
+        while letters.count < AuthLimits.secretLength {
             var bits = environment.nonce
-            for _ in 0..<10 where letters.count < AuthLimits.secretLetters {
+            for _ in 0..<10 where letters.count < AuthLimits.secretLength {
                 // Numbers beyond the alphabet are passed over: each letter is as likely as any other.
                 if let letter = Self.letter(Int(bits & 63)) { letters.append(letter) }
                 bits >>= 6
@@ -213,24 +213,24 @@ final class LoopAuth {
 
     // MARK: JWT
 
-    private func jwtProof(
+    private func authenticateJWT(
         _ token: String, _ provider: JWTProvider, as given: String
-    ) throws(CallFailure) -> Proof {
+    ) throws(CallFailure) -> Authentication {
         // Asked first: a token found valid by older keys is checked anew.
         let generation = provider.generation
         guard let claims = provider.verify(token, now: environment.wallClockSeconds) else {
             throw CallFailure(.invalidAuthToken)
         }
         let caller = Caller(name: claims.user, revision: claims.revision)
-        remember(
+        cache(
             given,
-            KnownToken(
-                caller: caller, isGoodUntil: nextRenewal, ends: claims.ends, keys: generation))
+            CachedToken(
+                caller: caller, validUntil: nextRenewal, expirySeconds: claims.expiresAt, keyGeneration: generation))
         return .caller(caller)
     }
 
-    private func remember(_ token: String, _ known: KnownToken) {
+    private func cache(_ token: String, _ cached: CachedToken) {
         if tokens.count >= AuthLimits.tokensPerLoopMax { tokens = [:] }
-        tokens[token] = known
+        tokens[token] = cached
     }
 }

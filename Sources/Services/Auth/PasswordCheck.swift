@@ -22,7 +22,7 @@ final class PasswordCheck {
     /// Compares; takes long.
     let matches: @Sendable () -> Bool
     /// Nil while another loop has the same password compared.
-    var place: HashingSlot?
+    var slot: HashingSlot?
     fileprivate(set) var logins: [Login] = []
     fileprivate var byteCount = 0
 

@@ -12,13 +12,13 @@ internal import Member
 /// The unconfirmed watches of one service; confined to its event loop.
 final class WatchAdmissions {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private var newest: UInt64 = 0
     private var confirmed: UInt64 = 0
     private var isRequesting = false
 
-    init(_ context: LoopContext, _ desk: ReplicaClient) {
-        (self.context, self.desk) = (context, desk)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient) {
+        (self.context, self.replicaClient) = (context, replicaClient)
     }
 
     var hasUnconfirmed: Bool { confirmed < newest }
@@ -49,8 +49,8 @@ final class WatchAdmissions {
             confirmed = covered
             confirm(after: review)
         }
-        desk.attempt(call) { () throws(CallFailure) in
-            try desk.whenLinearizable(call) {
+        replicaClient.attempt(call) { () throws(CallFailure) in
+            try replicaClient.whenLinearizable(call) {
                 review()
                 call.finish(.ok)
             }

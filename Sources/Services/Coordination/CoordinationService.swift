@@ -9,10 +9,10 @@ internal import Etcd
 /// Locks and elections, made of calls of the other services.
 final class CoordinationService {
     /// Whose client this is: it holds this service.
-    private unowned let front: RequestRouter
-    private let desk: ReplicaClient
+    private unowned let router: RequestRouter
+    private let replicaClient: ReplicaClient
 
-    init(_ front: RequestRouter) { (self.front, desk) = (front, front.desk) }
+    init(_ router: RequestRouter) { (self.router, replicaClient) = (router, router.replicaClient) }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -25,7 +25,7 @@ final class CoordinationService {
 
     /// Charges the copies of a name in a waiting call's keys, and in the transaction that removes its key.
     private func admit(_ call: any ServiceCall, name: Bytes) throws(CallFailure) {
-        try front.context.admit(call, bytes: 6 * name.count, isLasting: true)
+        try router.context.admit(call, bytes: 6 * name.count, isLongLived: true)
     }
 
     // MARK: Lock
@@ -33,12 +33,12 @@ final class CoordinationService {
     private func lock(_ call: any ServiceCall, _ request: LockRequest) throws(CallFailure) {
         try admit(call, name: request.name)
         let queue = KeyQueue(
-            front, call, name: request.name, lease: request.lease, value: nil,
-            expired: EtcdError.sessionExpired.rawValue
-        ) { [desk] place in
+            router, call, name: request.name, lease: request.lease, value: nil,
+            expiredMessage: EtcdError.sessionExpired.rawValue
+        ) { [replicaClient] entry in
             var writer = ProtoWriter()
-            writer.lockResponse(place.found, key: place.key)
-            desk.answer(call, writer.take())
+            writer.lockResponse(entry.acquireHeader, key: entry.key)
+            replicaClient.complete(call, writer.take())
         }
         call.work = .queue(queue)
         queue.begin()
@@ -46,9 +46,9 @@ final class CoordinationService {
 
     private func unlock(_ call: any ServiceCall, _ request: UnlockRequest) {
         let delete = DeleteRangeRequest.with { $0.key = request.key }
-        front.ask(.deleteRange, delete, for: call) {
-            [self] (result: Result<HeaderAnswer, RPCStatus>) in
-            answer(call, result) { writer, answer in writer.headerOnlyResponse(answer.header) }
+        router.callInternally(.deleteRange, delete, for: call) {
+            [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
+            respond(call, result) { writer, response in writer.headerOnlyResponse(response.header) }
         }
     }
 
@@ -57,16 +57,16 @@ final class CoordinationService {
     private func campaign(_ call: any ServiceCall, _ request: CampaignRequest) throws(CallFailure) {
         try admit(call, name: request.name)
         let queue = KeyQueue(
-            front, call, name: request.name, lease: request.lease, value: request.value,
-            expired: EtcdError.campaignExpired.rawValue
-        ) { [desk] place in
+            router, call, name: request.name, lease: request.lease, value: request.value,
+            expiredMessage: EtcdError.campaignExpired.rawValue
+        ) { [replicaClient] entry in
             let leader = LeaderKey.with {
-                ($0.name, $0.key) = (request.name, place.key)
-                ($0.revision, $0.lease) = (place.createRevision, place.lease)
+                ($0.name, $0.key) = (request.name, entry.key)
+                ($0.revision, $0.lease) = (entry.createRevision, entry.lease)
             }
             var writer = ProtoWriter()
-            writer.campaignResponse(place.entered, leader: leader)
-            desk.answer(call, writer.take())
+            writer.campaignResponse(entry.enqueueHeader, leader: leader)
+            replicaClient.complete(call, writer.take())
         }
         call.work = .queue(queue)
         queue.begin()
@@ -86,25 +86,25 @@ final class CoordinationService {
             $0.compare = [KeyQueue.compare(leader.key, createRevision: leader.revision)]
             $0.success = [.put(put)]
         }
-        front.ask(.txn, proclamation, for: call) { [self] (result: Result<TxnAnswer, RPCStatus>) in
+        router.callInternally(.txn, proclamation, for: call) { [self] (result: Result<DecodedTxnResponse, RPCStatus>) in
             if case .success(let found) = result, !found.succeeded {
                 if call.isOpen { call.finish(EtcdError.electionNotLeader.status) }
                 return
             }
-            answer(call, result) { writer, answer in writer.headerOnlyResponse(answer.header) }
+            respond(call, result) { writer, response in writer.headerOnlyResponse(response.header) }
         }
     }
 
     private func leader(_ call: any ServiceCall, _ request: LeaderRequest) {
         let prefix = Bytes(request.name.array + [UInt8(ascii: "/")])
-        front.ask(.range, KeyQueue.oldest(under: prefix), for: call) {
-            [self] (result: Result<RangeAnswer, RPCStatus>) in
+        router.callInternally(.range, KeyQueue.oldest(under: prefix), for: call) {
+            [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
             if case .success(let found) = result, found.kvs.isEmpty {
                 if call.isOpen { call.finish(EtcdError.electionNoLeader.status) }
                 return
             }
-            answer(call, result) { writer, answer in
-                writer.leaderResponse(answer.header, answer.kvs[0])
+            respond(call, result) { writer, response in
+                writer.leaderResponse(response.header, response.kvs[0])
             }
         }
     }
@@ -112,29 +112,29 @@ final class CoordinationService {
     private func resign(_ call: any ServiceCall, _ request: ResignRequest) throws(CallFailure) {
         guard let leader = request.leader else { throw CallFailure(.leaderFieldMissing) }
         let deletion = KeyQueue.deletion(of: leader.key, leader.revision)
-        front.ask(.txn, deletion, for: call) { [self] (result: Result<HeaderAnswer, RPCStatus>) in
-            answer(call, result) { writer, answer in writer.headerOnlyResponse(answer.header) }
+        router.callInternally(.txn, deletion, for: call) { [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
+            respond(call, result) { writer, response in writer.headerOnlyResponse(response.header) }
         }
     }
 
     private func observe(_ call: any ServiceCall, _ request: LeaderRequest) throws(CallFailure) {
         try admit(call, name: request.name)
-        let observation = LeaderObservation(front, call, name: request.name)
+        let observation = LeaderObservation(router, call, name: request.name)
         call.work = .observation(observation)
         observation.begin()
     }
 
     /// Ends a call with what came of the one made inside.
-    private func answer<Answer>(
-        _ call: any ServiceCall, _ result: Result<Answer, RPCStatus>,
-        _ write: (inout ProtoWriter, Answer) -> Void
+    private func respond<Outcome>(
+        _ call: any ServiceCall, _ result: Result<Outcome, RPCStatus>,
+        _ write: (inout ProtoWriter, Outcome) -> Void
     ) {
         guard call.isOpen else { return }
         switch result {
         case .success(let found):
             var writer = ProtoWriter()
             write(&writer, found)
-            desk.answer(call, writer.take())
+            replicaClient.complete(call, writer.take())
         case .failure(let status): call.finish(RPCStatus(.unknown, status.message))
         }
     }

@@ -22,20 +22,20 @@ final class InnerCall: ServiceCall {
     let bufferedBytes = 0
     private(set) var isOpen = true
     private var message: [UInt8] = []
-    private var ended: ((Result<[UInt8], RPCStatus>) -> Void)?
+    private var completion: ((Result<[UInt8], RPCStatus>) -> Void)?
 
     /// - Parameter load: of the connection of the client's call.
     init(
         with credentials: Credentials, load: ConnectionLoad?, remoteAddress: String? = nil,
         expires: Tick?, isAwaited: Bool,
-        ended: @escaping (Result<[UInt8], RPCStatus>) -> Void
+        completion: @escaping (Result<[UInt8], RPCStatus>) -> Void
     ) {
         self.credentials = credentials
         self.load = load
         self.remoteAddress = remoteAddress
         self.expires = expires
         self.isAwaited = isAwaited
-        self.ended = ended
+        self.completion = completion
     }
 
     func send(_ message: consuming [UInt8]) { self.message = message }
@@ -48,11 +48,11 @@ final class InnerCall: ServiceCall {
         guard isOpen else { return }
         isOpen = false
         work = .none
-        let ended = ended
-        self.ended = nil
+        let completion = completion
+        self.completion = nil
         // Queues and timers may refer to the call for a while, and must not keep its response in memory.
         let message = exchange(&self.message, with: [])
-        ended?(status.code == .ok ? .success(message) : .failure(status))
+        completion?(status.code == .ok ? .success(message) : .failure(status))
     }
 }
 
@@ -64,19 +64,19 @@ final class InnerWatch: ServiceCall {
     private let environment: any LoopEnvironment
     private let memory: ClientMemory
     /// Nil once the watch is over.
-    private var received: ((Result<[UInt8], RPCStatus>) -> Void)?
+    private var onMessage: ((Result<[UInt8], RPCStatus>) -> Void)?
 
     init(
         in outer: any ServiceCall, context: LoopContext,
-        received: @escaping (Result<[UInt8], RPCStatus>) -> Void
+        onMessage: @escaping (Result<[UInt8], RPCStatus>) -> Void
     ) {
         self.outer = outer
         (environment, memory) = (context.environment, context.memory.memory)
-        self.received = received
+        self.onMessage = onMessage
     }
 
     var credentials: Credentials { outer.credentials }
-    var isOpen: Bool { received != nil }
+    var isOpen: Bool { onMessage != nil }
 
     /// Whoever does not take what the watch leads to holds the watch back.
     var bufferedBytes: Int { outer.bufferedBytes }
@@ -88,7 +88,7 @@ final class InnerWatch: ServiceCall {
         environment.later { [weak self] in
             // An event loop frees its tasks only after all have run, and by then each message has been copied.
             guard let (bytes, charge) = pending.take() else { return }
-            withExtendedLifetime(charge) { self?.received?(.success(bytes)) }
+            withExtendedLifetime(charge) { self?.onMessage?(.success(bytes)) }
         }
     }
 
@@ -101,14 +101,14 @@ final class InnerWatch: ServiceCall {
 
     func finish(_ status: RPCStatus) {
         environment.later { [weak self] in
-            let received = self?.received
+            let onMessage = self?.onMessage
             self?.close()
-            received?(.failure(status))
+            onMessage?(.failure(status))
         }
     }
 
     /// Nothing is told any more.
-    func close() { received = nil }
+    func close() { onMessage = nil }
 }
 
 extension RequestRouter {
@@ -117,16 +117,16 @@ extension RequestRouter {
     /// - Parameters:
     ///   - credentials: nil for those of the other call.
     ///   - isAwaited: whether it is worth nothing without its answer.
-    func ask<Answer: WireDecodable>(
+    func callInternally<Outcome: WireDecodable>(
         _ method: Method, _ request: some WireMessage, for outer: any ServiceCall,
         with credentials: Credentials? = nil, isAwaited: Bool = true,
-        _ then: @escaping (Result<Answer, RPCStatus>) -> Void
+        _ then: @escaping (Result<Outcome, RPCStatus>) -> Void
     ) {
         let call = InnerCall(
             with: credentials ?? outer.credentials, load: outer.load, remoteAddress: outer.address,
             expires: isAwaited ? outer.expires : nil, isAwaited: isAwaited
         ) { result in
-            then(result.flatMap { RequestRouter.read($0) })
+            then(result.flatMap { RequestRouter.decodeResponse($0) })
         }
         receive(call, method, request.encoded())
     }
@@ -134,13 +134,13 @@ extension RequestRouter {
     /// Watches in the name of a call, until `stop`; `then` gets each message in a turn of its own.
     func observe(
         _ request: WatchCreateRequest, for outer: any ServiceCall,
-        _ then: @escaping (Result<WatchAnswer, RPCStatus>) -> Void
+        _ then: @escaping (Result<DecodedWatchResponse, RPCStatus>) -> Void
     ) -> InnerWatch {
         var request = request
         // A large revision then comes in messages of its own, and never in parts.
         request.fragment = true
         let watch = InnerWatch(in: outer, context: context) { result in
-            then(result.flatMap { RequestRouter.read($0) })
+            then(result.flatMap { RequestRouter.decodeResponse($0) })
         }
         start(watch, .watch)
         receive(watch, .watch, WatchRequest.create(request).encoded())
@@ -154,11 +154,11 @@ extension RequestRouter {
         watch.work = .none
     }
 
-    static func read<Answer: WireDecodable>(
+    static func decodeResponse<Outcome: WireDecodable>(
         _ bytes: [UInt8]
-    ) -> Result<Answer, RPCStatus> {
+    ) -> Result<Outcome, RPCStatus> {
         do throws(WireError) {
-            return .success(try Answer(decoding: bytes))
+            return .success(try Outcome(decoding: bytes))
         } catch {
             return .failure(
                 RPCStatus(.internal, "an internal response cannot be decoded: \(error)"))

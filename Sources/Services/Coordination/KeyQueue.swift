@@ -18,60 +18,60 @@ internal import Member
 /// One caller's place in a queue; confined to its event loop.
 package final class KeyQueue {
     /// What the caller has once its key is the oldest.
-    struct Place {
+    struct Entry {
         /// The caller's key.
         let key: Bytes
         let createRevision: Int64
         let lease: Int64
         /// Of the transaction that entered the queue.
-        let entered: ResponseHeader
+        let enqueueHeader: ResponseHeader
         /// Of the read that found the own key first, after waiting; else as `entered`.
-        let found: ResponseHeader
+        let acquireHeader: ResponseHeader
     }
 
-    private let front: RequestRouter
+    private let router: RequestRouter
     private let call: any ServiceCall
     private let prefix: Bytes
     private let value: Bytes?
-    private let done: (Place) -> Void
-    private let expired: String
+    private let onAcquired: (Entry) -> Void
+    private let expiredMessage: String
 
     private var lease: Int64
     /// Whether the server made the lease: then no other call has it.
     private let hasServerLease: Bool
     private var key = Bytes()
     private var createRevision: Int64 = 0
-    private var entered = ResponseHeader.empty
+    private var enqueueHeader = ResponseHeader.empty
     /// Who entered the queue; nil where calls are not checked.
     private var user: String?
     private var watch: InnerWatch?
-    private var isOver = false
+    private var isFinished = false
 
     /// - Parameters:
     ///   - lease: the caller's lease; 0 for one that the server makes (X2).
     ///   - value: what a candidate says; it replaces what its key says already. Nil for a lock.
-    ///   - expired: what the caller is told when its own key went while it waited.
-    ///   - done: called once, when the caller's key is the oldest.
+    ///   - expiredMessage: what the caller is told when its own key went while it waited.
+    ///   - onAcquired: called once, when the caller's key is the oldest.
     init(
-        _ front: RequestRouter, _ call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
-        expired: String, done: @escaping (Place) -> Void
+        _ router: RequestRouter, _ call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
+        expiredMessage: String, onAcquired: @escaping (Entry) -> Void
     ) {
-        self.front = front
+        self.router = router
         self.call = call
         self.lease = lease
         hasServerLease = lease == 0
         self.value = value
-        self.expired = expired
-        self.done = done
+        self.expiredMessage = expiredMessage
+        self.onAcquired = onAcquired
         prefix = Bytes(name.array + [UInt8(ascii: "/")])
     }
 
     func begin() {
         guard lease == 0 else { return enter() }
         let request = LeaseGrantRequest.with { $0.ttl = KeyQueue.leaseSeconds }
-        front.ask(.leaseGrant, request, for: call) {
-            [self] (result: Result<LeaseAnswer, RPCStatus>) in
-            guard !isOver else { return }
+        router.callInternally(.leaseGrant, request, for: call) {
+            [self] (result: Result<DecodedLeaseGrantResponse, RPCStatus>) in
+            guard !isFinished else { return }
             switch result {
             case .success(let granted):
                 lease = granted.id
@@ -107,30 +107,30 @@ package final class KeyQueue {
             request.failure.append(
                 .txn(.with { ($0.compare, $0.failure) = ([isSame], [.put(put)]) }))
         }
-        front.ask(.txn, request, for: call) { [self] (result: Result<TxnAnswer, RPCStatus>) in
+        router.callInternally(.txn, request, for: call) { [self] (result: Result<DecodedTxnResponse, RPCStatus>) in
             switch result {
-            case .success(let answer): entered(answer)
+            case .success(let response): didEnter(response)
             case .failure(let status): fail(status)
             }
         }
     }
 
-    private func entered(_ answer: TxnAnswer) {
-        entered = answer.header
-        user = front.userName(of: call)
-        createRevision = answer.header.revision
-        if !answer.succeeded, let former = answer.operations.first?.kvs.first {
-            createRevision = former.createRevision
+    private func didEnter(_ response: DecodedTxnResponse) {
+        enqueueHeader = response.header
+        user = router.userName(of: call)
+        createRevision = response.header.revision
+        if !response.succeeded, let existing = response.operations.first?.kvs.first {
+            createRevision = existing.createRevision
         }
         // The client left while the answer was on its way. It may have asked again with the same lease: that call has
         // found the key, and waits or holds by it.
-        guard !isOver else {
+        guard !isFinished else {
             if hasServerLease { leave() }
             return
         }
-        guard let first = answer.operations.dropFirst().first?.kvs.first,
+        guard let first = response.operations.dropFirst().first?.kvs.first,
             first.createRevision < createRevision
-        else { return finish(answer.header) }
+        else { return finish(response.header) }
         waitForOlder()
     }
 
@@ -141,12 +141,12 @@ package final class KeyQueue {
         var request = KeyQueue.oldest(under: prefix, keysOnly: true)
         request.sortOrder = .descend
         request.maxCreateRevision = createRevision - 1
-        front.ask(.range, request, for: call) { [self] (result: Result<RangeAnswer, RPCStatus>) in
-            guard !isOver else { return }
+        router.callInternally(.range, request, for: call) { [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+            guard !isFinished else { return }
             switch result {
-            case .success(let answer):
-                guard let older = answer.kvs.first else { return lookForOwn() }
-                watch(older.key, from: answer.header.revision + 1)
+            case .success(let response):
+                guard let older = response.kvs.first else { return verifyOwnKey() }
+                watch(older.key, from: response.header.revision + 1)
             case .failure(let status): fail(status)
             }
         }
@@ -157,13 +157,13 @@ package final class KeyQueue {
             ($0.key, $0.startRevision) = (older, revision)
             $0.filters = [WatchCreateRequest.filterNoPut]
         }
-        watch = front.observe(request, for: call) { [self] result in
-            guard !isOver else { return }
+        watch = router.observe(request, for: call) { [self] result in
+            guard !isFinished else { return }
             switch result {
-            case .success(let answer) where answer.isCanceled && answer.compactRevision == 0:
-                fail(RPCStatus(.unknown, answer.cancelReason))
-            case .success(let answer):
-                guard answer.isCanceled || answer.events.contains(where: \.isDelete) else { return }
+            case .success(let response) where response.isCanceled && response.compactRevision == 0:
+                fail(RPCStatus(.unknown, response.cancelReason))
+            case .success(let response):
+                guard response.isCanceled || response.events.contains(where: \.isDelete) else { return }
                 stopWatching()
                 waitForOlder()
             case .failure(let status): fail(status)
@@ -174,20 +174,20 @@ package final class KeyQueue {
     private func stopWatching() {
         guard let watch else { return }
         self.watch = nil
-        front.stop(watch)
+        router.stop(watch)
     }
 
     /// Whether the own key still stands: its lease may have ended meanwhile.
-    private func lookForOwn() {
+    private func verifyOwnKey() {
         let request = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
-        front.ask(.range, request, for: call) { [self] (result: Result<RangeAnswer, RPCStatus>) in
-            guard !isOver else { return }
+        router.callInternally(.range, request, for: call) { [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+            guard !isFinished else { return }
             switch result {
-            case .success(let answer):
-                guard answer.kvs.first?.createRevision == createRevision else {
-                    return fail(RPCStatus(.unknown, expired))
+            case .success(let response):
+                guard response.kvs.first?.createRevision == createRevision else {
+                    return fail(RPCStatus(.unknown, expiredMessage))
                 }
-                finish(answer.header)
+                finish(response.header)
             case .failure(let status): fail(status)
             }
         }
@@ -195,18 +195,18 @@ package final class KeyQueue {
 
     // MARK: the end
 
-    private func finish(_ found: ResponseHeader) {
-        isOver = true
-        done(
-            Place(
-                key: key, createRevision: createRevision, lease: lease, entered: entered,
-                found: found))
+    private func finish(_ acquireHeader: ResponseHeader) {
+        isFinished = true
+        onAcquired(
+            Entry(
+                key: key, createRevision: createRevision, lease: lease, enqueueHeader: enqueueHeader,
+                acquireHeader: acquireHeader))
     }
 
     /// Errors of the calls made inside are Unknown with the same text, as etcd passes them on (X3).
     private func fail(_ status: RPCStatus) {
-        guard !isOver else { return }
-        isOver = true
+        guard !isFinished else { return }
+        isFinished = true
         stopWatching()
         leave()
         guard call.isOpen else { return }
@@ -214,8 +214,8 @@ package final class KeyQueue {
     }
 
     func cancel() {
-        guard !isOver else { return }
-        isOver = true
+        guard !isFinished else { return }
+        isFinished = true
         stopWatching()
         leave()
     }
@@ -241,13 +241,13 @@ package final class KeyQueue {
         }
         var credentials = call.credentials
         credentials.formerUser = user
-        front.ask(.txn, deletion, for: call, with: credentials, isAwaited: false) {
-            [self] (result: Result<HeaderAnswer, RPCStatus>) in
+        router.callInternally(.txn, deletion, for: call, with: credentials, isAwaited: false) {
+            [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
             guard case .failure(let status) = result, attempt < Self.leaveAttemptsMax,
                 [.unavailable, .deadlineExceeded].contains(status.code)
                     || status == EtcdError.tooManyRequests.status
             else { return }
-            front.context.environment.after(milliseconds: 100 << attempt) { [self] in
+            router.context.environment.after(milliseconds: 100 << attempt) { [self] in
                 leave(attempt: attempt + 1)
             }
         }

@@ -10,31 +10,31 @@ internal import Etcd
 
 /// One Observe call; confined to its event loop.
 package final class LeaderObservation {
-    private let front: RequestRouter
+    private let router: RequestRouter
     private let call: any ServiceCall
     private let prefix: Bytes
     private var watch: InnerWatch?
-    private var isOver = false
+    private var isFinished = false
 
-    init(_ front: RequestRouter, _ call: any ServiceCall, name: Bytes) {
-        self.front = front
+    init(_ router: RequestRouter, _ call: any ServiceCall, name: Bytes) {
+        self.router = router
         self.call = call
         prefix = Bytes(name.array + [UInt8(ascii: "/")])
     }
 
-    func begin() { look() }
+    func begin() { readLeader() }
 
-    private func look() {
-        front.ask(.range, KeyQueue.oldest(under: prefix), for: call) {
-            [self] (result: Result<RangeAnswer, RPCStatus>) in
-            guard !isOver else { return }
+    private func readLeader() {
+        router.callInternally(.range, KeyQueue.oldest(under: prefix), for: call) {
+            [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+            guard !isFinished else { return }
             switch result {
-            case .success(let answer):
-                guard let first = answer.kvs.first else {
-                    return waitForFirst(from: answer.header.revision + 1)
+            case .success(let response):
+                guard let first = response.kvs.first else {
+                    return waitForFirst(from: response.header.revision + 1)
                 }
-                send(answer.header, first)
-                follow(first.key, from: answer.header.revision + 1)
+                send(response.header, first)
+                follow(first.key, from: response.header.revision + 1)
             case .failure(let status): fail(status)
             }
         }
@@ -46,22 +46,22 @@ package final class LeaderObservation {
             ($0.key, $0.rangeEnd) = (prefix, KeyQueue.end(of: prefix))
             $0.filters = [WatchCreateRequest.filterNoDelete]
         }
-        watch(request, from: revision) { [self] answer in
-            guard !answer.events.isEmpty else { return }
+        watch(request, from: revision) { [self] response in
+            guard !response.events.isEmpty else { return }
             stopWatching()
-            look()
+            readLeader()
         }
     }
 
     /// Sends what the leader proclaims until its key goes.
     private func follow(_ key: Bytes, from revision: Int64) {
-        watch(.with { $0.key = key }, from: revision) { [self] answer in
-            for event in answer.events {
+        watch(.with { $0.key = key }, from: revision) { [self] response in
+            for event in response.events {
                 guard !event.isDelete else {
                     stopWatching()
-                    return look()
+                    return readLeader()
                 }
-                var header = answer.header
+                var header = response.header
                 header.revision = event.kv.modRevision
                 send(header, event.kv)
             }
@@ -70,21 +70,21 @@ package final class LeaderObservation {
 
     private func watch(
         _ request: WatchCreateRequest, from revision: Int64,
-        _ then: @escaping (WatchAnswer) -> Void
+        _ then: @escaping (DecodedWatchResponse) -> Void
     ) {
         var request = request
         request.startRevision = revision
-        watch = front.observe(request, for: call) { [self] result in
-            guard !isOver else { return }
+        watch = router.observe(request, for: call) { [self] result in
+            guard !isFinished else { return }
             switch result {
-            case .success(let answer) where answer.isCanceled:
+            case .success(let response) where response.isCanceled:
                 stopWatching()
-                guard answer.compactRevision != 0 else {
-                    return fail(RPCStatus(.unknown, answer.cancelReason))
+                guard response.compactRevision != 0 else {
+                    return fail(RPCStatus(.unknown, response.cancelReason))
                 }
                 // The history it was to read is gone: only the present counts.
-                look()
-            case .success(let answer): then(answer)
+                readLeader()
+            case .success(let response): then(response)
             case .failure(let status): fail(status)
             }
         }
@@ -100,23 +100,23 @@ package final class LeaderObservation {
     private func stopWatching() {
         guard let watch else { return }
         self.watch = nil
-        front.stop(watch)
+        router.stop(watch)
     }
 
     private func fail(_ status: RPCStatus) {
-        isOver = true
+        isFinished = true
         stopWatching()
         guard call.isOpen else { return }
         call.finish(RPCStatus(.unknown, status.message))
     }
 
     func cancel() {
-        isOver = true
+        isFinished = true
         stopWatching()
     }
 
     func drained() {
         guard let watch else { return }
-        front.drained(watch.work)
+        router.drained(watch.work)
     }
 }

@@ -8,19 +8,19 @@ internal import Member
 extension LoopContext {
     /// Charges a request to its call, or refuses it; the charge for the call covers a tiny one.
     ///
-    /// - Parameter isLasting: whether the client decides how long the call lasts, as with a lock.
-    func admit(_ call: any ServiceCall, bytes: Int, isLasting: Bool = false) throws(CallFailure) {
+    /// - Parameter isLongLived: whether the client decides how long the call lasts, as with a lock.
+    func admit(_ call: any ServiceCall, bytes: Int, isLongLived: Bool = false) throws(CallFailure) {
         guard bytes > ClientMemory.tinyBytesMax else { return }
-        let isModest = call.load?.isModest ?? true
+        let isLightlyLoaded = call.load?.isLightlyLoaded ?? true
         let fits =
-            isLasting
-            ? memory.admits(lasting: bytes, isModest: isModest)
-            : memory.admits(request: bytes, isModest: isModest)
+            isLongLived
+            ? memory.admits(longLived: bytes, isLightlyLoaded: isLightlyLoaded)
+            : memory.admits(request: bytes, isLightlyLoaded: isLightlyLoaded)
         guard fits || call.isCleanup else { throw refusal(.requestRefused, of: call) }
         if let charge = call.charge {
             charge.bytes += bytes
         } else {
-            call.charge = MemoryCharge(bytes, to: memory.memory, isLasting: isLasting)
+            call.charge = MemoryCharge(bytes, to: memory.memory, isLongLived: isLongLived)
         }
     }
 
@@ -30,19 +30,19 @@ extension LoopContext {
     }
 
     /// Admits and charges an HTTP request whose client decides how long it lasts; nil if it is small.
-    package func charge(lasting bytes: Int, client: String) throws(CallFailure) -> MemoryCharge? {
+    package func charge(longLived bytes: Int, client: String) throws(CallFailure) -> MemoryCharge? {
         guard bytes > ClientMemory.tinyBytesMax else { return nil }
-        guard memory.admits(lasting: bytes, isModest: false) else {
-            memory.memory.note(.watchRefused, client: client)
+        guard memory.admits(longLived: bytes, isLightlyLoaded: false) else {
+            memory.memory.record(.watchRefused, client: client)
             throw CallFailure(.tooManyRequests)
         }
-        return MemoryCharge(bytes, to: memory.memory, isLasting: true)
+        return MemoryCharge(bytes, to: memory.memory, isLongLived: true)
     }
 
     /// Whether metrics or a status report may be sent; they go before other reads, because they explain a shortage.
     package func admits(report bytes: Int, client: String) -> Bool {
         if memory.admits(result: bytes) { return true }
-        memory.memory.note(.requestRefused, client: client)
+        memory.memory.record(.requestRefused, client: client)
         return false
     }
 
@@ -53,7 +53,7 @@ extension LoopContext {
     }
 
     func note(_ shortage: MemoryShortage, of call: any ServiceCall) {
-        memory.memory.note(shortage, client: call.address)
+        memory.memory.record(shortage, client: call.address)
     }
 }
 
@@ -62,7 +62,7 @@ extension MemoryShortage {
     init?(_ status: RPCStatus) {
         switch EtcdError(rawValue: status.message) {
         case .tooManyRequests: self = .requestRefused
-        case .requestTooLarge, .answerTooLarge: self = .tooLarge
+        case .requestTooLarge, .responseTooLarge: self = .tooLarge
         case .responseDropped: self = .responseDropped
         default: return nil
         }

@@ -16,16 +16,16 @@ final class MemoryQueue {
 
     private let memory: MemoryAccount
     private let environment: any LoopEnvironment
-    private let patienceMilliseconds: UInt64
+    private let timeoutMilliseconds: UInt64
     private var waiters: [Waiter] = []
     private var isScheduled = false
 
     static let intervalMilliseconds: UInt64 = 10
 
-    init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, patienceMilliseconds: UInt64)
+    init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, timeoutMilliseconds: UInt64)
     {
-        (self.memory, self.environment, self.patienceMilliseconds) = (
-            memory, environment, patienceMilliseconds
+        (self.memory, self.environment, self.timeoutMilliseconds) = (
+            memory, environment, timeoutMilliseconds
         )
     }
 
@@ -34,8 +34,8 @@ final class MemoryQueue {
         _ call: any ServiceCall, until fits: @escaping () -> Bool,
         resume: @escaping (_ hasMemory: Bool) -> Void
     ) {
-        memory.memory.note(.responseQueued, client: call.address)
-        let deadline = environment.now.advanced(milliseconds: patienceMilliseconds)
+        memory.memory.record(.responseQueued, client: call.address)
+        let deadline = environment.now.advanced(milliseconds: timeoutMilliseconds)
         waiters.append(Waiter(call: call, fits: fits, deadline: deadline, resume: resume))
         schedule()
     }
@@ -49,7 +49,7 @@ final class MemoryQueue {
         environment.after(milliseconds: Self.intervalMilliseconds) { [self] in
             isScheduled = false
             let now = environment.now
-            var left: [Waiter] = []
+            var remaining: [Waiter] = []
             for waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
                 // Resumed reads take time, and the loop's other connections need their turn.
                 let hasTime = environment.now.since(now) < ReadPacer.stepMilliseconds
@@ -57,10 +57,10 @@ final class MemoryQueue {
                 if hasMemory || waiter.deadline <= now {
                     waiter.resume(hasMemory)
                 } else {
-                    left.append(waiter)
+                    remaining.append(waiter)
                 }
             }
-            waiters = left + waiters
+            waiters = remaining + waiters
             schedule()
         }
     }

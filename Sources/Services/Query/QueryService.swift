@@ -24,22 +24,22 @@ package final class QueryOperation {
 /// The questions of one event loop; confined to it.
 final class QueryService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.desk, self.auth) = (context, desk, auth)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
     }
 
-    var handlers: [Method: MethodHandler] { [.query: MethodHandler(answer)] }
+    var handlers: [Method: MethodHandler] { [.query: MethodHandler(execute)] }
 
     /// The most time that a question gets; a client may give it less.
     private static let queryMilliseconds: UInt64 = 60_000
 
     /// Answers a question in SQL.
-    private func answer(_ call: any ServiceCall, _ request: QueryRequest) throws(CallFailure) {
+    private func execute(_ call: any ServiceCall, _ request: QueryRequest) throws(CallFailure) {
         guard !request.isLocal else { return try begin(call, request.sql) }
-        try desk.whenLinearizable(call) { [self] () throws(CallFailure) in
+        try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             try begin(call, request.sql)
         }
     }
@@ -49,7 +49,7 @@ final class QueryService {
         // The worker's process, SQLite's memory, and one row on both sides of the socket.
         let bytes = min(3 * sqliteBytes + (2 << 20), context.memory.memory.capacity / 3)
         guard context.memory.admitsLarge(bytes),
-            context.queries.isIdle || context.memory.admits(lasting: bytes, isModest: false)
+            context.queries.isIdle || context.memory.admits(longLived: bytes, isLightlyLoaded: false)
         else {
             context.note(.queryRefused, of: call)
             throw CallFailure(status(of: .tooMany))
@@ -66,32 +66,32 @@ final class QueryService {
         let view = try context.reading { _, view in view }
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(
-            call, query, charge: MemoryCharge(bytes, to: context.memory.memory, isLasting: true))
+            call, query, charge: MemoryCharge(bytes, to: context.memory.memory, isLongLived: true))
         call.work = .query(operation)
         context.environment.after(milliseconds: Self.queryMilliseconds) { [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }
-            desk.end(
+            replicaClient.end(
                 operation.call,
                 RPCStatus(.deadlineExceeded, "the query took too long: narrow it down"))
         }
-        watch(operation)
+        monitor(operation)
         advance(operation)
     }
 
     /// Checks periodically that the pinned state does not keep too many page versions in memory.
-    private func watch(_ operation: QueryOperation) {
+    private func monitor(_ operation: QueryOperation) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) {
             [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }
-            guard !operation.query.keepsTooMuch() else {
+            guard !operation.query.pinsTooMuchMemory() else {
                 context.note(.oldState, of: operation.call)
-                return desk.end(
+                return replicaClient.end(
                     operation.call,
                     RPCStatus(
                         .resourceExhausted,
                         "the query took too long for the database's write rate"))
             }
-            watch(operation)
+            monitor(operation)
         }
     }
 
@@ -103,16 +103,16 @@ final class QueryService {
             return
         }
         operation.isReading = true
-        let isTaken = context.environment.background({ query.next() }) { [self] part in
+        let isAccepted = context.environment.background({ query.next() }) { [self] part in
             operation.isReading = false
             guard call.isOpen else { return cancel(operation) }
-            guard let part else { return desk.end(call, query.failure.map(status) ?? .ok) }
+            guard let part else { return replicaClient.end(call, query.failure.map(status) ?? .ok) }
             call.send(part)
             advance(operation)
         }
-        guard !isTaken else { return }
+        guard !isAccepted else { return }
         operation.isReading = false
-        desk.end(call, status(of: .tooMany))
+        replicaClient.end(call, status(of: .tooMany))
     }
 
     /// Kills the worker of a call that has ended, and has a background thread wait for its exit.
@@ -128,7 +128,7 @@ final class QueryService {
     private func status(of failure: QueryFailure) -> RPCStatus {
         switch failure {
         case .refused(let reason): return RPCStatus(.invalidArgument, reason)
-        case .tooDear(let reason): return RPCStatus(.resourceExhausted, reason)
+        case .limitExceeded(let reason): return RPCStatus(.resourceExhausted, reason)
         case .tooMany:
             return RPCStatus(
                 .resourceExhausted,

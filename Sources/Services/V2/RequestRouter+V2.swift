@@ -25,7 +25,7 @@ package struct V2Client {
     }
 
     /// Somebody who knows a token, and is nobody else.
-    package init(knowing token: V2Token, load: ConnectionLoad?) {
+    package init(discoveryToken token: V2Token, load: ConnectionLoad?) {
         self.init(credentials: Credentials(), load: load)
         self.token = token
     }
@@ -55,39 +55,39 @@ extension RequestRouter {
     /// The user who asks, as the audit log tells it; nil where there is none.
     package func userName(of client: V2Client) -> String? {
         if let login = client.login { return String(decoding: login.name.array, as: UTF8.self) }
-        return userName(of: callV2(client) { (_: Result<V2Answer, RPCStatus>) in })
+        return userName(of: callV2(client) { (_: Result<V2Response, RPCStatus>) in })
     }
 
     /// A call of API v2.
     ///
     /// - Parameter report: gets the answer, once.
-    func callV2<Answer: WireDecodable>(
-        _ client: V2Client, _ report: @escaping (Result<Answer, RPCStatus>) -> Void
+    func callV2<Outcome: WireDecodable>(
+        _ client: V2Client, _ completion: @escaping (Result<Outcome, RPCStatus>) -> Void
     ) -> InnerCall {
         InnerCall(
             with: client.credentials, load: client.load, remoteAddress: client.remoteAddress,
             expires: nil, isAwaited: true
         ) {
-            report($0.flatMap(RequestRouter.read))
+            completion($0.flatMap(RequestRouter.decodeResponse))
         }
     }
 
     /// Has the leader carry out a command.
     package func changeV2(
         _ command: V2Command, by client: V2Client,
-        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+        _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> any ServiceCall {
-        let call = callV2(client) { (result: Result<V2Answer, RPCStatus>) in
+        let call = callV2(client) { (result: Result<V2Response, RPCStatus>) in
             // An older release that leads all the same takes it for the end of a lease.
             let isUnknown = result == .failure(EtcdError.leaseNotFound.status)
-            report(isUnknown ? .failure(Self.unknownToMember) : result)
+            completion(isUnknown ? .failure(Self.unsupportedByMember) : result)
         }
         do throws(CallFailure) {
             if context.status.hasMemberWithoutV2Users {
                 // That may lead, and checks nobody.
-                let right = try rightV2(V2Need(of: command), by: client)
-                guard right == .empty else {
-                    desk.answer(call, right.encoded())
+                let verdict = try authorizeV2(V2AccessRequirement(of: command), by: client)
+                guard verdict == .empty else {
+                    replicaClient.complete(call, verdict.encoded())
                     return call
                 }
             }
@@ -105,18 +105,18 @@ extension RequestRouter {
         var command = command
         command.time = context.environment.wallClockNanoseconds
         command.login = client.login
-        command.isByToken = client.token != nil
-        guard !context.status.hasMemberWithoutV2 else { throw CallFailure(Self.unknownToMember) }
+        command.hasDiscoveryToken = client.token != nil
+        guard !context.status.hasMemberWithoutV2 else { throw CallFailure(Self.unsupportedByMember) }
         let byteCount = command.escapedByteCount
         guard byteCount <= context.limits.responseBytesMax else {
             context.note(.tooLarge, of: call)
             throw CallFailure(.requestTooLarge)
         }
         try context.admit(call, bytes: byteCount)
-        try desk.submit(call, .v2(command), byteCount)
+        try replicaClient.submit(call, .v2(command), byteCount)
     }
 
-    private static let unknownToMember = RPCStatus(
+    private static let unsupportedByMember = RPCStatus(
         .unimplemented, "a member runs a release without API v2: upgrade all members")
 
     /// Reads a key or a directory.
@@ -125,33 +125,33 @@ extension RequestRouter {
     ///   - need: what its client has to be allowed.
     ///   - isLinearizable: whether it has to show every change that was acknowledged before.
     package func readV2(
-        _ path: V2Path, _ need: V2Need, isRecursive: Bool, isLinearizable: Bool,
-        by client: V2Client, _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+        _ path: V2Path, _ need: V2AccessRequirement, isRecursive: Bool, isLinearizable: Bool,
+        by client: V2Client, _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> (any ServiceCall)? {
-        answerV2(isLinearizable: isLinearizable, by: client, report) {
+        respondV2(isLinearizable: isLinearizable, by: client, completion) {
             [self] () throws(CallFailure) in
             let key = try readKeyV2(path, by: client)
-            let answer =
+            let response =
                 if let key { key } else {
                     try readingV2(need, by: client) { (reader) throws(V2Failure) in
                         try read(path, isRecursive: isRecursive, from: reader, for: client)
                     }
                 }
-            try admitV2(responseBytes: answer.body.count, for: client)
-            return answer
+            try admitV2(responseBytes: response.body.count, for: client)
+            return response
         }
     }
 
     /// Reads a node, and reports a list that is too large, which is the only internal error of a read.
     private func read(
         _ path: V2Path, isRecursive: Bool, from reader: V2Reader, for client: V2Client
-    ) throws(V2Failure) -> V2Answer {
+    ) throws(V2Failure) -> V2Response {
         do throws(V2Failure) {
-            return try reader.answer(
+            return try reader.response(
                 at: path, isRecursive: isRecursive, now: context.environment.wallClockNanoseconds)
         } catch {
             if case .refused(let refusal) = error, refusal.code == .raftInternal {
-                context.memory.memory.note(.tooLarge, client: client.remoteAddress ?? "")
+                context.memory.memory.record(.tooLarge, client: client.remoteAddress ?? "")
             }
             throw error
         }
@@ -160,21 +160,21 @@ extension RequestRouter {
     /// Refuses a read for whose response there is no memory.
     func admitV2(responseBytes: Int, for client: V2Client) throws(CallFailure) {
         guard !context.memory.admits(response: responseBytes) else { return }
-        context.memory.memory.note(.requestRefused, client: client.remoteAddress ?? "")
+        context.memory.memory.record(.requestRefused, client: client.remoteAddress ?? "")
         throw CallFailure(.tooManyRequests)
     }
 
     /// Answers the commonest request, for a key that is just there; nil if it is not that.
     private func readKeyV2(
         _ path: V2Path, by client: V2Client
-    ) throws(CallFailure) -> V2Answer? {
+    ) throws(CallFailure) -> V2Response? {
         guard client.login == nil, context.status.totalBytes > 0, try !auth.isEnabled() else {
             return nil
         }
         do throws(StorageError) {
-            return try context.store.once { (keys, view) throws(StorageError) in
+            return try context.store.readSingleStatement { (keys, view) throws(StorageError) in
                 // Users of v3 that came just now are looked at by the longer way.
-                try V2Reader(keys.tree).plainAnswer(at: path) { auth.isCurrent(view()) }
+                try V2Reader(keys.tree).plainResponse(at: path) { auth.isCurrent(view()) }
             }
         } catch {
             context.store.report(error)
@@ -184,33 +184,33 @@ extension RequestRouter {
 
     /// Tells whether a client may have what it needs, by the users as every change before has left them.
     package func checkV2(
-        _ need: V2Need, by client: V2Client,
-        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+        _ need: V2AccessRequirement, by client: V2Client,
+        _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> (any ServiceCall)? {
-        answerV2(isLinearizable: true, by: client, report) { [self] () throws(CallFailure) in
-            try rightV2(need, by: client)
+        respondV2(isLinearizable: true, by: client, completion) { [self] () throws(CallFailure) in
+            try authorizeV2(need, by: client)
         }
     }
 
     /// Why a client may not have what it needs, by the users as they are here; empty if it may.
-    func rightV2(_ need: V2Need, by client: V2Client) throws(CallFailure) -> V2Answer {
+    func authorizeV2(_ need: V2AccessRequirement, by client: V2Client) throws(CallFailure) -> V2Response {
         try readingV2(need, by: client) { _ throws(V2Failure) in .empty }
     }
 
     /// - Returns: the call that waits for what has to be known first; nil if the answer is given.
-    func answerV2(
+    func respondV2(
         isLinearizable: Bool, by client: V2Client,
-        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void,
-        _ body: @escaping () throws(CallFailure) -> V2Answer
+        _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void,
+        _ body: @escaping () throws(CallFailure) -> V2Response
     ) -> (any ServiceCall)? {
         let isLocal = !isLinearizable || context.status.readsLocally
-        if isLocal, reads.pacer.runNow({ report(Result(catching: body).mapError(\.status)) }) {
+        if isLocal, reads.pacer.runNow({ completion(Result(catching: body).mapError(\.status)) }) {
             return nil
         }
-        let call = callV2(client, report)
-        let read = { [self] () throws(CallFailure) in desk.answer(call, try body().encoded()) }
+        let call = callV2(client, completion)
+        let read = { [self] () throws(CallFailure) in replicaClient.complete(call, try body().encoded()) }
         do throws(CallFailure) {
-            try isLocal ? reads.pacer.postpone(call, read) : desk.whenLinearizable(call, read)
+            try isLocal ? reads.pacer.postpone(call, read) : replicaClient.whenLinearizable(call, read)
         } catch {
             call.finish(error.status)
         }
@@ -218,17 +218,17 @@ extension RequestRouter {
     }
 
     /// Makes a call of API v3 for a client of API v2.
-    package func askV3<Answer: WireDecodable>(
+    package func callV3<Outcome: WireDecodable>(
         _ method: Method, _ request: some WireMessage, by client: V2Client,
-        _ report: @escaping (Result<Answer, RPCStatus>) -> Void
+        _ completion: @escaping (Result<Outcome, RPCStatus>) -> Void
     ) -> any ServiceCall {
-        let call = callV2(client, report)
+        let call = callV2(client, completion)
         receive(call, method, request.encoded())
         return call
     }
 
     /// How many keys have ended because their time was over.
-    package func expiredV2() throws(CallFailure) -> Int64 {
+    package func expiredKeyCountV2() throws(CallFailure) -> Int64 {
         guard context.status.totalBytes > 0 else { return 0 }
         return try context.reading { (keys, _) throws(StorageError) in
             try V2Reader(keys.tree).expired()
@@ -237,33 +237,33 @@ extension RequestRouter {
 
     /// Reads the tree for a client that may have what it needs, in the state that is read.
     package func readingV2(
-        _ need: V2Need, by client: V2Client, _ body: (V2Reader) throws(V2Failure) -> V2Answer
-    ) throws(CallFailure) -> V2Answer {
-        if let token = client.token, token.opens(need) { return try readingV2(body) }
+        _ need: V2AccessRequirement, by client: V2Client, _ body: (V2Reader) throws(V2Failure) -> V2Response
+    ) throws(CallFailure) -> V2Response {
+        if let token = client.token, token.grants(need) { return try readingV2(body) }
         let isAdministrator = try admitV2(client)
-        let (answer, view) = try viewingV2 { (reader) throws(V2Failure) in
+        let (response, view) = try readingV2WithView { (reader) throws(V2Failure) in
             if !isAdministrator { try reader.check(need, client.login) }
             return try body(reader)
         }
         // What was read may be newer than the users that were asked.
         try admitV2(client, reading: view)
-        return answer
+        return response
     }
 
     /// Reads the tree as it is here; a refusal becomes its answer.
     func readingV2(
-        _ body: (V2Reader) throws(V2Failure) -> V2Answer
-    ) throws(CallFailure) -> V2Answer {
-        try viewingV2(body).answer
+        _ body: (V2Reader) throws(V2Failure) -> V2Response
+    ) throws(CallFailure) -> V2Response {
+        try readingV2WithView(body).response
     }
 
-    private func viewingV2(
-        _ body: (V2Reader) throws(V2Failure) -> V2Answer
-    ) throws(CallFailure) -> (answer: V2Answer, view: StoreView) {
+    private func readingV2WithView(
+        _ body: (V2Reader) throws(V2Failure) -> V2Response
+    ) throws(CallFailure) -> (response: V2Response, view: StoreView) {
         guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
         return try context.reading { (keys, view) throws(StorageError) in
             (
-                try answeringV2 { () throws(V2Failure) in
+                try respondingV2 { () throws(V2Failure) in
                     try body(V2Reader(keys.tree, listBytesMax: context.limits.responseBytesMax))
                 }, view
             )

@@ -30,14 +30,14 @@ extension RequestRouter {
     /// Answers a question about users, roles, or whether requests are checked; anybody may ask for the last.
     package func readV2(
         _ account: V2Account, by client: V2Client,
-        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+        _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> (any ServiceCall)? {
-        answerV2(isLinearizable: false, by: client, report) { [self] () throws(CallFailure) in
-            let read = { (reader: V2Reader) throws(V2Failure) in try reader.answer(about: account) }
-            let answer =
-                account == .checks ? try readingV2(read) : try readingV2(.root, by: client, read)
-            try admitV2(responseBytes: answer.body.count, for: client)
-            return answer
+        respondV2(isLinearizable: false, by: client, completion) { [self] () throws(CallFailure) in
+            let read = { (reader: V2Reader) throws(V2Failure) in try reader.response(about: account) }
+            let response =
+                account == .authEnabled ? try readingV2(read) : try readingV2(.root, by: client, read)
+            try admitV2(responseBytes: response.body.count, for: client)
+            return response
         }
     }
 
@@ -46,24 +46,24 @@ extension RequestRouter {
     /// - Parameter body: what is to become of it, as JSON; nil if it goes.
     package func changeV2(
         _ account: V2Account, _ body: [UInt8]?, by client: V2Client,
-        _ report: @escaping (Result<V2Answer, RPCStatus>) -> Void
+        _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) -> any ServiceCall {
-        let call = callV2(client, report)
+        let call = callV2(client, completion)
         do throws(CallFailure) {
             guard !context.status.hasMemberWithoutV2Users else {
-                throw CallFailure(Self.usersUnknownToMember)
+                throw CallFailure(Self.usersUnsupportedByMember)
             }
             // Nothing is read, and no password hashed, for just anybody.
-            let right = try rightV2(.root, by: client)
+            let verdict = try authorizeV2(.root, by: client)
             // Parsed, a list of short names takes ten times its size.
-            guard right.refusal != nil || body?.count ?? 0 <= context.limits.responseBytesMax / 8
+            guard verdict.refusal != nil || body?.count ?? 0 <= context.limits.responseBytesMax / 8
             else {
                 context.note(.tooLarge, of: call)
                 throw CallFailure(.requestTooLarge)
             }
-            let change = right.refusal.map { .failure($0) } ?? Self.change(account, body)
+            let change = verdict.refusal.map { .failure($0) } ?? Self.change(account, body)
             switch change {
-            case .failure(let refusal): desk.answer(call, V2Answer(refusal).encoded())
+            case .failure(let refusal): replicaClient.complete(call, V2Response(refusal).encoded())
             case .success(let change):
                 guard let user = change.user, !user.password.isEmpty else {
                     try submit(change.command, for: call, by: client)
@@ -94,7 +94,7 @@ extension RequestRouter {
         _ account: V2Account, _ body: [UInt8]?
     ) -> Result<(command: V2Command, user: V2User?), V2AccountRefusal> {
         var command = V2Command(body == nil ? .delete : .put, account)
-        guard let body, account != .checks else { return .success((command, nil)) }
+        guard let body, account != .authEnabled else { return .success((command, nil)) }
         func refusal(_ text: String) -> Result<
             (command: V2Command, user: V2User?), V2AccountRefusal
         > {
@@ -126,6 +126,6 @@ extension RequestRouter {
         }
     }
 
-    private static let usersUnknownToMember = RPCStatus(
+    private static let usersUnsupportedByMember = RPCStatus(
         .unimplemented, "a member runs a release without users of API v2: upgrade all members")
 }

@@ -19,7 +19,7 @@ package enum V2Refusal: Error {
 
 /// The tokens behind names and passwords; confined to its event loop.
 package final class V2Logins {
-    private let front: RequestRouter
+    private let router: RequestRouter
     /// By a digest of what was sent; looked up, never iterated.
     private var tokens: [[UInt8]: String] = [:]
     /// Of the users that they belong to: a JWT does not tell that its user has another password since.
@@ -27,8 +27,8 @@ package final class V2Logins {
 
     private static let tokensMax = 1000
 
-    package init(front: RequestRouter) {
-        self.front = front
+    package init(router: RequestRouter) {
+        self.router = router
     }
 
     /// Lets a client in, or refuses it.
@@ -39,18 +39,18 @@ package final class V2Logins {
     ///   - isOpen: whether it asks for something that v2's own users keep from nobody.
     /// - Returns: the login that it waits for; nil if `next` was called.
     package func admit(
-        authorization: String?, commonName: String?, isOpen: Bool, from remoteAddress: String,
+        authorization: String?, commonName: String?, isPublic: Bool, from remoteAddress: String,
         load: ConnectionLoad?, _ next: @escaping (Result<V2Client, V2Refusal>) -> Void
     ) -> (any ServiceCall)? {
-        let nobody = V2Client(
+        let anonymous = V2Client(
             credentials: Credentials(), load: load, remoteAddress: remoteAddress)
         do throws(CallFailure) {
-            guard try front.auth.isEnabled() else {
-                guard !isOpen else {
-                    next(.success(nobody))
+            guard try router.auth.isEnabled() else {
+                guard !isPublic else {
+                    next(.success(anonymous))
                     return nil
                 }
-                return try identify(authorization, commonName, nobody, next)
+                return try identify(authorization, commonName, anonymous, next)
             }
         } catch {
             next(.failure(.failure(error.status)))
@@ -62,7 +62,7 @@ package final class V2Logins {
             next(check(V2Client(credentials: credentials, load: load)))
             return nil
         }
-        let revision = front.auth.state.revision
+        let revision = router.auth.state.revision
         if self.revision != revision { (tokens, self.revision) = ([:], revision) }
         let digest = SecretDigest.of(Array(authorization.utf8))
         if let token = tokens[digest] {
@@ -72,20 +72,20 @@ package final class V2Logins {
                 return nil
             }
         }
-        return front.askV3(.authenticate, login, by: nobody) { [self] in
-            next(take($0, digest, asOf: revision, load, name: login.name))
+        return router.callV3(.authenticate, login, by: anonymous) { [self] in
+            next(completeLogin($0, digest, asOf: revision, load, name: login.name))
         }
     }
 
-    private func take(
-        _ result: Result<TokenAnswer, RPCStatus>, _ digest: [UInt8], asOf revision: UInt64,
+    private func completeLogin(
+        _ result: Result<DecodedAuthenticateResponse, RPCStatus>, _ digest: [UInt8], asOf revision: UInt64,
         _ load: ConnectionLoad?, name: String
     ) -> Result<V2Client, V2Refusal> {
         switch result {
-        case .success(let answer):
+        case .success(let response):
             if tokens.count >= Self.tokensMax { tokens = [:] }
-            if self.revision == revision { tokens[digest] = answer.token }
-            return check(V2Client(credentials: Credentials(token: answer.token), load: load))
+            if self.revision == revision { tokens[digest] = response.token }
+            return check(V2Client(credentials: Credentials(token: response.token), load: load))
         case .failure(EtcdError.authenticationFailed.status):
             return .failure(.password(name: name))
         case .failure(let status): return .failure(.failure(status))
@@ -94,7 +94,7 @@ package final class V2Logins {
 
     private func check(_ client: V2Client) -> Result<V2Client, V2Refusal> {
         do throws(CallFailure) {
-            try front.admitV2(client)
+            try router.admitV2(client)
             return .success(client)
         } catch {
             let refusals: [EtcdError] = [
@@ -110,32 +110,32 @@ package final class V2Logins {
 
     /// Finds out who somebody is among the users of API v2, if requests are checked.
     private func identify(
-        _ authorization: String?, _ commonName: String?, _ nobody: V2Client,
+        _ authorization: String?, _ commonName: String?, _ anonymous: V2Client,
         _ next: @escaping (Result<V2Client, V2Refusal>) -> Void
     ) throws(CallFailure) -> (any ServiceCall)? {
         guard let authorization else {
-            next(.success(try certified(commonName, nobody)))
+            next(.success(try identifyByCertificate(commonName, anonymous)))
             return nil
         }
         let given = AuthenticateRequest(authorization: authorization)
-        guard let user = try front.userV2(given?.name.utf8Bytes ?? []) else {
-            next(.success(nobody))
+        guard let user = try router.userV2(given?.name.utf8Bytes ?? []) else {
+            next(.success(anonymous))
             return nil
         }
         guard let given else {
             next(.failure(.credentials))
             return nil
         }
-        let call = front.callV2(nobody) { (result: Result<V2Answer, RPCStatus>) in
+        let call = router.callV2(anonymous) { (result: Result<V2Response, RPCStatus>) in
             switch result {
-            case .success: next(.success(nobody.proven(user)))
+            case .success: next(.success(anonymous.authenticated(user)))
             case .failure(EtcdError.authenticationFailed.status):
                 next(.failure(.password(name: given.name)))
             case .failure(let status): next(.failure(.failure(status)))
             }
         }
         do throws(CallFailure) {
-            try front.logins.check(
+            try router.logins.check(
                 given.password.utf8Bytes, user.hash.array, of: user.name.array, for: call
             ) { call.finish(.ok) }
         } catch {
@@ -145,19 +145,19 @@ package final class V2Logins {
     }
 
     /// Whoever has a certificate with a user's name is that user; others are nobody.
-    private func certified(
-        _ commonName: String?, _ nobody: V2Client
+    private func identifyByCertificate(
+        _ commonName: String?, _ anonymous: V2Client
     ) throws(CallFailure) -> V2Client {
-        guard front.auth.settings.trustsCertificates, let commonName,
-            let user = try front.userV2(commonName.utf8Bytes), !user.hash.isEmpty
-        else { return nobody }
-        return nobody.proven(V2Login(name: user.name.array, hash: []))
+        guard router.auth.settings.trustsCertificates, let commonName,
+            let user = try router.userV2(commonName.utf8Bytes), !user.hash.isEmpty
+        else { return anonymous }
+        return anonymous.authenticated(V2Login(name: user.name.array, hash: []))
     }
 }
 
 extension V2Client {
     /// The same client, who has proven to be somebody.
-    fileprivate func proven(_ login: V2Login) -> V2Client {
+    fileprivate func authenticated(_ login: V2Login) -> V2Client {
         V2Client(
             credentials: credentials, load: load, remoteAddress: remoteAddress, login: login)
     }
@@ -179,7 +179,7 @@ extension AuthenticateRequest {
 }
 
 /// The answer of Authenticate.
-private struct TokenAnswer: WireDecodable {
+private struct DecodedAuthenticateResponse: WireDecodable {
     var token = ""
 
     static var empty: Self { Self() }

@@ -9,48 +9,48 @@ internal import Storage
 /// Looks for keys that are due; confined to one event loop.
 package final class V2Ticker {
     private let context: LoopContext
-    private let sees: (UInt64) -> Void
+    private let reportLeader: (UInt64) -> Void
     /// What was read last.
-    private var readIndex: UInt64 = 0
+    private var lastReadIndex: UInt64 = 0
     private var term: UInt64 = 0
-    private var end: Int64?
+    private var nextExpiry: Int64?
     /// The time that was written down last, and when this member first saw it.
     private var written: (time: Int64, seen: Tick)?
 
     /// How often it looks, in milliseconds.
-    private static let interval: UInt64 = 500
+    private static let intervalMilliseconds: UInt64 = 500
     /// How much longer others wait than the leader, which may not serve API v2 itself.
-    private static let patience: Int64 = 3_000_000_000
+    private static let followerDelayNanoseconds: Int64 = 3_000_000_000
 
-    /// - Parameter sees: told the leader at each look; 0 is none.
-    package init(front: RequestRouter, sees: @escaping (UInt64) -> Void) {
-        context = front.context
-        self.sees = sees
+    /// - Parameter reportLeader: told the leader at each look; 0 is none.
+    package init(router: RequestRouter, reportLeader: @escaping (UInt64) -> Void) {
+        context = router.context
+        self.reportLeader = reportLeader
     }
 
     /// Looks now, and then again and again as long as anybody holds this.
     package func run() {
-        look()
-        context.environment.after(milliseconds: Self.interval) { [weak self] in self?.run() }
+        check()
+        context.environment.after(milliseconds: Self.intervalMilliseconds) { [weak self] in self?.run() }
     }
 
-    private func look() {
+    private func check() {
         let now = context.environment.now
-        sees(context.status.leader)
+        reportLeader(context.status.leader)
         let applied = context.status.applied
-        if applied != readIndex, context.status.totalBytes > 0 {
-            readIndex = applied
+        if applied != lastReadIndex, context.status.totalBytes > 0 {
+            lastReadIndex = applied
             read(now)
         }
-        guard let end, let written, context.status.leader != 0 else { return }
+        guard let nextExpiry, let written, context.status.leader != 0 else { return }
         // A new leader counts from its first command on.
-        let isNew = context.status.term != term
+        let isNewTerm = context.status.term != term
         let time = written.time + Int64(now.since(written.seen)) * 1_000_000
         let isLeading = context.status.leader == context.identity.memberID
         // A leader of an older release can't end them.
         guard isLeading || !context.status.hasMemberWithoutV2 else { return }
-        let due = min(end, written.time + V2Limits.timeLagMax) + (isLeading ? 0 : Self.patience)
-        guard time >= due || isNew && isLeading else { return }
+        let due = min(nextExpiry, written.time + V2Limits.timeLagMax) + (isLeading ? 0 : Self.followerDelayNanoseconds)
+        guard time >= due || isNewTerm && isLeading else { return }
         term = context.status.term
         var command = V2Command(.expire, V2Path(.keys, names: []))
         command.time = context.environment.wallClockNanoseconds
@@ -61,9 +61,9 @@ package final class V2Ticker {
     private func read(_ now: Tick) {
         do throws(StorageError) {
             let found = try context.store.read { (keys, _) throws(StorageError) in
-                try V2Reader(keys.tree).firstEnd()
+                try V2Reader(keys.tree).firstExpiry()
             }
-            end = found?.end
+            nextExpiry = found?.end
             guard let found else { return written = nil }
             if written?.time != found.written { written = (found.written, now) }
         } catch {

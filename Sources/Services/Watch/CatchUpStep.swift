@@ -17,9 +17,9 @@ final class CatchUpStep {
     /// None of them needs anything from before the revision with which it begins.
     var watchers: [Watcher]
     /// Whether it reads for the watch that has waited longest, although another is further behind; kept by the hub.
-    var isSpare = false
+    var isOutOfTurn = false
     /// Where it begins to read, or goes on after a pause.
-    private(set) var place: PackedRevision
+    private(set) var position: PackedRevision
     /// Whether it paused within a revision, and has to read on before anybody gets what it found.
     private(set) var isPaused = false
     /// Events, in the order found: those with the previous value beside those without.
@@ -31,12 +31,12 @@ final class CatchUpStep {
     /// Changes looked at.
     private(set) var changesRead = 0
     /// The last revision of which somebody wanted something: only that one may be large.
-    private var matched: Int64 = -1
+    private var matchedRevision: Int64 = -1
     /// Where in `events` it begins.
-    private var matchedPlace: Int32 = 0
+    private var matchedStart: Int32 = 0
 
     private let end: Int64
-    private let placesMax: Int
+    private let matchesMax: Int
     private let bytesMax: Int
     private let charge: MemoryCharge
     private var index = WatchIndex()
@@ -47,22 +47,22 @@ final class CatchUpStep {
     /// Bytes of events, counted for each watch that gets them.
     private var byteCount = 0
     /// Places in `events` that all watches together have noted.
-    private var placeCount = 0
+    private var matchCount = 0
     /// Who wants the change being looked at.
-    private var takers: [Watcher] = []
+    private var recipients: [Watcher] = []
     private var isReadingPrevious = false
 
     /// Prepares a step from a revision that is not after `end`.
     init(
-        _ watchers: [Watcher], from start: Int64, through end: Int64, placesMax: Int, bytesMax: Int,
+        _ watchers: [Watcher], from start: Int64, through end: Int64, matchesMax: Int, bytesMax: Int,
         memory: ClientMemory
     ) {
         self.bytesMax = bytesMax
         charge = MemoryCharge(0, to: memory)
         self.watchers = watchers
-        place = PackedRevision(main: start)
+        position = PackedRevision(main: start)
         self.end = end
-        self.placesMax = placesMax
+        self.matchesMax = matchesMax
         nextRevision = start
         current = start - 1
         for watcher in watchers { index.insert(watcher) }
@@ -76,7 +76,7 @@ final class CatchUpStep {
         isPaused = false
         let bound = reader.stepBound
         let changesBefore = changesRead
-        let cursor = try ChangeCursor(reader: reader, from: place)
+        let cursor = try ChangeCursor(reader: reader, from: position)
         defer {
             cursor.close()
             charge.bytes = heldBytes
@@ -86,8 +86,8 @@ final class CatchUpStep {
             guard revision <= end else { break }
             if revision != current {
                 // The first one is read whatever it costs: somebody goes on with each step.
-                let isOver = changesRead > 0 && (wasPaused || isFull || reader.isPast(bound))
-                guard !isOver else {
+                let shouldStop = changesRead > 0 && (wasPaused || isFull || reader.isPast(bound))
+                guard !shouldStop else {
                     nextRevision = revision
                     return
                 }
@@ -95,14 +95,14 @@ final class CatchUpStep {
             } else if changesRead > changesBefore {
                 let count = changesRead - changesBefore
                 guard count < WatchLimits.catchUpChangesMax, !reader.isPast(bound) else {
-                    place = cursor.revision
+                    position = cursor.revision
                     isPaused = true
-                    takers = []
+                    recipients = []
                     return
                 }
             }
             changesRead += 1
-            if heldBytes > bytesMax, matched == current, revisions > 1 {
+            if heldBytes > bytesMax, matchedRevision == current, revisions > 1 {
                 if watchers.contains(where: { $0.nextRevision < current }) {
                     return endBeforeCurrentRevision()
                 }
@@ -120,17 +120,17 @@ final class CatchUpStep {
     /// Leaves a revision that does not fit behind the earlier ones to the next step, which begins with it.
     private func endBeforeCurrentRevision() {
         for watcher in watchers {
-            while watcher.pending.last.map({ $0 >= matchedPlace }) == true {
+            while watcher.pending.last.map({ $0 >= matchedStart }) == true {
                 watcher.pending.removeLast()
             }
         }
-        events.removeSubrange(Int(matchedPlace)...)
+        events.removeSubrange(Int(matchedStart)...)
         eventBytes = events.byteCount
         nextRevision = current
     }
 
     /// Lets go of watches that ended during a pause.
-    func forgetCanceled() {
+    func removeCanceled() {
         for watcher in watchers where watcher.isCanceled { release(watcher) }
         watchers.removeAll { $0.isCanceled }
     }
@@ -138,14 +138,14 @@ final class CatchUpStep {
     /// Keeps the events for watches that wait for theirs, and lets go of all others.
     func keep(for waiting: [Watcher]) {
         watchers = waiting
-        takers = []
+        recipients = []
         index = WatchIndex()
     }
 
     /// After a failure, the watches that need what could not be read; the others can go on without them.
-    var stopped: [Watcher] {
-        if isReadingPrevious { return takers.filter(\.wantsPrevious) }
-        let last = max(place.main, current)
+    var blockedWatchers: [Watcher] {
+        if isReadingPrevious { return recipients.filter(\.wantsPrevious) }
+        let last = max(position.main, current)
         return watchers.filter { $0.nextRevision <= last }
     }
 
@@ -162,7 +162,7 @@ final class CatchUpStep {
     private func offer(_ cursor: ChangeCursor, _ reader: KeyReader) throws(StorageError) {
         let record = cursor.record
         let revision = current
-        takers.removeAll(keepingCapacity: true)
+        recipients.removeAll(keepingCapacity: true)
         index.forEachWatcher(of: Bytes(Array(cursor.key))) { watcher in
             var isNew = revision >= watcher.nextRevision
             #if SIMULATION
@@ -171,63 +171,63 @@ final class CatchUpStep {
                 }
             #endif
             guard isNew, watcher.wants(isDelete: !record.isLive) else { return }
-            takers.append(watcher)
+            recipients.append(watcher)
         }
-        guard !takers.isEmpty else { return }
-        if heldBytes > bytesMax, matched == revision {
+        guard !recipients.isEmpty else { return }
+        if heldBytes > bytesMax, matchedRevision == revision {
             // This revision alone fills the step. Watches that have a part of it stream it; others get another step.
-            for watcher in takers {
+            for watcher in recipients {
                 if !watcher.pending.isEmpty {
                     (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)
                 }
                 release(watcher)
             }
-            let leaving = Set(takers.map(ObjectIdentifier.init))
+            let leaving = Set(recipients.map(ObjectIdentifier.init))
             return watchers.removeAll { leaving.contains(ObjectIdentifier($0)) }
         }
-        if matched != revision {
-            matched = revision
-            matchedPlace = Int32(events.count)
+        if matchedRevision != revision {
+            matchedRevision = revision
+            matchedStart = Int32(events.count)
             revisions += 1
         }
         let hasPrevious = Self.hasPrevious(cursor, record)
         var plain: Int32?
         var full: Int32?
-        for watcher in takers {
+        for watcher in recipients {
             // Never the only one that has any: somebody goes on with each step.
-            guard placeCount < placesMax || placeCount == watcher.pending.count else {
-                leaveOut(watcher)
+            guard matchCount < matchesMax || matchCount == watcher.pending.count else {
+                postpone(watcher)
                 continue
             }
             let wantsFull = hasPrevious && watcher.wantsPrevious
-            let place: Int32
+            let eventIndex: Int32
             if let known = wantsFull ? full : plain {
-                place = known
+                eventIndex = known
             } else {
-                place = Int32(events.count)
+                eventIndex = Int32(events.count)
                 if wantsFull {
                     events.append(try encodeWithPrevious(cursor, record, reader))
-                    full = place
+                    full = eventIndex
                 } else {
                     events.append(try Self.encode(cursor, record))
-                    plain = place
+                    plain = eventIndex
                 }
-                eventBytes += events[Int(place)].field.count
+                eventBytes += events[Int(eventIndex)].field.count
             }
-            watcher.pending.append(place)
-            placeCount += 1
-            byteCount += events[Int(place)].field.count
+            watcher.pending.append(eventIndex)
+            matchCount += 1
+            byteCount += events[Int(eventIndex)].field.count
         }
     }
 
     /// Leaves a watch to a later step, which reads all of it again.
-    private func leaveOut(_ watcher: Watcher) {
+    private func postpone(_ watcher: Watcher) {
         release(watcher)
         watchers.removeAll { $0 === watcher }
     }
 
     private func release(_ watcher: Watcher) {
-        placeCount -= watcher.pending.count
+        matchCount -= watcher.pending.count
         watcher.pending = []
         index.remove(watcher)
     }

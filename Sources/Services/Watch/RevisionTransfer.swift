@@ -17,15 +17,15 @@ final class RevisionTransfer {
     var hasBegun = false
     var isScheduled = false
     /// The next change to read; nil after the last.
-    private var place: PackedRevision?
+    private var position: PackedRevision?
 
     init(_ watcher: Watcher) {
         (self.watcher, revision) = (watcher, watcher.nextRevision)
-        place = PackedRevision(main: revision)
+        position = PackedRevision(main: revision)
     }
 
     /// Whether everything was read for sending.
-    var isRead: Bool { place == nil }
+    var isRead: Bool { position == nil }
 
     /// Measures the next events.
     func measure(_ reader: KeyReader) throws(StorageError) {
@@ -35,8 +35,8 @@ final class RevisionTransfer {
             return byteCount < 32 * WatchLimits.partBytes ? .more : .enough
         }
         unsentBytes += byteCount
-        guard place == nil else { return }
-        (isMeasured, place) = (true, PackedRevision(main: revision))
+        guard position == nil else { return }
+        (isMeasured, position) = (true, PackedRevision(main: revision))
     }
 
     /// The next events: as many as fit into `bytesMax`, or a single larger one; none if the step found none.
@@ -59,13 +59,13 @@ final class RevisionTransfer {
 
     /// Passes the watch's events to `take`, for one step at most.
     private func read(_ reader: KeyReader, _ take: (EncodedEvent) -> Demand) throws(StorageError) {
-        guard let start = place else { return }
+        guard let start = position else { return }
         let bound = reader.stepBound
         let cursor = try ChangeCursor(reader: reader, from: start)
         defer { cursor.close() }
         var (count, demand) = (0, Demand.more)
         while try cursor.next(), cursor.revision.main == revision {
-            place = cursor.revision
+            position = cursor.revision
             let isStepOver =
                 count > 0 && (count >= WatchLimits.catchUpChangesMax || reader.isPast(bound))
             guard demand == .more, !isStepOver else { return }
@@ -80,7 +80,7 @@ final class RevisionTransfer {
             demand = take(try encode(cursor, record, reader))
             if demand == .refused { return }
         }
-        place = nil
+        position = nil
     }
 
     private func encode(

@@ -20,29 +20,29 @@ extension WatchHub {
         enterLive(after: delivered)
         isWaitingForMemory = false
         beginTransfers()
-        let hasMoved = if let unfinished { handOut(unfinished) } else { false }
-        if !hasMoved { readOn(through: delivered) }
+        let hasMoved = if let undeliveredStep { distribute(undeliveredStep) } else { false }
+        if !hasMoved { continueReading(through: delivered) }
         enterLive(after: delivered)
-        tellBehind()
-        answerProgress()
-        if paused != nil || behind.contains(where: \.canCatchUp) { schedulePump() }
+        reportSlowWatchers()
+        respondToProgressRequests()
+        if pausedStep != nil || behind.contains(where: \.canCatchUp) { schedulePump() }
     }
 
-    private func readOn(through delivered: Int64) {
-        if let paused { return read(paused) }
+    private func continueReading(through delivered: Int64) {
+        if let pausedStep { return read(pausedStep) }
         // `drained` brings back those whose stream is congested.
-        // A watch with pending events waits for memory, and still has them from `unfinished`.
+        // A watch with pending events waits for memory, and still has them from `undeliveredStep`.
         let ready = Array(
             behind.lazy.filter { $0.canCatchUp && !$0.awaitsTransfer && $0.pending.isEmpty }.prefix(
                 watchesPerStep))
         guard let first = ready.first else { return }
         let lowest = ready.reduce(first.nextRevision) { min($0, $1.nextRevision) }
-        let start = spareReads > 0 ? first.nextRevision : lowest
+        let start = outOfTurnBudget > 0 ? first.nextRevision : lowest
         let step = CatchUpStep(
             ready.filter { $0.nextRevision >= start }, from: start, through: delivered,
-            placesMax: limits.catchUpPlacesMax, bytesMax: limits.stepBytesMax, memory: memory.memory
+            matchesMax: limits.catchUpMatchesMax, bytesMax: limits.stepBytesMax, memory: memory.memory
         )
-        step.isSpare = start != lowest
+        step.isOutOfTurn = start != lowest
         read(step)
         // More watches share more reading; but where bytes end a step, each would get less of them at a time.
         let wanted = step.isFullOfBytes ? ready.count / 2 : ready.count * 2
@@ -56,11 +56,11 @@ extension WatchHub {
         catchUp(step)
         let count = step.changesRead - before
         changesRead += count
-        if step.isSpare {
-            spareReads -= count
+        if step.isOutOfTurn {
+            outOfTurnBudget -= count
         } else {
-            let earned = count / WatchLimits.catchUpReadsPerSpare
-            spareReads = min(spareReads + earned, WatchLimits.catchUpChangesMax)
+            let earned = count / WatchLimits.catchUpReadsPerOutOfTurnRead
+            outOfTurnBudget = min(outOfTurnBudget + earned, WatchLimits.catchUpChangesMax)
         }
     }
 
@@ -75,15 +75,15 @@ extension WatchHub {
     }
 
     private func catchUp(_ step: CatchUpStep) {
-        paused = nil
+        pausedStep = nil
         do throws(StorageError) {
-            let overtaking = try store.read { (reader, state) throws(StorageError) -> Int64? in
-                guard step.place.main >= state.compacted else { return state.compacted }
+            let compactedRevision = try store.read { (reader, state) throws(StorageError) -> Int64? in
+                guard step.position.main >= state.compacted else { return state.compacted }
                 try step.read(reader)
                 return nil
             }
-            guard let compacted = overtaking else {
-                if step.isPaused { paused = step } else { handOut(step) }
+            guard let compacted = compactedRevision else {
+                if step.isPaused { pausedStep = step } else { distribute(step) }
                 return
             }
             let overtaken = step.watchers.filter { !$0.isCanceled && $0.nextRevision < compacted }
@@ -95,7 +95,7 @@ extension WatchHub {
                 return head
             }
         } catch {
-            for watcher in step.stopped { watcher.isUnreadable = true }
+            for watcher in step.blockedWatchers { watcher.isUnreadable = true }
             for watcher in step.watchers { watcher.pending = [] }
             store.report(error)
             scheduleRetry()
@@ -108,7 +108,7 @@ extension WatchHub {
     ///
     /// - Returns: whether any watch moved.
     @discardableResult
-    private func handOut(_ step: CatchUpStep) -> Bool {
+    private func distribute(_ step: CatchUpStep) -> Bool {
         let next = step.nextRevision
         var byteCount = 0
         var hasMoved = false
@@ -116,22 +116,22 @@ extension WatchHub {
 
         // One that is further ahead was not reached.
         for watcher in step.watchers where !watcher.isCanceled && watcher.nextRevision < next {
-            let places = watcher.pending
-            let hasRoom =
+            let eventIndexes = watcher.pending
+            let hasCapacity =
                 byteCount < WatchLimits.catchUpBurstBytesMax && !watcher.stream.isCongested
             #if SIMULATION
-                if ServerBug.congestedWatchSkips.isPlanted, !hasRoom {
+                if ServerBug.congestedWatchSkips.isPlanted, !hasCapacity {
                     watcher.pending = []
                     watcher.nextRevision = next
                     continue
                 }
             #endif
-            guard places.isEmpty || hasRoom else {
+            guard eventIndexes.isEmpty || hasCapacity else {
                 waiting.append(watcher)
                 continue
             }
-            let events = places.map { step.events[Int($0)] }
-            guard places.isEmpty || admits(events.byteCount, charged: step.eventBytes, for: watcher)
+            let events = eventIndexes.map { step.events[Int($0)] }
+            guard eventIndexes.isEmpty || admits(events.byteCount, charged: step.eventBytes, for: watcher)
             else {
                 isWaitingForMemory = true
                 waiting.append(watcher)
@@ -166,11 +166,11 @@ extension WatchHub {
             step.watchers.removeAll { $0.pending.isEmpty }
         }
         if step.watchers.isEmpty {
-            if unfinished === step { unfinished = nil }
-        } else if unfinished !== step {
+            if undeliveredStep === step { undeliveredStep = nil }
+        } else if undeliveredStep !== step {
             // Those that waited for another step read again: one is kept at a time.
-            for watcher in unfinished?.watchers ?? [] { watcher.pending = [] }
-            unfinished = step
+            for watcher in undeliveredStep?.watchers ?? [] { watcher.pending = [] }
+            undeliveredStep = step
         }
     }
 

@@ -28,28 +28,28 @@ extension WatchHub {
     private static let immediateProgressWatchesMax = 256
 
     private func requestProgress(through newest: Int64, on stream: WatchStream) {
-        let isOfFuture = stream.watchers.contains { $0.nextRevision > newest + 1 }
-        guard !stream.watchers.isEmpty, !isOfFuture else { return }
-        if stream.progressAsked == nil { progressAsked.append(stream) }
-        stream.progressAsked = max(newest, stream.progressAsked ?? 0)
-        answerProgress()
+        let hasFutureWatch = stream.watchers.contains { $0.nextRevision > newest + 1 }
+        guard !stream.watchers.isEmpty, !hasFutureWatch else { return }
+        if stream.progressRequested == nil { progressRequests.append(stream) }
+        stream.progressRequested = max(newest, stream.progressRequested ?? 0)
+        respondToProgressRequests()
     }
 
     /// Answers those who asked for progress and whose watches have all caught up.
     ///
     /// Requests of one stream that wait together have one answer.
-    func answerProgress() {
-        progressAsked.removeAll { stream in
-            guard let wanted = stream.progressAsked else { return true }
+    func respondToProgressRequests() {
+        progressRequests.removeAll { stream in
+            guard let wanted = stream.progressRequested else { return true }
             guard let delivered, delivered >= wanted else { return false }
-            var isAnswerable = stream.watchers.allSatisfy {
+            var canRespond = stream.watchers.allSatisfy {
                 $0.isLive && $0.nextRevision <= delivered + 1
             }
             #if SIMULATION
-                if ServerBug.progressOvertakes.isPlanted { isAnswerable = true }
+                if ServerBug.progressOvertakes.isPlanted { canRespond = true }
             #endif
-            guard isAnswerable else { return false }
-            stream.progressAsked = nil
+            guard canRespond else { return false }
+            stream.progressRequested = nil
             send(WatchResponseHead(header: header(delivered), watchID: -1), to: stream)
             return true
         }

@@ -30,16 +30,16 @@ extension WatchHub {
     func send(_ batch: EventBatch, to touched: [Watcher]) {
         var encoder = BatchEncoder(batch: batch, store: store, bytesMax: limits.stepBytesMax)
         // Both arrays keep their memory from watch to watch; from batch to batch each watch keeps that of few places.
-        var places: [Int32] = []
+        var eventIndexes: [Int32] = []
         var fields: [EncodedEvent] = []
         var isTurnFull = false
         for watcher in touched {
-            swap(&places, &watcher.pending)
+            swap(&eventIndexes, &watcher.pending)
             defer {
-                places.removeAll(keepingCapacity: places.capacity <= WatchLimits.keptPlacesMax)
-                swap(&places, &watcher.pending)
+                eventIndexes.removeAll(keepingCapacity: eventIndexes.capacity <= WatchLimits.retainedMatchesMax)
+                swap(&eventIndexes, &watcher.pending)
             }
-            guard let first = places.first, !watcher.isCanceled else { continue }
+            guard let first = eventIndexes.first, !watcher.isCanceled else { continue }
             #if SIMULATION
                 if ServerBug.congestedWatchEnds.isPlanted, watcher.stream.isCongested {
                     cancelTooLarge(watcher)
@@ -53,12 +53,12 @@ extension WatchHub {
             }
             // One revision a response, as in etcd: there are clients that look at the first event only.
             var start = 0
-            while start < places.count {
-                let revision = batch.revision(at: places[start])
+            while start < eventIndexes.count {
+                let revision = batch.revision(at: eventIndexes[start])
                 var end = start + 1
-                while end < places.count, batch.revision(at: places[end]) == revision { end += 1 }
+                while end < eventIndexes.count, batch.revision(at: eventIndexes[end]) == revision { end += 1 }
                 let isEncoded = encoder.encode(
-                    places[start..<end], withPrevious: watcher.wantsPrevious, into: &fields)
+                    eventIndexes[start..<end], withPrevious: watcher.wantsPrevious, into: &fields)
                 guard isEncoded, admits(fields.byteCount, for: watcher) else {
                     fallBehind(watcher, from: revision)
                     break
@@ -76,7 +76,7 @@ extension WatchHub {
             if ServerBug.eventsNotAdmitted.isPlanted { isAdmitted = true }
         #endif
         if !isAdmitted, !watcher.isWaitingForMemory {
-            memory.memory.note(.responseQueued, client: watcher.stream.call.address)
+            memory.memory.record(.responseQueued, client: watcher.stream.call.address)
         }
         watcher.isWaitingForMemory = !isAdmitted
         return isAdmitted
@@ -84,10 +84,10 @@ extension WatchHub {
 
     /// Ends a watch that wants more of one revision than fits into a message.
     func cancelTooLarge(_ watcher: Watcher) {
-        memory.memory.note(.tooLarge, client: watcher.stream.call.address)
+        memory.memory.record(.tooLarge, client: watcher.stream.call.address)
         // No revision in the header: the client has not seen this one.
         var head = WatchResponseHead(header: header(0), watchID: watcher.id)
-        head.cancelReason = EtcdError.answerTooLarge.rawValue
+        head.cancelReason = EtcdError.responseTooLarge.rawValue
         end(watcher, head)
     }
 
@@ -105,8 +105,8 @@ extension WatchHub {
             var end = first
             while end < events.endIndex {
                 let next = events[end].field.count
-                let isOver = watcher.wantsFragments && size + next > fragmentBytesMax
-                if isOver, end > first { break }
+                let exceedsFragment = watcher.wantsFragments && size + next > fragmentBytesMax
+                if exceedsFragment, end > first { break }
                 size += next
                 end += 1
             }
@@ -115,17 +115,17 @@ extension WatchHub {
             writer.beginWatchResponse(head)
             for event in events[first..<end] { writer.appendEvent(event) }
             watcher.stream.call.send(writer.take())
-            noteSent(size)
+            recordSent(size)
             first = end
         }
     }
 
-    private func noteSent(_ byteCount: Int) {
-        let wasLittle = turnBytes <= limits.turnBytesMin
+    private func recordSent(_ byteCount: Int) {
+        let wasBelowMinimum = turnBytes <= limits.turnBytesMin
         turnBytes += max(byteCount, WatchLimits.responseBytesMin)
-        untakenBytes += byteCount
+        unreadBytes += byteCount
         // Few turns send more; of the others the end is not waited for.
-        guard wasLittle, turnBytes > limits.turnBytesMin else { return }
+        guard wasBelowMinimum, turnBytes > limits.turnBytesMin else { return }
         // Other turns may follow before the loop looks at its connections again.
         environment.step { [self] in turnBytes = 0 }
     }
@@ -133,14 +133,14 @@ extension WatchHub {
     /// Whether the watches that are left in this turn have to read their events later.
     private func hasSentEnough() -> Bool {
         guard turnBytes > limits.turnBytesMin else { return false }
-        return turnBytes > limits.turnBytesMax || hasMuchUntaken()
+        return turnBytes > limits.turnBytesMax || hasTooMuchUnread()
     }
 
     /// Whether clients have so much to take that watches which are behind go on slowly.
-    func hasMuchUntaken() -> Bool {
-        guard untakenBytes > limits.untakenBytesMax else { return false }
-        untakenBytes = streams.reduce(0) { $0 + $1.call.bufferedBytes }
-        return untakenBytes > limits.untakenBytesMax
+    func hasTooMuchUnread() -> Bool {
+        guard unreadBytes > limits.unreadBytesMax else { return false }
+        unreadBytes = streams.reduce(0) { $0 + $1.call.bufferedBytes }
+        return unreadBytes > limits.unreadBytesMax
     }
 
     // Tag and value of the field `fragment`.
@@ -154,7 +154,7 @@ private struct BatchEncoder {
     private var plain: [EncodedEvent?]
     private var full: [EncodedEvent?]
     /// Where reading previous values ends; nil before the first.
-    private var bound: ReadingBound?
+    private var bound: ReadBudget?
     /// Whether those that are left are read by watches that catch up: there are too many, or one could not be read.
     private var hasReadEnough = false
     /// What further events with previous values may take.
@@ -168,22 +168,22 @@ private struct BatchEncoder {
         full = plain
     }
 
-    /// Replaces what is in `fields` by the events at `places`, which are of one revision.
+    /// Replaces what is in `fields` by the events at `eventIndexes`, which are of one revision.
     ///
     /// - Returns: false if the watch has to read them from the store itself.
     mutating func encode(
-        _ places: ArraySlice<Int32>, withPrevious: Bool, into fields: inout [EncodedEvent]
+        _ eventIndexes: ArraySlice<Int32>, withPrevious: Bool, into fields: inout [EncodedEvent]
     ) -> Bool {
         fields.removeAll(keepingCapacity: true)
         do throws(StorageError) {
             // If reading ended within this revision, the last one is missing: the others need not be gone through.
-            if hasReadEnough, let last = places.last,
+            if hasReadEnough, let last = eventIndexes.last,
                 try event(Int(last), withPrevious: withPrevious) == nil
             {
                 return false
             }
-            for place in places {
-                guard let encoded = try event(Int(place), withPrevious: withPrevious)
+            for eventIndex in eventIndexes {
+                guard let encoded = try event(Int(eventIndex), withPrevious: withPrevious)
                 else { return false }
                 fields.append(encoded)
             }
@@ -197,9 +197,9 @@ private struct BatchEncoder {
 
     /// The event at a place; nil if its previous value was not read yet, and may not be.
     private mutating func event(
-        _ place: Int, withPrevious: Bool
+        _ eventIndex: Int, withPrevious: Bool
     ) throws(StorageError) -> EncodedEvent? {
-        let event = batch.events[place]
+        let event = batch.events[eventIndex]
         // Without a previous value both forms are the same.
         let wantsPrevious = withPrevious && !event.isCreation && event.previous.rawValue != 0
         #if SIMULATION
@@ -209,17 +209,17 @@ private struct BatchEncoder {
                 return event.encoded(previous: nil)
             }
         #endif
-        if let encoded = wantsPrevious ? full[place] : plain[place] { return encoded }
+        if let encoded = wantsPrevious ? full[eventIndex] : plain[eventIndex] { return encoded }
         let encoded: EncodedEvent
         if wantsPrevious {
             guard !hasReadEnough else { return nil }
             encoded = try encodeWithPrevious(event)
-            full[place] = encoded
+            full[eventIndex] = encoded
             bytesLeft -= encoded.field.count
             if bytesLeft < 0 { hasReadEnough = true }
         } else {
             encoded = event.encoded(previous: nil)
-            plain[place] = encoded
+            plain[eventIndex] = encoded
         }
         return encoded
     }
@@ -242,7 +242,7 @@ private struct BatchEncoder {
 }
 
 extension EventBatch {
-    fileprivate func revision(at place: Int32) -> Int64 { events[Int(place)].record.revision.main }
+    fileprivate func revision(at eventIndex: Int32) -> Int64 { events[Int(eventIndex)].record.revision.main }
 }
 
 extension ChangeEvent {
@@ -264,10 +264,10 @@ extension EncodedEvent {
         if record.isLive {
             return EncodedEvent(.put, KeyValueView(key, record, value), previous: previous)
         }
-        let bare = KeyValueView(
+        let tombstone = KeyValueView(
             key: key, createRevision: 0, modRevision: record.revision.main, version: 0,
             value: UnsafeRawBufferPointer(start: nil, count: 0), lease: 0)
-        return EncodedEvent(.delete, bare, previous: previous)
+        return EncodedEvent(.delete, tombstone, previous: previous)
     }
 }
 

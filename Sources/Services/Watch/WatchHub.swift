@@ -32,33 +32,33 @@ package final class WatchHub {
     /// Watches that are not live; who has waited longest for a step comes first.
     var behind: [Watcher] = []
     /// A step of catching up in which some of them have events that they were not sent yet.
-    var unfinished: CatchUpStep?
+    var undeliveredStep: CatchUpStep?
     /// A step that is within a large revision, which takes it several turns; no other one begins before it ends.
-    var paused: CatchUpStep?
+    var pausedStep: CatchUpStep?
     /// For how many of them the next step of catching up reads at most.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
     /// Changes that may be read for the first of them although another is further behind.
-    var spareReads = 0
+    var outOfTurnBudget = 0
     /// Changes read from the history for all of them, since the start.
     var changesRead = 0
     /// Whether those whose events could not be read will be tried again.
     var isRetryScheduled = false
     /// How often all that are behind were looked through for those that had ended, since the start.
-    private(set) var searchesBehind = 0
+    private(set) var sweepCount = 0
     /// Bytes of events sent since this loop last looked at its connections, small responses counted as more, and of
     /// those before no more than `turnBytesMin`.
     var turnBytes = 0
     /// Bytes that clients had not taken when that was last looked at, and those of events sent since.
-    var untakenBytes = 0
+    var unreadBytes = 0
     /// Whether the last step of catching up left events unsent for lack of memory.
     var isWaitingForMemory = false
     /// How many of `behind` operators were told of.
-    private var toldBehind = 0
+    private var reportedSlowWatchers = 0
     /// The last revision handed to this loop; nil until the replica has confirmed the subscription.
     private(set) var delivered: Int64?
     private var isSubscribed = false
     /// Tells the newest subscription, or its end, from those before.
-    private var subscriptions: UInt32 = 0
+    private var subscriptionGeneration: UInt32 = 0
     private var isPumpScheduled = false
     private var isSweepScheduled = false
     var isProgressScheduled = false
@@ -67,11 +67,11 @@ package final class WatchHub {
     private(set) var watcherCount = 0 {
         didSet { status.counts.watchers.add(watcherCount - oldValue) }
     }
-    /// The streams with at least one watch, each at its `placeInHub`.
+    /// The streams with at least one watch, each at its `hubPosition`.
     private(set) var streams: [WatchStream] = []
     /// Those of them whose client waits to hear how far it has seen everything, and until the next look some that no
     /// longer wait.
-    var progressAsked: [WatchStream] = []
+    var progressRequests: [WatchStream] = []
 
     package init(
         identity: Identity, status: SharedStatus, store: LoopStore,
@@ -97,7 +97,7 @@ package final class WatchHub {
         _ request: WatchCreateRequest, on stream: WatchStream, refusal: RPCStatus? = nil,
         admission: UInt64 = 0
     ) throws(StorageError) {
-        stream.isLeft = false
+        stream.isAbandoned = false
         let state = try store.state()
         if let refusal { return refuse(stream, WatchCancelReason.refused(refusal), state) }
         guard !request.isRangeEmpty else {
@@ -108,13 +108,13 @@ package final class WatchHub {
         }
         guard stream.watchers.count < WatchLimits.watchesPerStreamMax,
             memory.admits(
-                lasting: Watcher.charge(for: request),
-                isModest: stream.watchers.count < WatchLimits.fewWatches)
+                longLived: Watcher.charge(for: request),
+                isLightlyLoaded: stream.watchers.count < WatchLimits.lightLoadWatchesMax)
         else {
-            memory.memory.note(.watchRefused, client: stream.call.address)
+            memory.memory.record(.watchRefused, client: stream.call.address)
             return refuse(stream, EtcdError.tooManyRequests.rawValue, state)
         }
-        guard let id = stream.takeID(asked: request.watchID) else {
+        guard let id = stream.takeID(requested: request.watchID) else {
             return refuse(stream, WatchCancelReason.duplicateWatchID, state)
         }
         let next = request.startRevision == 0 ? state.revision + 1 : request.startRevision
@@ -124,13 +124,13 @@ package final class WatchHub {
             if ServerBug.watchBeginsEarly.isPlanted, next > 1 { watcher.nextRevision = next - 1 }
         #endif
         if stream.watchers.isEmpty {
-            stream.placeInHub = streams.count
+            stream.hubPosition = streams.count
             streams.append(stream)
             status.counts.watchStreams.add(1)
         }
         stream.insert(watcher)
         watcherCount += 1
-        memory.chargeLasting(watcher.charge)
+        memory.chargeLongLived(watcher.charge)
         var head = WatchResponseHead(header: header(state.revision), watchID: id)
         head.created = true
         send(head, to: stream)
@@ -199,40 +199,40 @@ package final class WatchHub {
         precondition(
             batch.revision >= delivered, "events \(batch.revision) after \(delivered)")
         self.delivered = batch.revision
-        defer { answerProgress() }
+        defer { respondToProgressRequests() }
         guard index.count > 0 else { return }
-        send(batch, to: notePlaces(batch))
+        send(batch, to: matchEvents(batch))
     }
 
     /// Notes with each live watch which events of a batch it wants; returns those that want any.
     ///
     /// Once all together have noted too many, those that want another one read the batch from the store.
-    private func notePlaces(_ batch: EventBatch) -> [Watcher] {
+    private func matchEvents(_ batch: EventBatch) -> [Watcher] {
         var touched: [Watcher] = []
-        var placeCount = 0
+        var matchCount = 0
         var excess: [Watcher] = []
-        for (place, event) in batch.events.enumerated() {
+        for (eventIndex, event) in batch.events.enumerated() {
             index.forEachWatcher(of: event.key) { watcher in
                 #if SIMULATION
                     if ServerBug.watchIgnoresStart.isPlanted {
                         if watcher.pending.isEmpty { touched.append(watcher) }
-                        return watcher.pending.append(Int32(place))
+                        return watcher.pending.append(Int32(eventIndex))
                     }
                 #endif
                 guard event.record.revision.main >= watcher.nextRevision,
                     watcher.wants(isDelete: !event.record.isLive)
                 else { return }
                 // Never the only one that has any: it would have to note as many then.
-                guard placeCount < limits.placesMax || placeCount == watcher.pending.count else {
-                    placeCount -= watcher.pending.count
+                guard matchCount < limits.matchesMax || matchCount == watcher.pending.count else {
+                    matchCount -= watcher.pending.count
                     return excess.append(watcher)
                 }
                 if watcher.pending.isEmpty { touched.append(watcher) }
-                watcher.pending.append(Int32(place))
-                placeCount += 1
+                watcher.pending.append(Int32(eventIndex))
+                matchCount += 1
             }
             for watcher in excess {
-                let first = watcher.pending.first.map { Int($0) } ?? place
+                let first = watcher.pending.first.map { Int($0) } ?? eventIndex
                 watcher.pending = []
                 fallBehind(watcher, from: batch.events[first].record.revision.main)
             }
@@ -243,14 +243,14 @@ package final class WatchHub {
 
     /// Events up to `revision` were not handed over: all live watches read them from the store.
     func skipped(through revision: Int64) {
-        guard let former = delivered, revision > former else { return }
+        guard let previous = delivered, revision > previous else { return }
         delivered = revision
         index = WatchIndex()
         forEachLiveWatcher { watcher in
             #if SIMULATION
-                if ServerBug.futureWatchRewound.isPlanted { watcher.nextRevision = former + 1 }
+                if ServerBug.futureWatchRewound.isPlanted { watcher.nextRevision = previous + 1 }
             #endif
-            putBehind(watcher, from: max(watcher.nextRevision, former + 1))
+            putBehind(watcher, from: max(watcher.nextRevision, previous + 1))
         }
     }
 
@@ -293,26 +293,26 @@ package final class WatchHub {
         for watcher in watchers {
             let stream = watcher.stream
             stream.remove(watcher)
-            stream.isLeft = stream.watchers.isEmpty
-            if stream.isLeft { forget(stream) }
+            stream.isAbandoned = stream.watchers.isEmpty
+            if stream.isAbandoned { forget(stream) }
             var response = head(watcher)
             response.canceled = true
             send(response, to: stream)
         }
-        if !progressAsked.isEmpty { sweepLater() }
+        if !progressRequests.isEmpty { scheduleSweep() }
         unsubscribeIfIdle()
     }
 
     private func forget(_ stream: WatchStream) {
         // The last takes the place of the one that goes: ten thousand streams go in ten thousand steps.
-        let place = stream.placeInHub
-        precondition(streams[place] === stream, "a stream without watches was forgotten")
-        streams.swapAt(place, streams.count - 1)
-        streams[place].placeInHub = place
+        let position = stream.hubPosition
+        precondition(streams[position] === stream, "a stream without watches was forgotten")
+        streams.swapAt(position, streams.count - 1)
+        streams[position].hubPosition = position
         streams.removeLast()
-        if stream.progressAsked != nil {
-            stream.progressAsked = nil
-            sweepLater()
+        if stream.progressRequested != nil {
+            stream.progressRequested = nil
+            scheduleSweep()
         }
         status.counts.watchStreams.add(-1)
     }
@@ -323,18 +323,18 @@ package final class WatchHub {
             index.remove(watcher)
             watcher.isLive = false
         } else {
-            sweepLater()
+            scheduleSweep()
         }
         watcher.isCanceled = true
         watcherCount -= 1
-        memory.chargeLasting(-watcher.charge)
+        memory.chargeLongLived(-watcher.charge)
         if watcher.wantsProgress { progressWatchers -= 1 }
     }
 
     /// Does what the end of watches leaves to do, once for all that end in this turn.
     ///
     /// With a connection ten thousand that are behind may end: each would look through all the others.
-    private func sweepLater() {
+    private func scheduleSweep() {
         guard !isSweepScheduled else { return }
         isSweepScheduled = true
         environment.later { [self] in
@@ -344,14 +344,14 @@ package final class WatchHub {
     }
 
     private func sweep() {
-        searchesBehind += 1
+        sweepCount += 1
         behind.removeAll { $0.isCanceled }
-        unfinished?.watchers.removeAll { $0.isCanceled }
-        if unfinished?.watchers.isEmpty == true { unfinished = nil }
-        paused?.forgetCanceled()
-        if paused?.watchers.isEmpty == true { paused = nil }
-        tellBehind()
-        answerProgress()
+        undeliveredStep?.watchers.removeAll { $0.isCanceled }
+        if undeliveredStep?.watchers.isEmpty == true { undeliveredStep = nil }
+        pausedStep?.removeCanceled()
+        if pausedStep?.watchers.isEmpty == true { pausedStep = nil }
+        reportSlowWatchers()
+        respondToProgressRequests()
     }
 
     private func unsubscribeIfIdle() {
@@ -368,10 +368,10 @@ package final class WatchHub {
     }
 
     private func submit(subscribe: Bool) {
-        subscriptions &+= 1
+        subscriptionGeneration &+= 1
         environment.submit(
             ReplicaRequest(
-                ticket: CallTicket(loop: loop, slot: Self.slot, generation: subscriptions),
+                ticket: CallTicket(loop: loop, slot: Self.slot, generation: subscriptionGeneration),
                 body: .subscribe(subscribe), byteCount: 0))
     }
 
@@ -384,7 +384,7 @@ package final class WatchHub {
     ///
     /// The end of a subscription needs no second attempt: events that nobody watches are passed over.
     func subscriptionRefused(_ ticket: CallTicket) {
-        guard isSubscribed, ticket.generation == subscriptions else { return }
+        guard isSubscribed, ticket.generation == subscriptionGeneration else { return }
         isSubscribed = false
         environment.after(milliseconds: WatchLimits.subscribeRetryMilliseconds) { [self] in
             subscribe()
@@ -392,14 +392,14 @@ package final class WatchHub {
     }
 
     /// Tells operators how many watches are behind.
-    func tellBehind() {
-        guard behind.count != toldBehind else { return }
-        status.counts.slowWatchers.add(behind.count - toldBehind)
-        toldBehind = behind.count
+    func reportSlowWatchers() {
+        guard behind.count != reportedSlowWatchers else { return }
+        status.counts.slowWatchers.add(behind.count - reportedSlowWatchers)
+        reportedSlowWatchers = behind.count
     }
 
     func schedulePump() {
-        tellBehind()
+        reportSlowWatchers()
         guard !isPumpScheduled, delivered != nil, !behind.isEmpty else { return }
         isPumpScheduled = true
         let next: () -> Void = { [self] in
@@ -407,10 +407,10 @@ package final class WatchHub {
             pump()
         }
         // Reading on within a revision gives clients nothing more to take.
-        let isOnlyReading = paused != nil && unfinished == nil
+        let isOnlyReading = pausedStep != nil && undeliveredStep == nil
         // Soon and not when clients have taken enough: those that hardly read would hold up all others.
-        if !isOnlyReading, hasMuchUntaken() {
-            environment.after(milliseconds: WatchLimits.untakenPauseMilliseconds, next)
+        if !isOnlyReading, hasTooMuchUnread() {
+            environment.after(milliseconds: WatchLimits.unreadPauseMilliseconds, next)
         } else if !isOnlyReading, isWaitingForMemory {
             environment.after(milliseconds: MemoryQueue.intervalMilliseconds, next)
         } else {
@@ -427,10 +427,10 @@ package final class WatchHub {
 
 extension WatchHub {
     /// Applies the limits that follow from a memory budget.
-    package func keep(to budget: MemoryBudget, loops: Int) {
+    package func constrain(to budget: MemoryBudget, loops: Int) {
         let bytes = budget.watchStepBytes(loops: loops)
         limits.stepBytesMax = min(limits.stepBytesMax, bytes)
-        limits.placesMax = min(limits.placesMax, bytes / 8)
-        limits.catchUpPlacesMax = min(limits.catchUpPlacesMax, bytes / 4)
+        limits.matchesMax = min(limits.matchesMax, bytes / 8)
+        limits.catchUpMatchesMax = min(limits.catchUpMatchesMax, bytes / 4)
     }
 }

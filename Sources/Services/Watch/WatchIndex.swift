@@ -31,8 +31,8 @@ struct WatchRange: Hashable, Sendable {
         _ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer
     ) -> Int {
         let common = min(left.count, right.count)
-        for place in 0..<common where left[place] != right[place] {
-            return left[place] < right[place] ? -1 : 1
+        for position in 0..<common where left[position] != right[position] {
+            return left[position] < right[position] ? -1 : 1
         }
         return left.count - right.count
     }
@@ -57,7 +57,7 @@ final class WatchIndex {
         let end: Bytes?
         switch watcher.range.end {
         case .single:
-            watcher.placeInIndex = singles[start]?.count ?? 0
+            watcher.indexPosition = singles[start]?.count ?? 0
             singles[start, default: []].append(watcher)
             return
         case .unbounded: end = nil
@@ -70,7 +70,7 @@ final class WatchIndex {
             group = RangeGroup(start: start, end: end)
             groups = groups?.adding(group) ?? group
         }
-        watcher.placeInIndex = group.watchers.count
+        watcher.indexPosition = group.watchers.count
         group.watchers.append(watcher)
     }
 
@@ -81,9 +81,9 @@ final class WatchIndex {
         let end: Bytes?
         switch watcher.range.end {
         case .single:
-            var left = singles.removeValue(forKey: start) ?? []
-            Self.remove(watcher, from: &left)
-            if !left.isEmpty { singles[start] = left }
+            var remaining = singles.removeValue(forKey: start) ?? []
+            Self.remove(watcher, from: &remaining)
+            if !remaining.isEmpty { singles[start] = remaining }
             return
         case .unbounded: end = nil
         case .before(let bytes): end = Bytes(bytes)
@@ -97,12 +97,12 @@ final class WatchIndex {
 
     // The last takes the place of the one that goes: a thousand watches of a group go in a thousand steps.
     private static func remove(_ watcher: Watcher, from group: inout [Watcher]) {
-        let place = watcher.placeInIndex
+        let position = watcher.indexPosition
         precondition(
-            place < group.count && group[place] === watcher,
+            position < group.count && group[position] === watcher,
             "a watcher that is not in the index was removed")
-        group.swapAt(place, group.count - 1)
-        group[place].placeInIndex = place
+        group.swapAt(position, group.count - 1)
+        group[position].indexPosition = position
         group.removeLast()
     }
 
@@ -127,19 +127,19 @@ final class WatchIndex {
 /// right.
 private final class RangeGroup {
     let start: Bytes
-    // nil is unbounded, here and in `reach`.
+    // nil is unbounded, here and in `maxEnd`.
     let end: Bytes?
     var watchers: [Watcher] = []
     private(set) var left: RangeGroup?
     private(set) var right: RangeGroup?
     private var height = 1
     /// The last end in the tree: a search for what lies behind it passes the whole tree over.
-    private var reach: Bytes?
+    private var maxEnd: Bytes?
 
     init(start: Bytes, end: Bytes?) {
         self.start = start
         self.end = end
-        reach = end
+        maxEnd = end
     }
 
     /// Whether its range comes before another one: by the start, then by the end.
@@ -153,7 +153,7 @@ private final class RangeGroup {
     /// Calls `body` for each watcher of the tree whose range holds the key.
     func forEachWatcher(of key: Bytes, _ body: (Watcher) -> Void) {
         var next: RangeGroup? = self
-        while let group = next, Self.isKey(key, before: group.reach) {
+        while let group = next, Self.isKey(key, before: group.maxEnd) {
             if !(key < group.start) {
                 group.right?.forEachWatcher(of: key, body)
                 if Self.isKey(key, before: group.end) { group.watchers.forEach(body) }
@@ -205,49 +205,49 @@ private final class RangeGroup {
 
     /// The tree after a change below its top that made one side higher or lower by one.
     private func balanced() -> RangeGroup {
-        measure()
-        if lean > 1, let before = left {
-            if before.lean < 0 { left = before.turnedLeft() }
-            return turnedRight()
+        updateSummary()
+        if balanceFactor > 1, let before = left {
+            if before.balanceFactor < 0 { left = before.rotatedLeft() }
+            return rotatedRight()
         }
-        if lean < -1, let after = right {
-            if after.lean > 0 { right = after.turnedRight() }
-            return turnedLeft()
+        if balanceFactor < -1, let after = right {
+            if after.balanceFactor > 0 { right = after.rotatedRight() }
+            return rotatedLeft()
         }
         return self
     }
 
     /// By how much the left side is higher than the right one.
-    private var lean: Int { (left?.height ?? 0) - (right?.height ?? 0) }
+    private var balanceFactor: Int { (left?.height ?? 0) - (right?.height ?? 0) }
 
     /// The tree with the top of its left side as its top.
-    private func turnedRight() -> RangeGroup {
-        guard let top = left else { return self }
-        left = top.right
-        top.right = self
-        measure()
-        top.measure()
-        return top
+    private func rotatedRight() -> RangeGroup {
+        guard let root = left else { return self }
+        left = root.right
+        root.right = self
+        updateSummary()
+        root.updateSummary()
+        return root
     }
 
     /// The tree with the top of its right side as its top.
-    private func turnedLeft() -> RangeGroup {
-        guard let top = right else { return self }
-        right = top.left
-        top.left = self
-        measure()
-        top.measure()
-        return top
+    private func rotatedLeft() -> RangeGroup {
+        guard let root = right else { return self }
+        right = root.left
+        root.left = self
+        updateSummary()
+        root.updateSummary()
+        return root
     }
 
-    private func measure() {
+    private func updateSummary() {
         height = 1 + max(left?.height ?? 0, right?.height ?? 0)
-        reach = end
-        if let left { reach = Self.last(reach, left.reach) }
-        if let right { reach = Self.last(reach, right.reach) }
+        maxEnd = end
+        if let left { maxEnd = Self.laterEnd(maxEnd, left.maxEnd) }
+        if let right { maxEnd = Self.laterEnd(maxEnd, right.maxEnd) }
     }
 
-    private static func last(_ one: Bytes?, _ other: Bytes?) -> Bytes? {
+    private static func laterEnd(_ one: Bytes?, _ other: Bytes?) -> Bytes? {
         guard let one, let other else { return nil }
         return one < other ? other : one
     }

@@ -26,21 +26,21 @@ enum WatchLimits {
     /// Bytes of events that are kept for clients which have no room for them now; what is more is read again.
     static let catchUpKeptBytesMax = 16 << 20
     /// For so many changes read for the watch furthest behind, one may be read for that which waited longest.
-    static let catchUpReadsPerSpare = 4
+    static let catchUpReadsPerOutOfTurnRead = 4
     /// How long to wait before asking a busy replica for events again, in milliseconds.
     static let subscribeRetryMilliseconds: UInt64 = 20
     /// How long a watch whose events could not be read waits, in milliseconds.
     static let failedReadPauseMilliseconds: UInt64 = 100
     /// How long watches that are behind wait between two steps while clients have too much to take, in milliseconds.
-    static let untakenPauseMilliseconds: UInt64 = 100
+    static let unreadPauseMilliseconds: UInt64 = 100
     /// For how many bytes of what a turn sends a response counts at least: small ones take time, too.
     static let responseBytesMin = 1 << 10
     /// Places in a batch for which a watch keeps the memory until the next one.
-    static let keptPlacesMax = 256
+    static let retainedMatchesMax = 256
     /// What a watch is charged beside its keys.
     static let watchBytes = 640
     /// A stream with fewer watches may use the reserve of memory.
-    static let fewWatches = 16
+    static let lightLoadWatchesMax = 16
     /// The size of one part of a revision that is streamed.
     static let partBytes = 128 << 10
     /// Responses without events that may wait behind such a revision; then flow control holds the client back.
@@ -60,13 +60,13 @@ struct WatchLoopLimits {
     ///
     /// No less than where Transport begins to drop what clients that hardly read leave untaken: they would slow down
     /// all others for good. At twice as much it drops what clients that read well leave.
-    var untakenBytesMax = 256 << 20
+    var unreadBytesMax = 256 << 20
     /// Bytes of events that are encoded at one time for all watches; a larger revision is streamed to each of them.
     var stepBytesMax = 16 << 20
     /// The largest revision that a watch without `fragment` gets: the limit of one gRPC message.
     var revisionBytesMax = Int(Int32.max) - 1024
     /// Places in a batch that live watches note, of four bytes and some nanoseconds each.
-    var placesMax = 1 << 20
+    var matchesMax = 1 << 20
     /// The same in a step of catching up; what is too much is read again.
-    var catchUpPlacesMax = 4 << 20
+    var catchUpMatchesMax = 4 << 20
 }

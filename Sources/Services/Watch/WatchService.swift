@@ -10,16 +10,16 @@ internal import Storage
 /// The requests of watch streams.
 final class WatchService {
     private let context: LoopContext
-    private let desk: ReplicaClient
+    private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let admissions: WatchAdmissions
     /// The permissions that the unconfirmed watches were last checked against.
     private var reviewed: AuthMark?
     let hub: WatchHub
 
-    init(_ context: LoopContext, _ desk: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub) {
-        (self.context, self.desk, self.auth, self.hub) = (context, desk, auth, hub)
-        admissions = WatchAdmissions(context, desk)
+    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub) {
+        (self.context, self.replicaClient, self.auth, self.hub) = (context, replicaClient, auth, hub)
+        admissions = WatchAdmissions(context, replicaClient)
     }
 
     var handlers: [Method: MethodHandler] { [.watch: MethodHandler(watch)] }
@@ -94,7 +94,7 @@ final class WatchService {
                     for watcher in watchers { try access.read(watcher.range.bounds) }
                 }
             } catch {
-                desk.end(stream.call, Self.stalePermissions)
+                replicaClient.end(stream.call, Self.stalePermissions)
             }
         }
     }
@@ -110,10 +110,10 @@ final class WatchService {
     ///
     /// Streams of refused watches stay. Without a permission jetcd tries again on a new stream, and still heeds the
     /// old one: after `unavailable` it would try twice, after most other errors no more.
-    func finishIfLeft(_ stream: WatchStream) {
-        guard stream.isHalfClosed, stream.isLeft, stream.transfer?.hasBegun != true,
+    func finishIfAbandoned(_ stream: WatchStream) {
+        guard stream.isHalfClosed, stream.isAbandoned, stream.transfer?.hasBegun != true,
             stream.call.isOpen
         else { return }
-        desk.end(stream.call, EtcdError.watchCanceled.status)
+        replicaClient.end(stream.call, EtcdError.watchCanceled.status)
     }
 }

@@ -29,7 +29,7 @@ final class Watcher {
     /// Whether events were sent since the last progress interval (W14).
     var wasSent = false
     /// Where the index that holds it keeps it among the watches of its range; the index's own.
-    var placeInIndex = 0
+    var indexPosition = 0
     /// Places in the batch being delivered, or in the step of catching up, that this watch wants.
     var pending: [Int32] = []
     /// Whether the store could not be read for it a moment ago.
@@ -79,11 +79,11 @@ package final class WatchStream {
     /// Whether the client will send no more.
     var isHalfClosed = false
     /// Whether the last watch was canceled, by either side, and the client has asked for none since; kept by the hub.
-    var isLeft = false
+    var isAbandoned = false
     /// Where among its streams the hub keeps it, while it has watches; the hub's own.
-    var placeInHub = 0
+    var hubPosition = 0
     /// The client waits to hear that it has seen everything up to this revision at least; kept by the hub.
-    var progressAsked: Int64?
+    var progressRequested: Int64?
     /// The revision of the newest progress request that waits for a step of the loop.
     var postponedProgress: Int64?
     /// The large revision that is being streamed; nothing else may be sent meanwhile.
@@ -116,13 +116,13 @@ package final class WatchStream {
 
     /// The watch of an id.
     func watcher(_ id: Int64) -> Watcher? {
-        let place = firstIndex(notBefore: id)
-        return place < watchers.count && watchers[place].id == id ? watchers[place] : nil
+        let position = firstIndex(notBefore: id)
+        return position < watchers.count && watchers[position].id == id ? watchers[position] : nil
     }
 
     /// The id for a new watch: the one asked for, or the next free one (W2); nil if it is taken.
-    func takeID(asked: Int64) -> Int64? {
-        if asked != 0 { return watcher(asked) == nil ? asked : nil }
+    func takeID(requested: Int64) -> Int64? {
+        if requested != 0 { return watcher(requested) == nil ? requested : nil }
         while watcher(nextID) != nil { nextID += 1 }
         defer { nextID += 1 }
         return nextID
@@ -137,11 +137,11 @@ package final class WatchStream {
     }
 
     func remove(_ watcher: Watcher) {
-        let place = firstIndex(notBefore: watcher.id)
+        let position = firstIndex(notBefore: watcher.id)
         precondition(
-            place < watchers.count && watchers[place] === watcher,
+            position < watchers.count && watchers[position] === watcher,
             "watch \(watcher.id) is not on its stream")
-        watchers.remove(at: place)
+        watchers.remove(at: position)
     }
 
     private func firstIndex(notBefore id: Int64) -> Int {

@@ -62,11 +62,11 @@ struct AWSEndpoints {
     func s3() throws(ConfigurationError) -> S3Endpoint {
         let profile = settings.profile
         guard profile["s3"] == nil else {
-            throw profile.refusal("the settings of s3 belong on indented lines below \"s3 =\"")
+            throw profile.error("the settings of s3 belong on indented lines below \"s3 =\"")
         }
         let style = profile["s3.addressing_style"] ?? "auto"
         guard ["auto", "virtual", "path"].contains(style) else {
-            throw profile.refusal("addressing_style must be auto, virtual or path")
+            throw profile.error("addressing_style must be auto, virtual or path")
         }
         if let url = try configured("s3") {
             let isAccelerator =
@@ -85,7 +85,7 @@ struct AWSEndpoints {
         let url = try amazon("s3\(isFIPS ? "-fips" : "")\(stack).\(region).\(domains.plain)")
         guard isAccelerated else { return S3Endpoint(url: url, isVirtualHosted: style != "path") }
         guard !isFIPS, !isChina else {
-            throw profile.refusal("use_accelerate_endpoint works neither with FIPS nor in China")
+            throw profile.error("use_accelerate_endpoint works neither with FIPS nor in China")
         }
         return S3Endpoint(
             url: url, isVirtualHosted: true,
@@ -133,7 +133,7 @@ struct AWSEndpoints {
         if let name = profile["services"] {
             services = try settings.config.section([["services", name]]) ?? [:]
             guard !services.isEmpty else {
-                throw profile.refusal("\(settings.config.path) has no section [services \(name)]")
+                throw profile.error("\(settings.config.path) has no section [services \(name)]")
             }
             if let text = services["\(service).endpoint_url"], !text.isEmpty {
                 return try AWSSettings.Value(
@@ -148,7 +148,7 @@ struct AWSEndpoints {
             services["endpoint_url"], services[service],
         ]
         guard misplaced.allSatisfy({ ($0 ?? "").isEmpty }) else {
-            throw profile.refusal(
+            throw profile.error(
                 """
                 endpoint_url is misplaced. Put it directly into the profile, without indentation, or on an \
                 indented line below "\(service) =" in a [services] section

@@ -24,7 +24,7 @@ struct AWSProfile {
     /// An error about this profile.
     ///
     /// `problem` must not quote a value that may be secret.
-    func refusal(_ problem: String) -> ConfigurationError {
+    func error(_ problem: String) -> ConfigurationError {
         .conflict(text: "AWS profile \"\(name)\": \(problem)")
     }
 }
@@ -37,7 +37,7 @@ struct AWSSettings {
         let name: String
 
         func url() throws(ConfigurationError) -> WebURL {
-            do throws(ValueProblem) {
+            do throws(ValueError) {
                 return try WebURL(text)
             } catch {
                 // The URL is not quoted, because it may hold a password.

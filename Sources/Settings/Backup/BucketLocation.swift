@@ -12,13 +12,13 @@ package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
     package var description: String { "s3://\(bucket)/\(prefix)" }
 
     /// Reads the flag's value.
-    package init(_ text: String) throws(ValueProblem) {
+    package init(_ text: String) throws(ValueError) {
         let (scheme, rest) = text.splitOnce(at: "://")
-        guard scheme == "s3", let rest else { throw Self.form }
+        guard scheme == "s3", let rest else { throw Self.formatError }
         let bucket = rest.prefix { $0 != "/" }
         var prefix = rest.dropFirst(bucket.count + 1)
         while prefix.last == "/" { prefix = prefix.dropLast() }
-        let letters = bucket.utf8.allSatisfy { byte in
+        let hasValidCharacters = bucket.utf8.allSatisfy { byte in
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"),
                 UInt8(ascii: "."), UInt8(ascii: "-"):
@@ -27,14 +27,14 @@ package struct BucketLocation: Equatable, Sendable, CustomStringConvertible {
             }
         }
         let isPath = prefix.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
-        guard (3...63).contains(bucket.utf8.count), letters, isPath, !prefix.hasPrefix("/"),
+        guard (3...63).contains(bucket.utf8.count), hasValidCharacters, isPath, !prefix.hasPrefix("/"),
             prefix.utf8.count <= Self.prefixBytesMax
-        else { throw Self.form }
+        else { throw Self.formatError }
         self.bucket = String(bucket)
         self.prefix = prefix.isEmpty ? "" : "\(prefix)/"
     }
 
-    private static let form = ValueProblem(expected: "a location such as s3://bucket/prefix")
+    private static let formatError = ValueError(expected: "a location such as s3://bucket/prefix")
     /// An object's name has 1024 bytes at most; a backup's own are below 200.
     private static let prefixBytesMax = 800
 }

@@ -84,7 +84,7 @@ struct CredentialChain {
         if Self.assumesRole(profile) { return try role(of: profile, visited: []) }
         if let own = try ownSource(of: profile, usesVariables: true) { return own }
         if let name = Self.identitySettings.first(where: { profile.settings[$0] != nil }) {
-            throw profile.refusal("it has \(name), but no complete credentials")
+            throw profile.error("it has \(name), but no complete credentials")
         }
         guard settings.variable("AWS_CREDENTIAL_FILE") == nil else {
             throw .refused(
@@ -164,7 +164,7 @@ struct CredentialChain {
         guard let id = section["aws_access_key_id"] else { return nil }
         let secret = section["aws_secret_access_key"] ?? profile["aws_secret_access_key"] ?? ""
         guard !id.isEmpty, !secret.isEmpty else {
-            throw profile.refusal("aws_access_key_id and aws_secret_access_key both need a value")
+            throw profile.error("aws_access_key_id and aws_secret_access_key both need a value")
         }
         let token = section["aws_session_token"] ?? section["aws_security_token"] ?? ""
         var key = AccessKey(id: id, secret: secret, sessionToken: token)
@@ -176,7 +176,7 @@ struct CredentialChain {
         _ names: [String], in profile: AWSProfile
     ) throws(ConfigurationError) {
         guard let name = names.first(where: { profile[$0] != nil }) else { return }
-        throw profile.refusal(
+        throw profile.error(
             """
             \(name) is not supported, because SSO, MFA and console logins are interactive. Use a profile with \
             a key or a credential_process
@@ -194,7 +194,7 @@ struct CredentialChain {
             signer = try source(in: settings.requireProfile(name), for: profile, visited: visited)
         case (nil, let name?): signer = try namedSource(name, of: profile)
         default:
-            throw profile.refusal(
+            throw profile.error(
                 "role_arn needs exactly one of source_profile, credential_source and web_identity_token_file"
             )
         }
@@ -213,13 +213,13 @@ struct CredentialChain {
     ) throws(ConfigurationError) -> CredentialSource {
         let hasKey = Self.keySettings.contains { profile[$0] != nil }
         guard !visited.contains(profile.name), profile.name != parent.name || hasKey else {
-            throw parent.refusal("source_profile forms a cycle")
+            throw parent.error("source_profile forms a cycle")
         }
         if !hasKey, Self.assumesRole(profile) {
             return try role(of: profile, visited: visited + [parent.name])
         }
         guard let own = try ownSource(of: profile, usesVariables: false) else {
-            throw parent.refusal("its source_profile \"\(profile.name)\" has no credentials")
+            throw parent.error("its source_profile \"\(profile.name)\" has no credentials")
         }
         return own
     }
@@ -228,18 +228,18 @@ struct CredentialChain {
         _ name: String, of profile: AWSProfile
     ) throws(ConfigurationError) -> CredentialSource {
         let found: CredentialSource?
-        let need: String
+        let requirement: String
         switch name {
-        case "Environment": (found, need) = (try environmentKey(), "AWS_ACCESS_KEY_ID is not set")
+        case "Environment": (found, requirement) = (try environmentKey(), "AWS_ACCESS_KEY_ID is not set")
         case "EcsContainer":
-            (found, need) = (try container(), "no AWS_CONTAINER_CREDENTIALS_* variable is set")
+            (found, requirement) = (try container(), "no AWS_CONTAINER_CREDENTIALS_* variable is set")
         case "Ec2InstanceMetadata":
-            (found, need) = (try instance(isRequested: true), "AWS_EC2_METADATA_DISABLED is true")
+            (found, requirement) = (try instance(isRequested: true), "AWS_EC2_METADATA_DISABLED is true")
         default:
-            throw profile.refusal(
+            throw profile.error(
                 "credential_source must be Environment, EcsContainer or Ec2InstanceMetadata")
         }
-        guard let found else { throw profile.refusal("credential_source is \(name), but \(need)") }
+        guard let found else { throw profile.error("credential_source is \(name), but \(requirement)") }
         return found
     }
 

@@ -43,7 +43,7 @@ package struct ProxySettings: Sendable {
         let parts = (rest ?? "").split(separator: "@", omittingEmptySubsequences: false)
         guard scheme.lowercased() == "http", let address = parts.last else { return nil }
         let url: WebURL
-        do throws(ValueProblem) { url = try WebURL("http://\(address)") } catch { return nil }
+        do throws(ValueError) { url = try WebURL("http://\(address)") } catch { return nil }
         var encoded: [UInt8] = []
         let login = ArraySlice(parts.dropLast().joined(separator: "@").utf8)
         PercentDecoding(login, plusIsSpace: false).bytes.withUnsafeBytes {

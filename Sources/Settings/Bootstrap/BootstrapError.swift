@@ -18,7 +18,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     /// This member advertises URLs that `--initial-cluster` does not give it.
     case notInCluster([String], cluster: String)
     /// Nobody told who the members are.
-    case noAnswer([String])
+    case noResponse([String])
     /// The cluster has more or fewer members than were given.
     case memberCount(running: [WireMember], given: Int)
     /// A member of the cluster was not given.
@@ -36,9 +36,9 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
     /// The same of a migrated store, which may be the newer one.
     case diverged(String, marker: String)
     /// A peer has etcd's data, in which this member has started, and waits for a majority to migrate it.
-    case migrationWaits(peer: UInt64)
+    case migrationPending(peer: UInt64)
     /// etcd runs at the peer URL of another initial member.
-    case etcdRuns(url: String)
+    case etcdRunning(url: String)
     /// The members given run another cluster than the one to be founded.
     case otherCluster(running: UInt64, own: UInt64)
     /// The directory has a member's data, and not the file that says whose.
@@ -66,7 +66,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
         case .notInCluster(let urls, let cluster):
             "--initial-advertise-peer-urls has \(list(urls)) but missing from "
                 + "--initial-cluster=\(cluster)"
-        case .noAnswer(let urls):
+        case .noResponse(let urls):
             """
             cannot fetch cluster info from peer urls: no member responded \
             \(urls.isEmpty ? "(no other member is listed)" : "at " + list(urls)); list all members in \
@@ -99,7 +99,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
             original data directory (not a backup), or start with --initial-cluster-state=existing to rejoin. \
             Empty this directory only if you want a new, empty cluster
             """
-        case .superseded, .diverged, .migrationWaits, .etcdRuns: evidence
+        case .superseded, .diverged, .migrationPending, .etcdRunning: evidence
         case .otherCluster(let running, let own):
             """
             cluster ID mismatch: the other members belong to cluster \(running.idText), but these settings \
@@ -129,7 +129,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
             copy to keep, move this data directory away and start with --initial-cluster-state=existing \
             and all members in --initial-cluster
             """
-        case .migrationWaits(let peer):
+        case .migrationPending(let peer):
             """
             this member has already been bootstrapped: member \(peer.idText) has this cluster's etcd data \
             and is waiting for a quorum to migrate it, but this data directory is empty. Start this member \
@@ -137,7 +137,7 @@ package enum BootstrapError: Error, Equatable, CustomStringConvertible {
             once the others are serving; if a majority is lost, run "martlet recover" on the member that \
             has the data
             """
-        case .etcdRuns(let url):
+        case .etcdRunning(let url):
             """
             etcd is running at \(url) and this data directory is empty: refusing to bootstrap a second \
             cluster. To migrate etcd's data, start Martlet on the data directory of each etcd member; to \
@@ -195,11 +195,11 @@ private func list(_ urls: [String]) -> String { urls.joined(separator: ",") }
 
 extension BootstrapError {
     /// Why another founder refuses a member without data; nil if it does not.
-    package init?(_ answer: BootstrapVerdict, to member: UInt64) {
-        switch answer {
-        case .knowsRemoval: self = .removed(member)
-        case .knowsPast: self = .alreadyBootstrapped(member)
-        case .none, .agrees, .undecided, .runs, .admits: return nil
+    package init?(_ verdict: BootstrapVerdict, to member: UInt64) {
+        switch verdict {
+        case .removed: self = .removed(member)
+        case .alreadyParticipated: self = .alreadyBootstrapped(member)
+        case .none, .agrees, .undecided, .running, .admits: return nil
         }
     }
 }

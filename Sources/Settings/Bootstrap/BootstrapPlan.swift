@@ -10,13 +10,13 @@ package import Storage
 /// What a member without data does at its start.
 package enum BootstrapPlan: Equatable, Sendable {
     /// Begin a cluster with these members; all initial members compute the same list.
-    case found(Identity, members: [MemberRow])
+    case bootstrap(Identity, members: [MemberRow])
     /// Take the place of a member that was added and never started.
     case join(Identity, members: [MemberRow])
     /// Ask again: this member seems never to have started, but whoever said so does not lead.
     ///
     /// A table of the past shows one so that has voted since, and then lost its disk.
-    case askAgain
+    case retry
     /// Ask the cluster for a fresh identity in place of a member whose data is gone, then join with it.
     ///
     /// Its old id must not be used again: with the disk went votes and acknowledgements that others rely
@@ -27,7 +27,7 @@ package enum BootstrapPlan: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - store: what the directory holds, for which the decision was to ask the peers.
-    ///   - running: what a member of ``peersToAsk(_:)`` said; nil if none responded.
+    ///   - running: what a member of ``peersToQuery(_:)`` said; nil if none responded.
     package static func decide(
         _ configuration: Configuration, store: StoreFinding = .none, running: BootstrapResponse?
     ) throws(BootstrapError) -> BootstrapPlan {
@@ -36,8 +36,8 @@ package enum BootstrapPlan: Equatable, Sendable {
         if !joins { try configuration.checkAdvertisedURLs(of: own) }
         let view = PeerView(configuration, own, running)
         switch StartDecision(StartFacts(store: store, joins: joins, peers: view.finding)) {
-        case .bootstrap: return .found(view.initialIdentity, members: configuration.foundingMembers)
-        case .askPeers: return .askAgain
+        case .bootstrap: return .bootstrap(view.initialIdentity, members: configuration.initialMemberRows)
+        case .askPeers: return .retry
         case .join: return .join(view.listedIdentity, members: view.rows)
         case .rejoin:
             let identity = view.listedIdentity
@@ -48,7 +48,7 @@ package enum BootstrapPlan: Equatable, Sendable {
     }
 
     /// Whom to ask before an empty directory is used: the other members, and about which id.
-    package static func peersToAsk(
+    package static func peersToQuery(
         _ configuration: Configuration
     ) -> (urls: [EndpointURL], request: BootstrapRequest) {
         let others = configuration.initialCluster.filter { $0.name != configuration.name }
@@ -74,14 +74,14 @@ extension BootstrapPlan: CustomStringConvertible {
     /// What happens, for the log.
     package var description: String {
         switch self {
-        case .found(let identity, let members):
+        case .bootstrap(let identity, let members):
             """
             member \(identity.memberID.idText) is bootstrapping cluster \(identity.clusterID.idText) with \
             \(members.count) members
             """
         case .join(let identity, _):
             "member \(identity.memberID.idText) is joining cluster \(identity.clusterID.idText)"
-        case .askAgain: "waiting for the member list from the cluster's leader"
+        case .retry: "waiting for the member list from the cluster's leader"
         case .rejoin(let old, let clusterID, _):
             """
             the data of member \(old.id.idText) is missing: asking cluster \(clusterID.idText) to replace \

@@ -1,6 +1,6 @@
 // ClusterDiscovery.swift: who founds a cluster, by the SRV records of a domain.
 // Belongs here: which record is this member's, and what the others are called. Never here: asking
-// (SystemNames.swift), when that is done (Configuration+Discovery.swift).
+// (SystemResolver.swift), when that is done (Configuration+Discovery.swift).
 // Source: etcd, client/pkg/srv and server/embed, with its texts. Stricter in two things. A host without an address is
 // an error: etcd leaves it out, and founds another cluster than the members that know it. And TLS needs a CA file:
 // without one etcd expects the domain in every certificate, where ours are checked for the host of the URL.
@@ -10,28 +10,28 @@ package import Etcd
 /// Looks names up.
 package protocol NameService {
     /// The SRV records of a name; at least one.
-    func services(_ name: String) throws(LookupFault) -> [ServiceRecord]
+    func services(_ name: String) throws(LookupError) -> [ServiceRecord]
     /// The IP addresses of a host, as text; at least one.
-    func addresses(_ host: String) throws(LookupFault) -> [String]
+    func addresses(_ host: String) throws(LookupError) -> [String]
 }
 
 /// Why a name could not be looked up.
-package enum LookupFault: Error, Equatable, CustomStringConvertible {
+package enum LookupError: Error, Equatable, CustomStringConvertible {
     /// There is no such name, or no such record of it.
-    case unknown
+    case notFound
     /// No name server answered, or none could.
-    case noAnswer
+    case noResponse
     /// What came is no answer that can be used.
     case malformed
     /// Everything together has taken too long.
-    case late
+    case timedOut
 
     package var description: String {
         switch self {
-        case .unknown: "no such host"
-        case .noAnswer: "no DNS server returned an answer"
+        case .notFound: "no such host"
+        case .noResponse: "no DNS server returned an answer"
         case .malformed: "the DNS response is truncated, malformed or too large"
-        case .late: "the DNS lookup timed out"
+        case .timedOut: "the DNS lookup timed out"
         }
     }
 }
@@ -41,25 +41,25 @@ package enum DiscoveryError: Error, Equatable, CustomStringConvertible {
     /// None of the services has records; a text for each.
     case noRecords([String])
     /// A host of a record, or of this member, has no address.
-    case hostUnknown(String, LookupFault)
+    case hostUnknown(String, LookupError)
     /// No record is this member's; perhaps one would be, but for the reason.
     case notListed(name: String, reason: String?)
     /// Whoever forges answers could name any host that has a certificate.
-    case needsAuthority(EndpointURL)
+    case needsCA(EndpointURL)
 
     package var description: String {
         switch self {
-        case .noRecords(let faults): faults.joined(separator: "; ")
-        case .hostUnknown(let host, let fault):
+        case .noRecords(let failures): failures.joined(separator: "; ")
+        case .hostUnknown(let host, let failure):
             """
-            lookup \(host): \(fault): every host in the SRV records and in --initial-advertise-peer-urls \
+            lookup \(host): \(failure): every host in the SRV records and in --initial-advertise-peer-urls \
             must resolve to an address
             """
         case .notListed(let name, let reason):
             "cannot find local etcd member \"\(name)\" in SRV records: "
                 + (reason
                     ?? "no record matches an address and port in --initial-advertise-peer-urls")
-        case .needsAuthority(let url):
+        case .needsCA(let url):
             """
             \(url) comes from DNS, and a certificate from any public CA would be accepted for it: \
             --discovery-srv with TLS needs --peer-trusted-ca-file
@@ -92,14 +92,14 @@ package struct ClusterDiscovery {
             own.append(OwnAddress(url: url, addresses: try addresses(url.host)))
         }
         var found = FoundMembers(name: configuration.name, own: own)
-        var faults: [String] = []
+        var failures: [String] = []
         let services = configuration.discovery.services
         for service in services {
             let records: [ServiceRecord]
-            do throws(LookupFault) {
+            do throws(LookupError) {
                 records = try names.services(service.recordName)
             } catch {
-                faults.append(
+                failures.append(
                     "error querying DNS SRV records for _\(service.name) "
                         + "lookup \(service.recordName): \(error)")
                 continue
@@ -109,12 +109,12 @@ package struct ClusterDiscovery {
             }
         }
         // Members speak either TLS or plain text, so one service without records is normal.
-        guard faults.count < services.count else { throw .noRecords(faults) }
+        guard failures.count < services.count else { throw .noRecords(failures) }
         return try checked(found)
     }
 
     private func addresses(_ host: String) throws(DiscoveryError) -> [String] {
-        do throws(LookupFault) {
+        do throws(LookupError) {
             return try names.addresses(host)
         } catch {
             throw .hostUnknown(host, error)
@@ -129,9 +129,9 @@ package struct ClusterDiscovery {
         let members = [own] + found.others
         let tls = configuration.peerTLS
         // Certificates that members make themselves are not checked at all.
-        let makesOwn = tls.autoTLS && tls.certFile.isEmpty
+        let isSelfSigned = tls.autoTLS && tls.certFile.isEmpty
         let secure = members.flatMap(\.peerURLs).first(where: \.scheme.isSecure)
-        if let secure, tls.trustedCAFile.isEmpty, !makesOwn { throw .needsAuthority(secure) }
+        if let secure, tls.trustedCAFile.isEmpty, !isSelfSigned { throw .needsCA(secure) }
         return DiscoveredCluster(members: members, advertisedURLs: found.own.map(\.url))
     }
 }
@@ -162,10 +162,10 @@ private struct FoundMembers {
         _ record: ServiceRecord, of service: DiscoverySettings.Service, at addresses: [String]
     ) {
         let url = EndpointURL(scheme: service.scheme, host: record.host, port: Int(record.port))
-        let places = Set(addresses)
+        let addressSet = Set(addresses)
         guard
-            let place = own.firstIndex(where: {
-                $0.url.port == url.port && !places.isDisjoint(with: $0.addresses)
+            let index = own.firstIndex(where: {
+                $0.url.port == url.port && !addressSet.isDisjoint(with: $0.addresses)
             })
         else {
             // This member may be called by a number, too.
@@ -174,13 +174,13 @@ private struct FoundMembers {
             number += 1
             return
         }
-        guard own[place].url.scheme == url.scheme else {
+        guard own[index].url.scheme == url.scheme else {
             mismatch =
                 "bootstrap at \(url) from DNS for \(service.name) has scheme mismatch with "
-                + "expected peer \(own[place].url)"
+                + "expected peer \(own[index].url)"
             return
         }
-        own[place].url = url
+        own[index].url = url
         ownURLs.append(url)
     }
 }

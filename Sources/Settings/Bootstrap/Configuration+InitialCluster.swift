@@ -11,7 +11,7 @@ extension Configuration {
     /// The initial members, sorted by ID so that each of them computes the same list.
     ///
     /// Client URLs follow when a member publishes them (K9).
-    package var foundingMembers: [MemberRow] {
+    package var initialMemberRows: [MemberRow] {
         let rows = initialCluster.map { member in
             MemberRow(
                 id: ClusterIdentity.memberID(

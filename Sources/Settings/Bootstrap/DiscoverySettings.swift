@@ -1,5 +1,5 @@
 // DiscoverySettings.swift: where the members of a new cluster are named: the domain in which DNS does.
-// Belongs here: the settings, and which records follow from them. Never here: asking (SystemNames.swift), what
+// Belongs here: the settings, and which records follow from them. Never here: asking (SystemResolver.swift), what
 // the answers mean (ClusterDiscovery.swift).
 // Source: etcd's --discovery-srv and --discovery-srv-name; RFC 2782 for the form of the names.
 
@@ -46,13 +46,13 @@ package struct DiscoverySettings: Equatable, Sendable {
 
     /// Checks what was given together with these members of `--initial-cluster`, and with `--martlet-members`.
     func check(
-        beside cluster: [InitialMember], _ seeds: MemberSeeds
+        alongside cluster: [InitialMember], _ seeds: MemberSeeds
     ) throws(ConfigurationError) {
-        let ways = [
+        let methods = [
             !domain.isEmpty, registry.url != nil, !registry.endpoints.isEmpty, !cluster.isEmpty,
             !seeds.isEmpty,
         ]
-        guard ways.count(where: { $0 }) <= 1 else {
+        guard methods.count(where: { $0 }) <= 1 else {
             throw .conflict(
                 text: "multiple discovery or bootstrap flags are set. Choose one of "
                     + "\"initial-cluster\", \"discovery\", \"discovery-endpoints\", \"discovery-srv\" or "

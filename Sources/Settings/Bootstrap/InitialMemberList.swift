@@ -33,16 +33,16 @@ package enum RegistryError: Error, Equatable, CustomStringConvertible {
     /// Two members have one name, or one URL.
     case duplicate(name: String)
     /// The same id with other names or URLs.
-    case registeredOtherwise(Registration)
+    case conflictingRegistration(Registration)
     /// What answers is no such service.
-    case foreign(String)
+    case badEndpoint(String)
     /// It refuses.
     case refused(String)
 
     package var description: String {
         switch self {
-        case .unknownToken(let place):
-            "discovery: size key not found: the token is unknown to \(place) or has expired; request a new one"
+        case .unknownToken(let service):
+            "discovery: size key not found: the token is unknown to \(service) or has expired; request a new one"
         case .badSize(let text): "discovery: size key is bad: \"\(text)\""
         case .full:
             """
@@ -55,9 +55,9 @@ package enum RegistryError: Error, Equatable, CustomStringConvertible {
             discovery: found duplicate name: \(name), or its URL, is registered twice: give each member a \
             unique --name and --initial-advertise-peer-urls, and use a new token
             """
-        case .registeredOtherwise(let found):
+        case .conflictingRegistration(let found):
             "discovery: found duplicate id: a member with these URLs is registered as \"\(found.text)\""
-        case .foreign(let reason): "discovery: bad discovery endpoint: \(reason)"
+        case .badEndpoint(let reason): "discovery: bad discovery endpoint: \(reason)"
         case .refused(let reason): "discovery: \(reason)"
         }
     }
@@ -80,7 +80,7 @@ package enum InitialMemberList: Equatable, Sendable {
         var members: [InitialMember] = []
         for registration in first {
             let found: [InitialMember]
-            do throws(ValueProblem) {
+            do throws(ValueError) {
                 found = try InitialMember.list(registration.text)
             } catch {
                 throw .malformed(registration)

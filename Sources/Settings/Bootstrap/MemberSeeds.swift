@@ -15,7 +15,7 @@ package struct MemberSeeds: Equatable, Sendable {
     }
 
     /// Somebody to ask.
-    package struct Place: Hashable, Sendable, CustomStringConvertible {
+    package struct Target: Hashable, Sendable, CustomStringConvertible {
         /// How it is called: a certificate has to be for its host.
         package let url: EndpointURL
         /// The address to connect to.
@@ -54,12 +54,12 @@ package struct MemberSeeds: Equatable, Sendable {
     init() {}
 
     /// Reads "name", "_service._tcp.domain" or "host:port,host:port"; an empty text names nobody.
-    package init(_ text: String) throws(ValueProblem) {
-        let form = ValueProblem(expected: "a DNS name, or a list such as a:2380,b:2380")
+    package init(_ text: String) throws(ValueError) {
+        let formatError = ValueError(expected: "a DNS name, or a list such as a:2380,b:2380")
         for word in Self.words(of: text) {
             if word.hasPrefix("_") {
                 guard DomainName.isValid(word.hasSuffix(".") ? String(word.dropLast()) : word)
-                else { throw form }
+                else { throw formatError }
                 parts.append(.service(word))
                 continue
             }
@@ -67,14 +67,14 @@ package struct MemberSeeds: Equatable, Sendable {
             let hasPort = !word.hasSuffix("]") && (rest ?? head).contains(":")
             let full = "\(rest == nil ? "http://" : "")\(word)\(hasPort ? "" : ":0")"
             let url = try EndpointURL(full)
-            guard !url.scheme.isUnix, !url.host.isEmpty else { throw form }
+            guard !url.scheme.isUnix, !url.host.isEmpty else { throw formatError }
             parts.append(
                 .host(
                     url.host, port: hasPort ? url.port : nil, scheme: rest == nil ? nil : url.scheme
                 ))
         }
         guard parts.count <= Self.partsMax else {
-            throw ValueProblem(expected: "at most \(Self.partsMax) hosts")
+            throw ValueError(expected: "at most \(Self.partsMax) hosts")
         }
     }
 
@@ -94,34 +94,34 @@ package struct MemberSeeds: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - own: this member's peer URL, whose scheme and port count where none is given.
-    ///   - faults: gets what could not be looked up; others may be found all the same.
-    package func places(
-        like own: EndpointURL?, names: any NameService, faults: inout [String]
-    ) -> [Place] {
-        var found: [Place] = []
+    ///   - failures: gets what could not be looked up; others may be found all the same.
+    package func resolve(
+        defaultingTo own: EndpointURL?, names: any NameService, failures: inout [String]
+    ) -> [Target] {
+        var found: [Target] = []
         func add(_ host: String, _ port: Int, _ scheme: EndpointURL.Scheme) {
             let url = EndpointURL(scheme: scheme, host: host, port: port)
-            do throws(LookupFault) {
+            do throws(LookupError) {
                 for address in try names.addresses(host) {
-                    let place = Place(url: url, address: address)
-                    if !found.contains(place) { found.append(place) }
+                    let target = Target(url: url, address: address)
+                    if !found.contains(target) { found.append(target) }
                 }
             } catch {
-                faults.append("\(host): \(error)")
+                failures.append("\(host): \(error)")
             }
         }
         let scheme = own.map { $0.scheme.isSecure ? .https : .http } ?? EndpointURL.Scheme.http
         for part in parts {
             switch part {
             case .host(let host, let port, let given):
-                add(host, port ?? own?.port ?? Self.portWithout, given ?? scheme)
+                add(host, port ?? own?.port ?? Self.defaultPeerPort, given ?? scheme)
             case .service(let name):
-                do throws(LookupFault) {
+                do throws(LookupError) {
                     for record in try names.services(name) {
                         add(record.host, Int(record.port), scheme)
                     }
                 } catch {
-                    faults.append("\(name): \(error)")
+                    failures.append("\(name): \(error)")
                 }
             }
         }
@@ -129,5 +129,5 @@ package struct MemberSeeds: Equatable, Sendable {
     }
 
     /// etcd's port for members.
-    private static let portWithout = 2380
+    private static let defaultPeerPort = 2380
 }

@@ -19,7 +19,7 @@ struct PeerView {
         (self.configuration, self.own, self.running) = (configuration, own, running)
         initialIdentity = Identity(
             clusterID: ClusterIdentity.clusterID(
-                memberIDs: configuration.foundingMembers.map(\.id)),
+                memberIDs: configuration.initialMemberRows.map(\.id)),
             memberID: ClusterIdentity.memberID(
                 peerURLs: own.peerURLs, token: configuration.initialClusterToken))
     }
@@ -46,7 +46,7 @@ struct PeerView {
         // An initial member votes before it publishes anything: without its data it never comes back under its id.
         if joins, listed?.id == initialIdentity.memberID { return .started }
         if !joins, running.clusterID != initialIdentity.clusterID { return .otherCluster }
-        return running.mayBeOld ? .unconfirmed : .unstarted
+        return running.mayBeStale ? .unconfirmed : .unstarted
     }
 
     /// The members of the running cluster.
@@ -66,11 +66,11 @@ struct PeerView {
     /// The error for a finding that forbids the start.
     var refusal: BootstrapError {
         guard let running else {
-            return .noAnswer(BootstrapPlan.peersToAsk(configuration).urls.map(\.description))
+            return .noResponse(BootstrapPlan.peersToQuery(configuration).urls.map(\.description))
         }
         return switch finding {
         case .removed: .removed(initialIdentity.memberID)
-        case .migrating: .migrationWaits(peer: running.answererID)
+        case .migrating: .migrationPending(peer: running.responderID)
         case .otherCluster:
             (joins ? mismatch(running) : nil)
                 ?? .otherCluster(running: running.clusterID, own: initialIdentity.clusterID)

@@ -64,20 +64,20 @@ package struct WebURL: Equatable, Sendable, CustomStringConvertible {
     }
 
     /// Reads http://HOST[:PORT][/PATH], or the same with https.
-    package init(_ text: String) throws(ValueProblem) {
-        let form = ValueProblem(expected: "a URL such as https://host/path")
+    package init(_ text: String) throws(ValueError) {
+        let formatError = ValueError(expected: "a URL such as https://host/path")
         let (scheme, rest) = text.splitOnce(at: "://")
-        guard let rest, ["http", "https"].contains(scheme.lowercased()) else { throw form }
+        guard let rest, ["http", "https"].contains(scheme.lowercased()) else { throw formatError }
         let isSecure = scheme.lowercased() == "https"
         let authority = rest.prefix { $0 != "/" }
         var path = rest.dropFirst(authority.count)
         while path.last == "/" { path = path.dropLast() }
         let isWithoutPort = authority.hasSuffix("]") || !authority.contains(":")
-        let place = isWithoutPort ? "\(authority):\(isSecure ? 443 : 80)" : "\(authority)"
-        let url = try EndpointURL("\(scheme)://\(place)")
+        let hostAndPort = isWithoutPort ? "\(authority):\(isSecure ? 443 : 80)" : "\(authority)"
+        let url = try EndpointURL("\(scheme)://\(hostAndPort)")
         guard !url.host.isEmpty,
             path.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f && !"?#".utf8.contains($0) })
-        else { throw form }
+        else { throw formatError }
         (self.isSecure, host, port, self.path) = (isSecure, url.host, url.port, String(path))
     }
 }

@@ -1,6 +1,6 @@
 // ServiceRecord.swift: one SRV record, and how it is read from a name server's answer.
 // Belongs here: the bytes of an answer, which anybody on the way may have written. Never here: asking
-// (SystemNames.swift).
+// (SystemResolver.swift).
 // Source: RFC 2782.
 
 internal import CResolver
@@ -14,20 +14,20 @@ package struct ServiceRecord: Equatable, Sendable {
     let port: UInt16
 
     /// More than a cluster has members, with room for aliases and signatures among them.
-    private static let answersMax: Int32 = 256
+    private static let recordsMax: Int32 = 256
 
     /// Reads the SRV records of an answer, by priority, host and port.
     ///
-    /// - Throws: `malformed` for bytes that are no whole answer, `unknown` for an answer without such records.
-    package static func list(_ answer: [UInt8]) throws(LookupFault) -> [ServiceRecord] {
-        let count = martlet_dns_answer_count(answer, Int32(clamping: answer.count))
-        guard (0...answersMax).contains(count) else { throw .malformed }
+    /// - Throws: `malformed` for bytes that are no whole answer, `notFound` for an answer without such records.
+    package static func list(_ response: [UInt8]) throws(LookupError) -> [ServiceRecord] {
+        let count = martlet_dns_answer_count(response, Int32(clamping: response.count))
+        guard (0...recordsMax).contains(count) else { throw .malformed }
         var records: [ServiceRecord] = []
         for index in 0..<count {
-            guard let record = try ServiceRecord(answer, index) else { continue }
+            guard let record = try ServiceRecord(response, index) else { continue }
             records.append(record)
         }
-        guard !records.isEmpty else { throw .unknown }
+        guard !records.isEmpty else { throw .notFound }
         return records.sorted {
             ($0.priority, $0.host, $0.port) < ($1.priority, $1.host, $1.port)
         }
@@ -40,12 +40,12 @@ package struct ServiceRecord: Equatable, Sendable {
     }
 
     /// One record of an answer; nil if it names no host.
-    private init?(_ answer: [UInt8], _ index: Int32) throws(LookupFault) {
+    private init?(_ response: [UInt8], _ index: Int32) throws(LookupError) {
         var priority: UInt16 = 0
         var port: UInt16 = 0
         var name = [UInt8](repeating: 0, count: Int(MARTLET_DNS_NAME_BYTES))
         let result = martlet_srv_record(
-            answer, Int32(clamping: answer.count), index, &priority, &port, &name)
+            response, Int32(clamping: response.count), index, &priority, &port, &name)
         guard result >= 0 else { throw .malformed }
         let host = String(decoding: name.prefix { $0 != 0 }, as: UTF8.self)
         // A lone dot says that the service is not to be had.

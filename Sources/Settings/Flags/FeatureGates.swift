@@ -42,17 +42,17 @@ package struct FeatureGates: Equatable, Sendable {
 
     /// Takes over "Name=true,Other=false"; AllAlpha and AllBeta are read and stand for nothing
     /// here.
-    mutating func apply(_ text: String) throws(ValueProblem) {
-        for piece in text.split(separator: ",") {
-            let (name, value) = String(piece.drop { $0 == " " }).splitOnce(at: "=")
+    mutating func apply(_ text: String) throws(ValueError) {
+        for item in text.split(separator: ",") {
+            let (name, value) = String(item.drop { $0 == " " }).splitOnce(at: "=")
             guard let value, let isOn = FlagValue.boolean(value) else {
-                throw ValueProblem(expected: "a list such as InitialCorruptCheck=true,Other=false")
+                throw ValueError(expected: "a list such as InitialCorruptCheck=true,Other=false")
             }
             if let gate = Gate(rawValue: name) {
                 changed[gate] = isOn
             } else if name != "AllAlpha", name != "AllBeta" {
                 let names = Gate.allCases.map(\.rawValue).joined(separator: ", ")
-                throw ValueProblem(expected: "known gates (\(names))")
+                throw ValueError(expected: "known gates (\(names))")
             }
         }
     }

@@ -22,7 +22,7 @@ package struct Flag: Sendable {
     }
 
     /// What a value of this flag leads to.
-    package enum Standing: Sendable, Equatable {
+    package enum Support: Sendable, Equatable {
         /// It does what it does in etcd, or what its help text says.
         case implemented
         /// It is checked and then has no effect, for this reason.
@@ -37,7 +37,7 @@ package struct Flag: Sendable {
     let key: String?
     package let defaultText: String
     package let group: Group
-    package let standing: Standing
+    package let support: Support
     package let help: String
     /// Names in older releases; they still work, with a warning.
     package let formerNames: [String]
@@ -45,14 +45,14 @@ package struct Flag: Sendable {
 
     init(
         _ name: String, key: String? = "", default defaultText: String, _ group: Group,
-        _ standing: Standing, former formerNames: [String] = [], _ value: FlagValue,
+        _ support: Support, former formerNames: [String] = [], _ value: FlagValue,
         _ help: String
     ) {
         self.name = name
         self.key = key == "" ? name : key
         self.defaultText = defaultText
         self.group = group
-        self.standing = standing
+        self.support = support
         self.help = help
         self.formerNames = formerNames
         self.value = value
@@ -87,14 +87,14 @@ package struct FlagValue: Sendable {
 
     /// What `--help` shows in place of the value; empty for a boolean.
     package let placeholder: String
-    let apply: @Sendable (String, inout Configuration) throws(ValueProblem) -> Void
+    let apply: @Sendable (String, inout Configuration) throws(ValueError) -> Void
 
     package var isBoolean: Bool { placeholder.isEmpty }
 
     /// A parser of its own.
     static func custom(
         _ placeholder: String,
-        _ apply: @escaping @Sendable (String, inout Configuration) throws(ValueProblem) -> Void
+        _ apply: @escaping @Sendable (String, inout Configuration) throws(ValueError) -> Void
     ) -> FlagValue {
         FlagValue(placeholder: placeholder, apply: apply)
     }
@@ -106,27 +106,27 @@ package struct FlagValue: Sendable {
 
     /// A boolean.
     static func boolean(_ field: Field<Bool>) -> FlagValue {
-        custom("") { text, configuration throws(ValueProblem) in
+        custom("") { text, configuration throws(ValueError) in
             configuration[keyPath: field] = try requireBoolean(text)
         }
     }
 
     /// A whole number, of which etcd takes more than serve a purpose here: beyond a bound it counts as the bound.
     ///
-    /// - Parameter standard: what 0 stands for, where etcd takes it for its default.
+    /// - Parameter fallback: what 0 stands for, where etcd takes it for its default.
     static func limit<Number: FixedWidthInteger & Sendable>(
-        _ field: Field<Number>, in bounds: ClosedRange<Number>, zeroMeans standard: Number? = nil
+        _ field: Field<Number>, in bounds: ClosedRange<Number>, zeroMeans fallback: Number? = nil
     ) -> FlagValue {
-        custom("number") { text, configuration throws(ValueProblem) in
+        custom("number") { text, configuration throws(ValueError) in
             let number: Int64 = try requireInteger(text, in: 0...Int64.max)
-            if number == 0, let standard {
-                configuration[keyPath: field] = standard
+            if number == 0, let fallback {
+                configuration[keyPath: field] = fallback
                 return
             }
             let limit = min(max(Number(clamping: number), bounds.lowerBound), bounds.upperBound)
             configuration[keyPath: field] = limit
             if Int64(clamping: limit) != number {
-                configuration.remarks.append("\(number) is out of range; using \(limit)")
+                configuration.parserWarnings.append("\(number) is out of range; using \(limit)")
             }
         }
     }
@@ -135,28 +135,28 @@ package struct FlagValue: Sendable {
     static func integer<Number: FixedWidthInteger & Sendable>(
         _ field: Field<Number>, in bounds: ClosedRange<Number>
     ) -> FlagValue {
-        custom("number") { text, configuration throws(ValueProblem) in
+        custom("number") { text, configuration throws(ValueError) in
             configuration[keyPath: field] = try requireInteger(text, in: bounds)
         }
     }
 
     /// A duration not below a floor.
     static func duration(_ field: Field<Duration>, atLeast floor: Duration = .zero) -> FlagValue {
-        custom(durationPlaceholder) { text, configuration throws(ValueProblem) in
+        custom(durationPlaceholder) { text, configuration throws(ValueError) in
             configuration[keyPath: field] = try requireDuration(text, atLeast: floor)
         }
     }
 
     /// One word out of a fixed set; of another one etcd makes the default.
     static func choice<Choice: CaseIterable & RawRepresentable<String> & Sendable>(
-        _ field: Field<Choice>, else standard: Choice
+        _ field: Field<Choice>, else fallback: Choice
     ) -> FlagValue {
         custom("word") { text, configuration in
             let choice = Choice(rawValue: text)
-            configuration[keyPath: field] = choice ?? standard
+            configuration[keyPath: field] = choice ?? fallback
             if choice == nil, !text.isEmpty {
-                configuration.remarks.append(
-                    "\"\(text)\" is unknown; using \"\(standard.rawValue)\"")
+                configuration.parserWarnings.append(
+                    "\"\(text)\" is unknown; using \"\(fallback.rawValue)\"")
             }
         }
     }
@@ -165,7 +165,7 @@ package struct FlagValue: Sendable {
     static func choice<Choice: CaseIterable & RawRepresentable<String> & Sendable>(
         _ field: Field<Choice>
     ) -> FlagValue {
-        custom("word") { text, configuration throws(ValueProblem) in
+        custom("word") { text, configuration throws(ValueError) in
             configuration[keyPath: field] = try requireChoice(text)
         }
     }
@@ -189,12 +189,12 @@ package struct FlagValue: Sendable {
 
     private static func urls(
         _ field: Field<[EndpointURL]>, mayBeEmpty: Bool,
-        _ parse: @escaping @Sendable (String) throws(ValueProblem) -> [EndpointURL]
+        _ parse: @escaping @Sendable (String) throws(ValueError) -> [EndpointURL]
     ) -> FlagValue {
-        custom(urlsPlaceholder) { text, configuration throws(ValueProblem) in
+        custom(urlsPlaceholder) { text, configuration throws(ValueError) in
             let urls = try parse(text)
             guard mayBeEmpty || !urls.isEmpty else {
-                throw ValueProblem(expected: "at least one URL")
+                throw ValueError(expected: "at least one URL")
             }
             configuration[keyPath: field] = urls
         }
@@ -204,16 +204,16 @@ package struct FlagValue: Sendable {
 /// Values that are checked and then dropped, for flags without effect.
 extension FlagValue {
     static let anyText = custom("text") { _, _ in }
-    static let anyBoolean = custom("") { text, _ throws(ValueProblem) in
+    static let anyBoolean = custom("") { text, _ throws(ValueError) in
         _ = try requireBoolean(text)
     }
-    static let anyNumber = custom("number") { text, _ throws(ValueProblem) in
+    static let anyNumber = custom("number") { text, _ throws(ValueError) in
         _ = try requireInteger(text, in: Int64.min...Int64.max)
     }
-    static let unsignedNumber = custom("number") { text, _ throws(ValueProblem) in
+    static let unsignedNumber = custom("number") { text, _ throws(ValueError) in
         _ = try requireInteger(text, in: 0...UInt64.max)
     }
-    static let anyDuration = custom(durationPlaceholder) { text, _ throws(ValueProblem) in
+    static let anyDuration = custom(durationPlaceholder) { text, _ throws(ValueError) in
         _ = try requireDuration(text, atLeast: .zero)
     }
 }
@@ -229,16 +229,16 @@ extension FlagValue {
         }
     }
 
-    static func requireBoolean(_ text: String) throws(ValueProblem) -> Bool {
-        guard let value = boolean(text) else { throw ValueProblem(expected: "true or false") }
+    static func requireBoolean(_ text: String) throws(ValueError) -> Bool {
+        guard let value = boolean(text) else { throw ValueError(expected: "true or false") }
         return value
     }
 
     static func requireInteger<Number: FixedWidthInteger>(
         _ text: String, in bounds: ClosedRange<Number>
-    ) throws(ValueProblem) -> Number {
+    ) throws(ValueError) -> Number {
         guard let value: Number = GoInteger.parse(text), bounds.contains(value) else {
-            throw ValueProblem(
+            throw ValueError(
                 expected: "a whole number from \(bounds.lowerBound) to \(bounds.upperBound)")
         }
         return value
@@ -246,25 +246,25 @@ extension FlagValue {
 
     static func requireDuration(
         _ text: String, atLeast floor: Duration
-    ) throws(ValueProblem) -> Duration {
+    ) throws(ValueError) -> Duration {
         guard let size = GoDuration.parse(text.hasPrefix("-") ? String(text.dropFirst()) : text)
         else {
-            throw ValueProblem(expected: "a duration such as 100ms, 5s or 1h30m")
+            throw ValueError(expected: "a duration such as 100ms, 5s or 1h30m")
         }
         // A negative one is less than any that passes, and etcd takes it.
         let value = text.hasPrefix("-") ? .zero : size
         guard value >= floor else {
-            throw ValueProblem(expected: "a duration of at least \(floor)")
+            throw ValueError(expected: "a duration of at least \(floor)")
         }
         return value
     }
 
     static func requireChoice<Choice: CaseIterable & RawRepresentable<String>>(
         _ text: String
-    ) throws(ValueProblem) -> Choice {
+    ) throws(ValueError) -> Choice {
         guard let value = Choice(rawValue: text) else {
             let words = Choice.allCases.map { "\"\($0.rawValue)\"" }.joined(separator: " or ")
-            throw ValueProblem(expected: words)
+            throw ValueError(expected: words)
         }
         return value
     }

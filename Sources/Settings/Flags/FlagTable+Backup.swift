@@ -22,14 +22,14 @@ extension FlagTable {
         ),
         Flag(
             "martlet-backup-bytes-per-second", default: "67108864", .backup,
-            .custom("number") { text, configuration throws(ValueProblem) in
+            .custom("number") { text, configuration throws(ValueError) in
                 let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
                 configuration.backup.bytesPerSecond = rate == 0 ? nil : rate
             },
             "Rate limit for writing and uploading a backup, in bytes per second. 0 means no limit."),
         Flag(
             "martlet-backup-s3", default: "", .backup,
-            .custom("place") { text, configuration throws(ValueProblem) in
+            .custom("place") { text, configuration throws(ValueError) in
                 configuration.backup.bucket = text.isEmpty ? nil : try BucketLocation(text)
             },
             """
@@ -39,9 +39,9 @@ extension FlagTable {
         ),
         Flag(
             "martlet-backup-s3-encryption", default: "", .backup,
-            .custom("word") { text, configuration throws(ValueProblem) in
+            .custom("word") { text, configuration throws(ValueError) in
                 guard let encryption = BackupSettings.Encryption(rawValue: text) else {
-                    throw ValueProblem(expected: "AES256, aws:kms or aws:kms:dsse")
+                    throw ValueError(expected: "AES256, aws:kms or aws:kms:dsse")
                 }
                 configuration.backup.encryption = encryption
             },

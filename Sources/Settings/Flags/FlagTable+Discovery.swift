@@ -6,15 +6,15 @@
 internal import Etcd
 
 extension FlagTable {
-    private static let askedShortly =
+    private static let shortLivedRequests =
         "each discovery request opens its own connection and times out after 5 s"
 
-    static let discovery: [Flag] = organisation + registry
+    static let discovery: [Flag] = automaticMembership + registry
 
-    private static let organisation: [Flag] = [
+    private static let automaticMembership: [Flag] = [
         Flag(
             "martlet-members", default: "", .cluster,
-            .custom("hosts") { text, configuration throws(ValueProblem) in
+            .custom("hosts") { text, configuration throws(ValueError) in
                 configuration.martletMembers = try MemberSeeds(text)
             },
             """
@@ -36,64 +36,64 @@ extension FlagTable {
     private static let registry: [Flag] = [
         Flag(
             "discovery", default: "", .cluster,
-            .custom("url") { text, configuration throws(ValueProblem) in
+            .custom("url") { text, configuration throws(ValueError) in
                 configuration.discovery.registry.url = text.isEmpty ? nil : try WebURL(text)
             },
             "URL of the v2 discovery service where the initial members register to bootstrap the cluster."
         ),
         Flag(
             "discovery-proxy", default: "", .cluster,
-            .custom("url") { text, configuration throws(ValueProblem) in
+            .custom("url") { text, configuration throws(ValueError) in
                 let full = text.contains("://") ? text : "http://\(text)"
                 configuration.discovery.registry.proxy = text.isEmpty ? nil : try WebURL(full)
             }, "HTTP proxy for --discovery."),
         Flag(
             "discovery-fallback", default: "exit", .cluster,
-            .custom("word") { text, configuration throws(ValueProblem) in
+            .custom("word") { text, configuration throws(ValueError) in
                 let fallback: RegistrySettings.Fallback = try FlagValue.requireChoice(text)
                 configuration.discovery.registry.fallback = fallback
                 if fallback == .proxy {
-                    configuration.remarks.append(
+                    configuration.parserWarnings.append(
                         "proxy mode is not supported: a member that finds the cluster full exits instead"
                     )
                 }
             },
             "What a member does if all initial members have already registered: \"exit\" or \"join\"."
         ),
-        own(
+        discoveryFlag(
             "endpoints", "", .words(\.discovery.registry.endpoints),
             "Client URLs of the v3 discovery service, an etcd cluster. Requires --discovery-token."),
-        own(
+        discoveryFlag(
             "token", "", .text(\.discovery.registry.token),
             "Token that identifies the new cluster at the discovery service."),
-        own(
+        discoveryFlag(
             "cacert", "", .text(\.discovery.registry.trustedCAFile),
             "CA bundle for verifying the discovery service."),
-        own(
+        discoveryFlag(
             "cert", "", .text(\.discovery.registry.certFile),
             "Client certificate for the discovery service."),
-        own("key", "", .text(\.discovery.registry.keyFile), "Private key for --discovery-cert."),
-        own(
+        discoveryFlag("key", "", .text(\.discovery.registry.keyFile), "Private key for --discovery-cert."),
+        discoveryFlag(
             "insecure-skip-tls-verify", "false",
             .boolean(\.discovery.registry.insecureSkipTLSVerify),
             "Skip verification of the discovery service's certificate. Allows man-in-the-middle attacks."
         ),
-        own(
+        discoveryFlag(
             "insecure-transport", "true", .boolean(\.discovery.registry.insecureTransport),
             "Connect without TLS to discovery endpoints that have no scheme."),
-        own(
+        discoveryFlag(
             "request-timeout", "5s", .duration(\.discovery.registry.requestTimeout),
             "Timeout for requests to the discovery service."),
-        own(
+        discoveryFlag(
             "user", "", .text(\.discovery.registry.user),
             "User for the discovery service, as NAME or NAME:PASSWORD."),
-        own("password", "", .text(\.discovery.registry.password), "Password for --discovery-user."),
+        discoveryFlag("password", "", .text(\.discovery.registry.password), "Password for --discovery-user."),
         ignored("dial-timeout", "2s"), ignored("keepalive-time", "2s"),
         ignored("keepalive-timeout", "6s"),
     ]
 
     /// A flag whose key lies under discovery-config.
-    private static func own(
+    private static func discoveryFlag(
         _ name: String, _ defaultText: String, _ value: FlagValue, _ help: String
     ) -> Flag {
         Flag(
@@ -104,6 +104,6 @@ extension FlagTable {
     private static func ignored(_ name: String, _ defaultText: String) -> Flag {
         Flag(
             "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText, .other,
-            .withoutEffect(askedShortly), .anyDuration, "Accepted for compatibility with etcd.")
+            .withoutEffect(shortLivedRequests), .anyDuration, "Accepted for compatibility with etcd.")
     }
 }

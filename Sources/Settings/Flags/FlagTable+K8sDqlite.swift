@@ -12,26 +12,26 @@ extension FlagTable {
         "Go profiling is not available; see Monitoring.md for the metrics"
     private static let noTraces = "tracing is not implemented"
     private static let noPool = "the storage engine has no connection pool"
-    private static let ownAdmission =
+    private static let builtInAdmission =
         "admission control is always on and is based on queue depth; see Architecture.md"
-    private static let ownSpaceGuard =
+    private static let builtInSpaceGuard =
         "a member that runs out of disk space always rejects writes and transfers leadership"
 
     /// All flags of k8s-dqlite.
-    package static let k8sDqlite: [Flag] = places + ignored
+    package static let k8sDqlite: [Flag] = k8sDqliteImplemented + ignored
 
-    private static let places: [Flag] = [
+    private static let k8sDqliteImplemented: [Flag] = [
         flag(
             storageFlag, "/var/tmp/k8s-dqlite",
-            .custom("path") { text, configuration throws(ValueProblem) in
+            .custom("path") { text, configuration throws(ValueError) in
                 let end = text.lastIndex { $0 != "/" }
-                guard let end else { throw ValueProblem(expected: "a directory") }
+                guard let end else { throw ValueError(expected: "a directory") }
                 configuration.k8sDqlite.directory = String(text[...end])
             },
             "Storage directory of k8s-dqlite. Its data is migrated into the subdirectory martlet."),
         flag(
             "listen", "tcp://127.0.0.1:12379",
-            .custom("address") { text, configuration throws(ValueProblem) in
+            .custom("address") { text, configuration throws(ValueError) in
                 configuration.k8sDqlite.listenURL = try listenURL(text)
             }, "Address to listen on for API servers: tcp://ADDRESS:PORT or unix://PATH."),
         flag(
@@ -40,11 +40,11 @@ extension FlagTable {
         flag("debug", "false", .boolean(\.k8sDqlite.isDebug), "Same as --log-level=debug."),
         flag(
             "log-level", "info",
-            .custom("word") { text, configuration throws(ValueProblem) in
+            .custom("word") { text, configuration throws(ValueError) in
                 let levels: [String: LogSeverity] = ["trace": .debug, "warning": .warn]
                 let word = text.lowercased()
                 guard let level = levels[word] ?? LogSeverity(rawValue: word) else {
-                    throw ValueProblem(
+                    throw ValueError(
                         expected: "trace, debug, info, warning, error, fatal or panic")
                 }
                 configuration.k8sDqlite.logLevel = level
@@ -54,7 +54,7 @@ extension FlagTable {
             "Serve Prometheus metrics at /metrics."),
         flag(
             "metrics-listen", "127.0.0.1:9042",
-            .custom("address") { text, configuration throws(ValueProblem) in
+            .custom("address") { text, configuration throws(ValueError) in
                 configuration.k8sDqlite.metricsURL = try listenURL("tcp://\(text)")
             }, "Address to listen on for /metrics."),
         flag(
@@ -72,16 +72,16 @@ extension FlagTable {
             .anyNumber),
         ignored(
             "min-tls-version", "tls12", "nodes always use TLS 1.3 with each other", .tlsVersion),
-        ignored("watch-storage-available-size-interval", "5s", ownSpaceGuard, .anyDuration),
+        ignored("watch-storage-available-size-interval", "5s", builtInSpaceGuard, .anyDuration),
         ignored(
-            "watch-storage-available-size-min-bytes", "10485760", ownSpaceGuard, .anyNumber),
-        ignored("low-available-storage-action", "none", ownSpaceGuard, .anyText),
+            "watch-storage-available-size-min-bytes", "10485760", builtInSpaceGuard, .anyNumber),
+        ignored("low-available-storage-action", "none", builtInSpaceGuard, .anyText),
         ignored("watch-query-timeout", "20s", "watches do not poll a database", .anyDuration),
-        ignored("admission-control-policy", "allow-all", ownAdmission, .anyText),
+        ignored("admission-control-policy", "allow-all", builtInAdmission, .anyText),
         ignored(
-            "admission-control-policy-limit-max-concurrent-transactions", "300", ownAdmission,
+            "admission-control-policy-limit-max-concurrent-transactions", "300", builtInAdmission,
             .anyNumber),
-        ignored("admission-control-only-for-write-queries", "false", ownAdmission, .anyBoolean),
+        ignored("admission-control-only-for-write-queries", "false", builtInAdmission, .anyBoolean),
         ignored("otel", "false", noTraces, .anyBoolean),
         ignored("otel-listen", "127.0.0.1:4317", noTraces, .anyText),
         ignored("otel-dir", "", noTraces, .anyText),
@@ -108,24 +108,24 @@ extension FlagTable {
     }
 
     /// Reads a place to listen at in Go's words; without a host it is every address.
-    private static func listenURL(_ text: String) throws(ValueProblem) -> EndpointURL {
+    private static func listenURL(_ text: String) throws(ValueError) -> EndpointURL {
         let (scheme, rest) = text.splitOnce(at: "://")
         guard let rest, !rest.isEmpty, ["tcp", "unix"].contains(scheme.lowercased()) else {
-            throw ValueProblem(expected: "tcp://ADDRESS:PORT or unix://PATH")
+            throw ValueError(expected: "tcp://ADDRESS:PORT or unix://PATH")
         }
         guard scheme.lowercased() == "tcp" else { return try EndpointURL("unix://\(rest)") }
         let url = try EndpointURL("http://\(rest.hasPrefix(":") ? "0.0.0.0" : "")\(rest)")
         guard url.isBindable else {
-            throw ValueProblem(expected: "an IP address or localhost as the host")
+            throw ValueError(expected: "an IP address or localhost as the host")
         }
         return url
     }
 }
 
 extension FlagValue {
-    fileprivate static let tlsVersion = custom("version") { text, _ throws(ValueProblem) in
+    fileprivate static let tlsVersion = custom("version") { text, _ throws(ValueError) in
         guard ["tls10", "tls11", "tls12", "tls13"].contains(text) else {
-            throw ValueProblem(expected: "tls10, tls11, tls12 or tls13")
+            throw ValueError(expected: "tls10, tls11, tls12 or tls13")
         }
     }
 }

@@ -83,7 +83,7 @@ extension FlagTable {
             """),
         Flag(
             "martlet-snapshot-bytes-per-second", default: "67108864", .member,
-            .custom("number") { text, configuration throws(ValueProblem) in
+            .custom("number") { text, configuration throws(ValueError) in
                 let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
                 configuration.snapshotBytesPerSecond = rate == 0 ? nil : rate
             },
@@ -127,7 +127,7 @@ extension FlagTable {
         ),
         Flag(
             "initial-cluster", default: "${name}=${initial-advertise-peer-urls}", .cluster,
-            .custom("members") { text, configuration throws(ValueProblem) in
+            .custom("members") { text, configuration throws(ValueError) in
                 configuration.initialCluster = try InitialMember.list(text)
             },
             "Initial members for bootstrap, as name=url,name=url. Repeat a name to give it several URLs."
@@ -143,19 +143,19 @@ extension FlagTable {
         ),
         Flag(
             "discovery-srv", default: "", .cluster,
-            .custom("domain") { text, configuration throws(ValueProblem) in
+            .custom("domain") { text, configuration throws(ValueError) in
                 let name = text.hasSuffix(".") ? String(text.dropLast()) : text
                 guard text.isEmpty || DomainName.isValid(name) else {
-                    throw ValueProblem(expected: "a domain such as example.com")
+                    throw ValueError(expected: "a domain such as example.com")
                 }
                 configuration.discovery.domain = text
             },
             "DNS domain whose SRV records list the initial members."),
         Flag(
             "discovery-srv-name", default: "", .cluster,
-            .custom("name") { text, configuration throws(ValueProblem) in
+            .custom("name") { text, configuration throws(ValueError) in
                 guard DiscoverySettings.isSuffix(text) else {
-                    throw ValueProblem(expected: "at most 46 letters, digits and hyphens")
+                    throw ValueError(expected: "at most 46 letters, digits and hyphens")
                 }
                 configuration.discovery.suffix = text
             },
@@ -182,16 +182,16 @@ extension InitialMember {
     /// Reads "name=url,name=url"; a name that repeats has several URLs.
     ///
     /// Each URL without a name is a member of its own: so etcdctl prints those that have not started.
-    static func list(_ text: String) throws(ValueProblem) -> [InitialMember] {
+    static func list(_ text: String) throws(ValueError) -> [InitialMember] {
         var members: [InitialMember] = []
-        for piece in text.split(separator: ",") {
-            let (name, url) = String(piece.drop { $0 == " " }).splitOnce(at: "=")
+        for item in text.split(separator: ",") {
+            let (name, url) = String(item.drop { $0 == " " }).splitOnce(at: "=")
             guard let url, !url.isEmpty else {
-                throw ValueProblem(expected: "members as name=url,name=url")
+                throw ValueError(expected: "members as name=url,name=url")
             }
             let urls = try EndpointURL.advertisedList(url)
-            if !name.isEmpty, let place = members.firstIndex(where: { $0.name == name }) {
-                members[place].peerURLs += urls
+            if !name.isEmpty, let index = members.firstIndex(where: { $0.name == name }) {
+                members[index].peerURLs += urls
             } else {
                 members.append(InitialMember(name: name, peerURLs: urls))
             }

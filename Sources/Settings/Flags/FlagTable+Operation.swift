@@ -13,7 +13,7 @@ extension FlagTable {
     static let defaultQuotaBytes: Int64 = 8 << 30
     private static let defaultCompactionBatch = 1000
     private static let defaultProgressInterval = Duration.seconds(600)
-    private static let leastProgressInterval = Duration.milliseconds(100)
+    private static let minimumProgressInterval = Duration.milliseconds(100)
 
     private static let checksAreOn = """
         corruption checks are always on: members compare database hashes at every log entry, and page \
@@ -46,7 +46,7 @@ extension FlagTable {
         ),
         Flag(
             "quota-backend-bytes", default: "0", .limits,
-            .custom("bytes") { text, configuration throws(ValueProblem) in
+            .custom("bytes") { text, configuration throws(ValueError) in
                 let bytes = try FlagValue.requireInteger(text, in: Int64.min...Int64.max)
                 configuration.quotaBackendBytes =
                     bytes < 0 ? nil : (bytes == 0 ? defaultQuotaBytes : bytes)
@@ -55,9 +55,9 @@ extension FlagTable {
         ),
         Flag(
             "auto-compaction-mode", default: "periodic", .limits,
-            .custom("word") { text, _ throws(ValueProblem) in
+            .custom("word") { text, _ throws(ValueError) in
                 guard ["", "periodic", "revision"].contains(text) else {
-                    throw ValueProblem(expected: "\"periodic\" or \"revision\"")
+                    throw ValueError(expected: "\"periodic\" or \"revision\"")
                 }
             },
             "How to interpret --auto-compaction-retention: \"periodic\" (time) or \"revision\" (revisions)."
@@ -71,7 +71,7 @@ extension FlagTable {
         Flag(
             "compaction-batch-limit", default: "\(defaultCompactionBatch)", .limits,
             former: ["experimental-compaction-batch-limit"],
-            .custom("number") { text, configuration throws(ValueProblem) in
+            .custom("number") { text, configuration throws(ValueError) in
                 let limit = try FlagValue.requireInteger(text, in: Int.min...Int.max)
                 configuration.compactionBatchLimit =
                     limit <= 0 ? defaultCompactionBatch : min(limit, 1_000_000)
@@ -88,13 +88,13 @@ extension FlagTable {
         Flag(
             "watch-progress-notify-interval", default: "10m", .service,
             former: ["experimental-watch-progress-notify-interval"],
-            .custom(FlagValue.durationPlaceholder) { text, configuration throws(ValueProblem) in
+            .custom(FlagValue.durationPlaceholder) { text, configuration throws(ValueError) in
                 let interval = try FlagValue.requireDuration(text, atLeast: .zero)
                 configuration.watchProgressNotifyInterval =
                     interval == .zero
-                    ? defaultProgressInterval : max(interval, leastProgressInterval)
-                if interval != .zero, interval < leastProgressInterval {
-                    configuration.remarks.append("using the minimum of 100ms, as etcd does")
+                    ? defaultProgressInterval : max(interval, minimumProgressInterval)
+                if interval != .zero, interval < minimumProgressInterval {
+                    configuration.parserWarnings.append("using the minimum of 100ms, as etcd does")
                 }
             }, "Interval between progress notifications on an idle watch. The minimum is 100ms."),
         Flag(
@@ -136,7 +136,7 @@ extension FlagTable {
     static let logging: [Flag] = [
         Flag(
             "log-level", default: "info", .logging,
-            .custom("word") { text, configuration throws(ValueProblem) in
+            .custom("word") { text, configuration throws(ValueError) in
                 let word = text.isEmpty ? "info" : text.lowercased()
                 configuration.logLevel = try FlagValue.requireChoice(word)
             }, "Minimum log level: debug, info, warn, error, panic or fatal."),
@@ -145,7 +145,7 @@ extension FlagTable {
             "Log format: json or console."),
         Flag(
             "log-outputs", default: "default", .logging, former: ["log-output"],
-            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueProblem) in
+            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
                 configuration.logOutputs = try LogOutput.list(text)
             },
             "Log destinations: stderr, stdout or file paths. \"default\" and \"systemd/journal\" mean stderr."
@@ -167,7 +167,7 @@ extension FlagTable {
             "Logging library that etcd uses."),
         Flag(
             "debug", default: "false", .logging,
-            .custom("") { text, configuration throws(ValueProblem) in
+            .custom("") { text, configuration throws(ValueError) in
                 if try FlagValue.requireBoolean(text) { configuration.logLevel = .debug }
             }, "Same as --log-level=debug (from etcd 3.4)."),
         Flag(
@@ -185,12 +185,12 @@ extension FlagTable {
             default:
                 #"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
             .logging,
-            .custom("json") { text, configuration throws(ValueProblem) in
+            .custom("json") { text, configuration throws(ValueError) in
                 // Read by etcd, too, only where it counts: the line above this one says whether it does.
                 guard configuration.enableLogRotation else { return }
                 let (rotation, ineffective) = try Rotation.reading(json: text)
                 configuration.logRotation = rotation
-                configuration.remarks += ineffective
+                configuration.parserWarnings += ineffective
             },
             """
             Settings for --enable-log-rotation: maxsize in MiB, maxage in days (0 means no limit) and \
@@ -199,7 +199,7 @@ extension FlagTable {
         ),
         Flag(
             "martlet-audit-log", default: "", .logging,
-            .custom("place") { text, configuration throws(ValueProblem) in
+            .custom("place") { text, configuration throws(ValueError) in
                 configuration.auditLogOutput =
                     switch text {
                     case "": nil
@@ -214,7 +214,7 @@ extension FlagTable {
             """),
         Flag(
             "martlet-audit-log-max-bytes", default: "104857600", .logging,
-            .custom("bytes") { text, configuration throws(ValueProblem) in
+            .custom("bytes") { text, configuration throws(ValueError) in
                 let bytes = try FlagValue.requireInteger(text, in: 0...Int.max)
                 configuration.auditRotation.bytesMax = bytes == 0 ? nil : bytes
             }, "Size in bytes at which the audit log file is rotated. 0 disables rotation."),
@@ -228,7 +228,7 @@ extension FlagTable {
     static let integrity: [Flag] = [
         Flag(
             "feature-gates", default: "", .integrity, .withoutEffect(gatesAreFixed),
-            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueProblem) in
+            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
                 try configuration.featureGates.apply(text)
             }, "etcd feature gates, as Name=true,Other=false."),
         gate("experimental-initial-corrupt-check", .initialCorruptCheck, checksAreOn),
@@ -266,7 +266,7 @@ extension FlagTable {
     ) -> Flag {
         Flag(
             name, default: defaultText, .integrity, .withoutEffect(reason),
-            .custom("") { text, configuration throws(ValueProblem) in
+            .custom("") { text, configuration throws(ValueError) in
                 let isOn = try FlagValue.requireBoolean(text)
                 guard isOn != FlagValue.boolean(defaultText) else { return }
                 configuration.featureGates.set(gate, to: isOn)
@@ -284,7 +284,7 @@ extension FlagTable {
 }
 
 extension LogOutput {
-    fileprivate static func list(_ text: String) throws(ValueProblem) -> [LogOutput] {
+    fileprivate static func list(_ text: String) throws(ValueError) -> [LogOutput] {
         var outputs: [LogOutput] = []
         for word in text.split(separator: ",") {
             let output: LogOutput =
@@ -297,7 +297,7 @@ extension LogOutput {
             if !outputs.contains(output) { outputs.append(output) }
         }
         guard !outputs.isEmpty else {
-            throw ValueProblem(expected: "stderr, stdout or file paths")
+            throw ValueError(expected: "stderr, stdout or file paths")
         }
         return outputs
     }

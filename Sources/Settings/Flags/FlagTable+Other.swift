@@ -55,9 +55,9 @@ extension FlagTable {
 }
 
 extension FlagValue {
-    fileprivate static let proxyMode = custom("word") { text, _ throws(ValueProblem) in
+    fileprivate static let proxyMode = custom("word") { text, _ throws(ValueError) in
         guard ["off", "readonly", "on"].contains(text) else {
-            throw ValueProblem(expected: "\"off\", \"readonly\" or \"on\"")
+            throw ValueError(expected: "\"off\", \"readonly\" or \"on\"")
         }
     }
 }

@@ -32,8 +32,8 @@ extension FlagTable {
             "Maximum TLS version. If empty, the newest supported version is allowed."),
         Flag(
             "cipher-suites", default: "", .security,
-            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueProblem) in
-                (configuration.cipherSuites, configuration.oldCipherSuites) =
+            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
+                (configuration.cipherSuites, configuration.obsoleteCipherSuites) =
                     try CipherSuite.list(text)
             },
             "TLS 1.2 cipher suites, by IANA name. If empty, a secure default is used. Obsolete suites are ignored."
@@ -64,7 +64,7 @@ extension FlagTable {
     ]
 
     /// What two flags cost; ``PeerTLSSettings`` warns of it at the start.
-    private static let anyPeerPasses =
+    private static let impersonationWarning =
         """
         With this flag, any certificate from the peer CA can impersonate any member: use a dedicated peer \
         CA, --peer-cert-allowed-cn or --peer-cert-allowed-hostname.
@@ -82,7 +82,7 @@ extension FlagTable {
             "CA for verifying peer certificates. If set, peers must present a certificate (mTLS)."),
         peer(
             "peer-client-cert-file", "client-cert-file", .text(\.peerTLS.clientCertFile),
-            "Certificate for outgoing peer connections, instead of --peer-cert-file. \(anyPeerPasses)"
+            "Certificate for outgoing peer connections, instead of --peer-cert-file. \(impersonationWarning)"
         ),
         peer(
             "peer-client-key-file", "client-key-file", .text(\.peerTLS.clientKeyFile),
@@ -101,7 +101,7 @@ extension FlagTable {
             key: "peer-transport-security.skip-client-san-verification", default: "false",
             .security, former: ["experimental-peer-skip-client-san-verification"],
             .boolean(\.peerTLS.skipsClientSANVerification),
-            "Skip checking a peer's address against the SANs of its certificate. \(anyPeerPasses)"),
+            "Skip checking a peer's address against the SANs of its certificate. \(impersonationWarning)"),
         Flag(
             "peer-crl-file", key: nil, default: "", .security,
             .text(\.peerTLS.crlFile),
@@ -124,7 +124,7 @@ extension FlagTable {
     static let auth: [Flag] = [
         Flag(
             "auth-token", default: "simple", .auth,
-            .custom("text") { text, configuration throws(ValueProblem) in
+            .custom("text") { text, configuration throws(ValueError) in
                 configuration.authToken = try AuthTokenSetting(text)
             },
             """
@@ -141,12 +141,12 @@ extension FlagTable {
                 + "if authentication is on."),
         Flag(
             "bcrypt-cost", default: "10", .auth,
-            .custom("number") { text, configuration throws(ValueProblem) in
+            .custom("number") { text, configuration throws(ValueError) in
                 let cost: Int = try FlagValue.requireInteger(text, in: 0...Int.max)
-                let isPossible = (4...31).contains(cost)
-                configuration.bcryptCost = isPossible ? cost : 10
-                if !isPossible {
-                    configuration.remarks.append(
+                let isInRange = (4...31).contains(cost)
+                configuration.bcryptCost = isInRange ? cost : 10
+                if !isInRange {
+                    configuration.parserWarnings.append(
                         "using 10, because the cost must be between 4 and 31")
                 }
             }, "bcrypt cost for hashing passwords, from 4 to 31. Each increment doubles the time."),
@@ -168,7 +168,7 @@ extension FlagTable {
 
 extension FlagValue {
     fileprivate static func tlsVersion(_ field: Field<TLSVersionSetting?>) -> FlagValue {
-        custom("version") { text, configuration throws(ValueProblem) in
+        custom("version") { text, configuration throws(ValueError) in
             configuration[keyPath: field] = text.isEmpty ? nil : try requireChoice(text)
         }
     }
@@ -178,17 +178,17 @@ extension CipherSuite {
     /// The suites of a list, and the names of those that are too old to be used.
     fileprivate static func list(
         _ text: String
-    ) throws(ValueProblem) -> (good: [CipherSuite], old: [String]) {
+    ) throws(ValueError) -> (good: [CipherSuite], old: [String]) {
         var suites: [CipherSuite] = []
         var old: [String] = []
         for name in text.split(separator: ",").map(String.init) {
             if let suite = named(name) {
                 suites.append(suite)
-            } else if oldNames.contains(name) {
+            } else if obsoleteNames.contains(name) {
                 old.append(name)
             } else {
                 let names = all.map(\.name).joined(separator: ", ")
-                throw ValueProblem(
+                throw ValueError(
                     expected: "a supported cipher suite instead of \"\(name)\": \(names)")
             }
         }

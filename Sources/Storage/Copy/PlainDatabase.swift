@@ -95,12 +95,12 @@ final class PlainDatabase {
         if page == logRoot { return try tree.rootPage(in: map) }
         if emptiedRoots.contains(page) { return TablePage().bytes }
         guard page != map.page(ofSlot: nextSlot) else {
-            let made = nextSlot < tree.slotCount ? try tree.next(in: map) : freePage(at: nextSlot)
+            let built = nextSlot < tree.slotCount ? try tree.next(in: map) : freePage(at: nextSlot)
             nextSlot += 1
             let entry = Int((page - 2) % PageMap.groupPages - 1) * PagePointer.bytes
-            group[entry] = made.pointer.kind.rawValue
-            group.store(made.pointer.parent, at: entry + 1)
-            return made.bytes
+            group[entry] = built.pointer.kind.rawValue
+            group.store(built.pointer.parent, at: entry + 1)
+            return built.bytes
         }
         guard page <= storedCount else { return Self.zeros }
         var bytes = try stored(page)
@@ -114,7 +114,7 @@ final class PlainDatabase {
     }
 
     /// The page of a slot that the tree does not need.
-    private func freePage(at slot: Int) -> MadePage {
+    private func freePage(at slot: Int) -> BuiltPage {
         var bytes = Self.zeros
         if (slot - tree.slotCount) % (Self.freePagesPerTrunk + 1) == 0 {
             let leaves = map.slots[(slot + 1)...].prefix(Self.freePagesPerTrunk)
@@ -122,7 +122,7 @@ final class PlainDatabase {
             bytes.store(UInt32(leaves.count), at: 4)
             for (index, leaf) in leaves.enumerated() { bytes.store(leaf, at: 8 + 4 * index) }
         }
-        return MadePage(bytes: bytes, pointer: PagePointer(kind: .free, parent: 0))
+        return BuiltPage(bytes: bytes, pointer: PagePointer(kind: .free, parent: 0))
     }
 
     private static let zeros = [UInt8](repeating: 0, count: PageLimits.pageBytes)

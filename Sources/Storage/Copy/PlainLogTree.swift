@@ -6,7 +6,7 @@
 internal import DequeModule
 
 /// A page and its entry in the pointer map.
-struct MadePage {
+struct BuiltPage {
     let bytes: [UInt8]
     let pointer: PagePointer
 }
@@ -40,8 +40,8 @@ final class PlainLogTree {
     private var leaf = TablePage()
     private var leafIndex = 0
     /// The slots of all pages made so far.
-    private var madeCount = 0
-    private var made = Deque<MadePage>()
+    private var builtCount = 0
+    private var builtPages = Deque<BuiltPage>()
     private var nextInterior = (level: 1, index: 0)
 
     /// - Parameter root: the page number of the table's root, which stays.
@@ -124,12 +124,12 @@ final class PlainLogTree {
     }
 
     /// The page of the next slot, of `slotCount`.
-    func next(in map: PageMap) throws(StorageError) -> MadePage {
-        if made.isEmpty, leafIndex < levels[0].count { try addLeaf(in: map) }
-        if let page = made.popFirst() { return page }
+    func next(in map: PageMap) throws(StorageError) -> BuiltPage {
+        if builtPages.isEmpty, leafIndex < levels[0].count { try addLeaf(in: map) }
+        if let page = builtPages.popFirst() { return page }
         let (level, index) = nextInterior
         nextInterior = index + 1 < levels[level].count ? (level, index + 1) : (level + 1, 0)
-        return MadePage(
+        return BuiltPage(
             bytes: interior(level: level, index: index, in: map),
             pointer: pointer(level: level, index: index, in: map))
     }
@@ -155,7 +155,7 @@ final class PlainLogTree {
         defer { rows.reset() }
         rows.bind(1, nextRevision)
         while nextRevision <= node.lastRevision {
-            guard try rows.step() else { throw KeyReader.lostPlace }
+            guard try rows.step() else { throw KeyReader.missingRowError }
             let isTombstone = rows.isNull(6)
             let (key, value) = (rows.bytes(5), try decoder.value(rows, 6))
             let record = LogRecord(
@@ -163,17 +163,17 @@ final class PlainLogTree {
             let bytes = record.bytes(key: key, value: value)
             var cell = record.cellHeader + bytes[..<record.localCount]
             if bytes.count > record.localCount {
-                cell.append(bigEndian: map.page(ofSlot: madeCount))
+                cell.append(bigEndian: map.page(ofSlot: builtCount))
                 addOverflow(bytes[record.localCount...], of: number, in: map)
             }
             leaf.add(cell)
             nextRevision = record.revision + 1
         }
-        guard madeCount == node.slot else { throw KeyReader.lostPlace }
+        guard builtCount == node.slot else { throw KeyReader.missingRowError }
         if levels.count > 1 {
-            made.append(
-                MadePage(bytes: leaf.bytes, pointer: pointer(level: 0, index: leafIndex, in: map)))
-            madeCount += 1
+            builtPages.append(
+                BuiltPage(bytes: leaf.bytes, pointer: pointer(level: 0, index: leafIndex, in: map)))
+            builtCount += 1
         }
         leafIndex += 1
     }
@@ -185,12 +185,12 @@ final class PlainLogTree {
             var bytes: [UInt8] = []
             bytes.reserveCapacity(PageLimits.pageBytes)
             let isLast = rest.count <= LogRecord.overflowBytes
-            bytes.append(bigEndian: isLast ? 0 : map.page(ofSlot: madeCount + 1))
+            bytes.append(bigEndian: isLast ? 0 : map.page(ofSlot: builtCount + 1))
             bytes += rest.prefix(LogRecord.overflowBytes)
             bytes += repeatElement(0, count: PageLimits.pageBytes - bytes.count)
-            made.append(MadePage(bytes: bytes, pointer: pointer))
-            pointer = PagePointer(kind: .laterOverflow, parent: map.page(ofSlot: madeCount))
-            madeCount += 1
+            builtPages.append(BuiltPage(bytes: bytes, pointer: pointer))
+            pointer = PagePointer(kind: .laterOverflow, parent: map.page(ofSlot: builtCount))
+            builtCount += 1
             rest = rest.dropFirst(LogRecord.overflowBytes)
         }
     }

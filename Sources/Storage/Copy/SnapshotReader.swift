@@ -4,7 +4,7 @@
 
 internal import Synchronization
 
-/// Reads a pinned state; confined to one thread at a time, but for `isTooOld` and `takeBack`.
+/// Reads a pinned state; confined to one thread at a time, but for `isTooOld` and `revokePin`.
 ///
 /// The pin lasts as long as the object, unless it is taken back.
 public final class SnapshotReader {
@@ -37,11 +37,11 @@ public final class SnapshotReader {
     /// called.
     public func measure() throws(StorageError) -> Bool {
         guard let plain, plain.database.pageCount == nil else { return true }
-        try reading { () throws(StorageError) in try plain.database.measure() }
+        try withPin { () throws(StorageError) in try plain.database.measure() }
         return plain.database.pageCount != nil
     }
 
-    private func reading<Result>(
+    private func withPin<Result>(
         _ body: () throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         try store.enterPinned(slot)
@@ -71,8 +71,8 @@ public final class SnapshotReader {
     ///
     /// Every `read` from then on throws.
     /// - Returns: whether it was pinned until now; false also while a piece is read: ask again.
-    public func takeBack() -> Bool {
-        store.takeBack(slot)
+    public func revokePin() -> Bool {
+        store.revokePin(slot)
     }
 
     /// Continues a copy of the stored pages at another page.
@@ -88,7 +88,7 @@ public final class SnapshotReader {
     /// - Throws: `corruptPage` or `disk`, or `busy` once the state was taken back; the copy is
     ///   worthless then.
     public func read(pages limit: Int, into output: inout [UInt8]) throws(StorageError) -> Int {
-        try reading { () throws(StorageError) in
+        try withPin { () throws(StorageError) in
             guard let plain else { return try copy(pages: limit, into: &output) }
             return try plain.database.read(pages: limit, into: &output)
         }
@@ -151,7 +151,7 @@ extension PageStore {
                 #endif
                 try copy(page, at: state.index, to: output)
             }
-            reader.rest()
+            reader.suspend()
             return SnapshotReader(store: self, slot: slot, state: state, plain: (database, reader))
         } catch {
             throw reader.takeFailure() ?? error
@@ -160,7 +160,7 @@ extension PageStore {
 
     /// Takes a slot and pins the committed state in it, outside of any epoch.
     func pinForCopy() throws(StorageError) -> (UnsafeMutablePointer<ReaderSlot>, StoreState) {
-        guard let slot = underGate({ _ in readers.take() }) else {
+        guard let slot = withLock({ _ in readers.take() }) else {
             throw .queueFull(what: "the table of readers")
         }
         guard let state = pinCommitted(slot) else {
@@ -173,12 +173,12 @@ extension PageStore {
 
     /// The opposite of `pinForCopy`.
     func unpinCopy(_ slot: UnsafeMutablePointer<ReaderSlot>) {
-        underGate { _ in readers.give(slot) }
+        withLock { _ in readers.release(slot) }
     }
 
     /// As `readers.enter`, for a pin that others may take back: they can't from here to `leave`.
     func enterPinned(_ slot: UnsafeMutablePointer<ReaderSlot>) throws(StorageError) {
-        try underGate { (_) throws(StorageError) in
+        try withLock { (_) throws(StorageError) in
             guard slot.pointee.pin.load(ordering: .relaxed) != ReaderSlot.idle else {
                 throw .busy(what: "the read held its snapshot for too long, so it was released")
             }
@@ -189,8 +189,8 @@ extension PageStore {
     /// Ends the pin of a slot that stays with its owner; false if there is none, or it is in use.
     ///
     /// Who looks at pages without a pin finds newer ones, and takes them for damaged.
-    func takeBack(_ slot: UnsafeMutablePointer<ReaderSlot>) -> Bool {
-        underGate { _ in
+    func revokePin(_ slot: UnsafeMutablePointer<ReaderSlot>) -> Bool {
+        withLock { _ in
             guard slot.pointee.epoch.load(ordering: .sequentiallyConsistent) == ReaderSlot.idle,
                 slot.pointee.pin.load(ordering: .relaxed) != ReaderSlot.idle
             else { return false }

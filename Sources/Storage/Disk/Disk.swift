@@ -62,7 +62,7 @@ public protocol DiskFile: AnyObject, Sendable {
     /// Says that the contents will not be read soon: memory that only mirrors the disk may go.
     ///
     /// A hint without effect on contents or durability.
-    func forgetCached()
+    func dropCache()
     /// Makes the contents durable (fdatasync). After an error the contents are unknown: stop.
     func sync() throws(DiskError)
 }
@@ -82,7 +82,7 @@ extension DiskFile {
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }
 
     /// Does nothing: for disks without memory that mirrors them.
-    public func forgetCached() {}
+    public func dropCache() {}
 }
 
 /// Held while a data directory is in use; released when the last reference goes.
@@ -113,19 +113,19 @@ extension DiskError {
     }
 
     /// Whether the medium did not give back, or take, what was asked for (EIO).
-    public var isOfMedium: Bool {
+    public var isMediaError: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return code == EIO
     }
 
     /// Whether the file system does not know such a call, as some network shares know no locks.
-    public var isOfFileSystem: Bool {
+    public var isUnsupported: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return [ENOLCK, EINVAL, EOPNOTSUPP, ENOSYS].contains(code)
     }
 
     /// Whether there is a directory where a file was to be (EISDIR).
-    public var isForDirectory: Bool {
+    public var isDirectoryError: Bool {
         guard case .failed(_, _, let code) = self else { return false }
         return code == EISDIR
     }
@@ -136,7 +136,7 @@ extension DiskError {
     }
 
     /// Whether the same call may succeed later: there was only no room.
-    public var isPassing: Bool {
+    public var isTransient: Bool {
         if case .full = self { return true }
         return isOutOfDescriptors
     }

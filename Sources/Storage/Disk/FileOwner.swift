@@ -19,7 +19,7 @@ public struct FileOwner: Equatable, Sendable {
     /// Hands over a directory or link that this process has just created.
     ///
     /// Root without the right to do so, as in a container that dropped it, keeps the file.
-    public func give(_ path: String) {
+    public func changeOwner(_ path: String) {
         _ = lchown(path, user, group)
     }
 

@@ -31,16 +31,16 @@ public final class OverlayDisk: Disk {
 
     private func file(_ path: String, create: Bool) throws(DiskError) -> OverlayFile {
         if case .file(let file) = self[path] { return file }
-        let isThere = try exists(path)
-        guard isThere || create else { throw .notFound(path: path) }
+        let alreadyExists = try exists(path)
+        guard alreadyExists || create else { throw .notFound(path: path) }
         if case .directory = self[path] { throw .isDirectory(path) }
-        let real = isThere ? try base.openForReading(path) : nil
+        let real = alreadyExists ? try base.openForReading(path) : nil
         // A directory opens for reading, and fails only here.
         var first: [UInt8] = [0]
         do throws(DiskError) {
             try real?.read(into: &first, at: 0)
         } catch {
-            if error.isForDirectory { throw error }
+            if error.isDirectoryError { throw error }
         }
         let file = try OverlayFile(path: path, over: real)
         self[path] = .file(file)
@@ -125,17 +125,17 @@ private final class OverlayFile: DiskFile {
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int {
-        let now = state.withLock { $0 }
-        guard offset < now.size, !buffer.isEmpty else { return 0 }
-        let end = min(now.size, offset + UInt64(buffer.count))
+        let current = state.withLock { $0 }
+        guard offset < current.size, !buffer.isEmpty else { return 0 }
+        let end = min(current.size, offset + UInt64(buffer.count))
         var filled = 0
-        if let real, offset < now.realSize {
-            let part = buffer.prefix(Int(min(end, now.realSize) - offset))
+        if let real, offset < current.realSize {
+            let part = buffer.prefix(Int(min(end, current.realSize) - offset))
             filled = try real.read(into: UnsafeMutableRawBufferPointer(rebasing: part), at: offset)
         }
         buffer[filled..<Int(end - offset)].initializeMemory(as: UInt8.self, repeating: 0)
         Self.forEachBlock(offset..<end) { number, inBlock, inBuffer in
-            guard let block = now.blocks[number] else { return }
+            guard let block = current.blocks[number] else { return }
             UnsafeMutableRawBufferPointer(rebasing: buffer[inBuffer]).copyBytes(
                 from: block[inBlock])
         }

@@ -80,7 +80,7 @@ public final class PosixDisk: Disk {
     /// Creates a directory with mkdir(2), mode 0700.
     public func createDirectory(_ path: String) throws(DiskError) {
         guard mkdir(path, 0o700) != 0 else {
-            owner?.give(path)
+            owner?.changeOwner(path)
             return
         }
         guard errno != EEXIST else { return }
@@ -149,7 +149,7 @@ public final class PosixDisk: Disk {
             return true
         }
         do throws(DiskError) {
-            return Self.isOneSpace(try freeBytes(path), try freeBytes(other))
+            return Self.mayBeSameFileSystem(try freeBytes(path), try freeBytes(other))
         } catch {
             return true
         }
@@ -158,7 +158,7 @@ public final class PosixDisk: Disk {
     /// Whether two amounts of free bytes may be of one file system, looked at twice.
     ///
     /// In between, the log may have taken a segment.
-    static func isOneSpace(_ a: UInt64, _ b: UInt64) -> Bool {
+    static func mayBeSameFileSystem(_ a: UInt64, _ b: UInt64) -> Bool {
         max(a, b) - min(a, b) <= UInt64(LogLimits.segmentBytes)
     }
 }
@@ -247,13 +247,13 @@ private final class PosixFile: DiskFile {
         while file_allocate(descriptor, Int64(size)) != 0 {
             let error = DiskError(errno, path: path, operation: "fallocate")
             guard errno != EINTR else { continue }
-            guard error.isOfFileSystem else { throw error }
+            guard error.isUnsupported else { throw error }
             return false
         }
         return true
     }
 
-    func forgetCached() {
+    func dropCache() {
         // What a kernel keeps in large pieces it also writes in large pieces: a frame of 512 bytes in a
         // segment that was read or zeroed as a whole would cost a write of up to 2 MiB.
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)

@@ -152,10 +152,10 @@ public final class FormatConverter {
     /// Returns the bytes that were rewritten.
     private func replace(_ base: Int64, of key: [UInt8]) throws(StorageError) -> Int {
         key.withUnsafeBytes { selectNewest.bind(1, copying: $0) }
-        let isThere = try selectNewest.step()
+        let hasRow = try selectNewest.step()
         let (newest, previous) = (selectNewest.integer(0), selectNewest.integer(1))
         selectNewest.reset()
-        guard isThere, try encoder.bases.reference(of: newest)?.base == base else { return 0 }
+        guard hasRow, try encoder.bases.reference(of: newest)?.base == base else { return 0 }
         let plain = try value(of: newest)
         try plain.withUnsafeBufferPointer { (value) throws(StorageError) in
             try store(
@@ -179,14 +179,14 @@ public final class FormatConverter {
     private func value(of revision: Int64) throws(StorageError) -> [UInt8] {
         defer { selectValue.reset() }
         selectValue.bind(1, revision)
-        guard try selectValue.step() else { throw KeyReader.lostPlace }
+        guard try selectValue.step() else { throw KeyReader.missingRowError }
         return Array(try encoder.decoder.value(selectValue, 0))
     }
 
     /// Deletes a row and inserts it again, because SQLite does not merge the pages of rows that an UPDATE shrinks.
     private func store(_ encoded: UnsafeRawBufferPointer, at revision: Int64) throws(StorageError) {
         selectRecord.bind(1, revision)
-        guard try selectRecord.step() else { throw KeyReader.lostPlace }
+        guard try selectRecord.step() else { throw KeyReader.missingRowError }
         insert.bind(1, revision)
         insert.bind(2, copying: selectRecord.bytes(0))
         for column: Int32 in 1...4 { insert.bind(column + 2, selectRecord.integer(column)) }

@@ -90,7 +90,7 @@ public struct FormatTable {
     }
 
     /// Makes releases that know no users refuse a store with auth; they refuse later formats anyway.
-    func note(hasAuth: Bool) throws(StorageError) {
+    func recordAuth(hasAuth: Bool) throws(StorageError) {
         if try current() == .plain { try setPlain(hasAuth: hasAuth) }
     }
 

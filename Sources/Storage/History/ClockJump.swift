@@ -15,7 +15,7 @@ package struct ClockJump: Equatable, Sendable {
     package var isRetracted = false
 
     /// How long after a jump the later clock is in doubt at most.
-    private static let doubtSecondsMax: Int64 = 8 * 86_400
+    private static let uncertainSecondsMax: Int64 = 8 * 86_400
 
     package init(revision: Int64, from: Int64, to: Int64, isRetracted: Bool = false) {
         (self.revision, self.from, self.to, self.isRetracted) = (revision, from, to, isRetracted)
@@ -34,7 +34,7 @@ package struct ClockJump: Equatable, Sendable {
     /// The earlier clock may have been wrong from the beginning. The later one is trusted once it has run for twice
     /// the distance, and so has passed every time that either clock could have been mistaken for.
     package func affects(_ second: Int64) -> Bool {
-        !isRetracted && second <= to + min(2 * distance, Self.doubtSecondsMax)
+        !isRetracted && second <= to + min(2 * distance, Self.uncertainSecondsMax)
     }
 
     /// Whether it is the same jump, retracted or not.
@@ -68,13 +68,13 @@ struct ClockJumpList {
     init(connection: Connection) throws(StorageError) {
         meta = MetaTable(connection: connection)
         let numbers = (try meta.bytes(.clockJumps) ?? []).withUnsafeBytes { bytes in
-            (0..<bytes.count / 8).map { place in
-                let number = bytes.loadUnaligned(fromByteOffset: 8 * place, as: Int64.self)
+            (0..<bytes.count / 8).map { position in
+                let number = bytes.loadUnaligned(fromByteOffset: 8 * position, as: Int64.self)
                 return Int64(littleEndian: number) & (1 << 48 - 1)
             }
         }
-        jumps = (0..<numbers.count / Self.numbersPerJump).map { place in
-            let at = place * Self.numbersPerJump
+        jumps = (0..<numbers.count / Self.numbersPerJump).map { position in
+            let at = position * Self.numbersPerJump
             return ClockJump(
                 revision: numbers[at], from: numbers[at + 1], to: numbers[at + 2],
                 isRetracted: numbers[at + 3] != 0)
@@ -92,8 +92,8 @@ struct ClockJumpList {
 
     /// Drops a retracted jump, or else merges the two oldest into one that causes at least their uncertainty.
     private mutating func shorten() {
-        if let place = jumps.dropLast().firstIndex(where: \.isRetracted) {
-            jumps.remove(at: place)
+        if let position = jumps.dropLast().firstIndex(where: \.isRetracted) {
+            jumps.remove(at: position)
             return
         }
         let oldest = jumps.removeFirst()

@@ -69,13 +69,13 @@ package final class PageReplay {
     package func apply(_ payload: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
         guard let start = payload.baseAddress else { return false }
         var reader = ByteReader(start, count: payload.count)
-        guard let entry = EntryHeader(&reader), var body = buffer.unpack(entry, &reader) else {
+        guard let entry = EntryHeader(&reader), var body = buffer.decompress(entry, &reader) else {
             return false
         }
         try resize(to: entry.pageCount)
         var page: UInt32 = 0
         for _ in 0..<entry.changedPages {
-            guard let step = body.number(), step > 0, step <= pageCount - page else { return false }
+            guard let step = body.varint(), step > 0, step <= pageCount - page else { return false }
             page += step
             guard PageDiff.apply(&body, to: try open(page)) else { return false }
         }
@@ -120,12 +120,12 @@ package final class PageReplay {
         if slots[slot].page != page {
             addHash(of: slot)
             try writeBack(slot)
-            let room = UnsafeMutableRawBufferPointer(start: bytes, count: PageLimits.pageBytes)
+            let destination = UnsafeMutableRawBufferPointer(start: bytes, count: PageLimits.pageBytes)
             let count = try onDisk { () throws(DiskError) in
-                isNew ? 0 : try file.read(into: room, at: Self.offset(of: page))
+                isNew ? 0 : try file.read(into: destination, at: Self.offset(of: page))
             }
             (bytes + count).initializeMemory(
-                as: UInt8.self, repeating: 0, count: room.count - count)
+                as: UInt8.self, repeating: 0, count: destination.count - count)
             slots[slot] = Slot(page: page, hash: isNew ? nil : PageHash.hash(page: page, bytes))
         }
         sum ^= slots[slot].hash.take() ?? 0

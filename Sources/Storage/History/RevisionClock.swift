@@ -45,7 +45,7 @@ package struct ClockReading: Equatable, Sendable {
 /// What one process knows of its wall clock.
 package struct RevisionClock {
     /// What follows from one reading.
-    package struct Verdict {
+    package struct Evaluation {
         /// The time to record; nil while the clock is in doubt.
         package var second: Int64?
         /// Jumps to record or to retract.
@@ -82,15 +82,15 @@ package struct RevisionClock {
     ///   - revision: the first one that is to be labeled, or the next.
     ///   - newest: the latest recorded time, which another process may have recorded.
     ///   - labels: whether the time of the verdict is recorded.
-    package mutating func judge(
+    package mutating func evaluate(
         _ reading: ClockReading, revision: Int64 = 0, newest: Int64? = nil, labels: Bool = false
-    ) -> Verdict {
+    ) -> Evaluation {
         #if SIMULATION
-            if ArchiveBug.clockTrusted.isPlanted { return Verdict(second: reading.second) }
+            if ArchiveBug.clockTrusted.isPlanted { return Evaluation(second: reading.second) }
         #endif
-        guard Self.plausibleSeconds.contains(reading.second) else { return Verdict() }
+        guard Self.plausibleSeconds.contains(reading.second) else { return Evaluation() }
         guard reading.peerLead == 0 else { return outvoted(reading, revision: revision) }
-        var verdict = Verdict()
+        var evaluation = Evaluation()
         if newest ?? 0 <= reading.second { overridesLaterTimes = false }
         let found = contradiction(of: reading, newest: newest).map {
             ClockJump(revision: revision, from: $0, to: reading.second)
@@ -99,7 +99,7 @@ package struct RevisionClock {
             suspect = nil
             if var jump = moved.jump {
                 jump.isRetracted = found == nil
-                verdict.jumps.append(jump)
+                evaluation.jumps.append(jump)
                 // The process started with a clock that the records contradicted, and this one agrees with them.
                 if jump.isRetracted { offset = reading.offset }
             }
@@ -110,19 +110,19 @@ package struct RevisionClock {
         if let (_, since, jump) = suspect {
             // With each batch, because an earlier one may not have been committed.
             if let jump = jump ?? found {
-                verdict.jumps.append(jump)
+                evaluation.jumps.append(jump)
                 suspect?.jump = jump
             }
-            guard reading.monotonic - since >= Self.probationMilliseconds else { return verdict }
+            guard reading.monotonic - since >= Self.probationMilliseconds else { return evaluation }
             (suspect, offset, hasLabeled, overridesLaterTimes) = (nil, reading.offset, false, true)
         }
         offset = offset ?? reading.offset
         guard !reading.isDisputed, newest ?? 0 <= reading.second || overridesLaterTimes else {
-            return verdict
+            return evaluation
         }
         hasLabeled = hasLabeled || labels
-        verdict.second = reading.second
-        return verdict
+        evaluation.second = reading.second
+        return evaluation
     }
 
     /// What the clock that has labeled revisions would show, or has shown; nil if the reading agrees with it.
@@ -133,17 +133,17 @@ package struct RevisionClock {
     }
 
     /// The majority has other clocks, which puts in doubt whatever this one has labeled.
-    private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Verdict {
-        guard offset.map(reading.agrees) == true else { return Verdict() }
+    private mutating func outvoted(_ reading: ClockReading, revision: Int64) -> Evaluation {
+        guard offset.map(reading.agrees) == true else { return Evaluation() }
         defer { (offset, hasLabeled) = (nil, false) }
-        guard hasLabeled else { return Verdict() }
+        guard hasLabeled else { return Evaluation() }
         let majority = max(0, (reading.wall + reading.peerLead) / 1000)
-        return Verdict(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)])
+        return Evaluation(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)])
     }
 }
 
 /// Tells a leader when its clock has to be judged although nobody writes.
-package struct ClockWatch {
+package struct ClockMonitor {
     private var last: (reading: ClockReading, term: UInt64)?
 
     package init() {}

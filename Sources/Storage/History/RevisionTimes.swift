@@ -159,7 +159,7 @@ package final class RevisionTimeWriter {
     )
         throws(StorageError)
     {
-        for jump in clock.judge(reading, revision: revision, newest: newest?.second).jumps {
+        for jump in clock.evaluate(reading, revision: revision, newest: newest?.second).jumps {
             try jumps.set(jump)
         }
     }
@@ -169,7 +169,7 @@ package final class RevisionTimeWriter {
         _ revisions: ClosedRange<Int64>, _ reading: ClockReading, by clock: inout RevisionClock,
         compacted: Int64
     ) throws(StorageError) {
-        let verdict = clock.judge(
+        let verdict = clock.evaluate(
             reading, revision: revisions.lowerBound, newest: newest?.second, labels: true)
         for jump in verdict.jumps { try jumps.set(jump) }
         guard let second = verdict.second else { return }

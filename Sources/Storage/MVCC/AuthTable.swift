@@ -155,7 +155,7 @@ public struct AuthTable {
         } else {
             try meta.remove(.authEnabled)
         }
-        try format.note(hasAuth: isEnabled)
+        try format.recordAuth(hasAuth: isEnabled)
     }
 
     /// The auth revision: it counts changes of users, roles and permissions, from 1 on (A2).
@@ -184,14 +184,14 @@ public struct AuthTable {
                     hasNoPassword: selectUsers.integer(2) != 0))
         }
         // Both are by name: one pass over either.
-        var place = 0
+        var index = 0
         while try selectUserRoles.step() {
             let user = Array(selectUserRoles.bytes(0))
-            while place < rows.count, rows[place].name.lexicographicallyPrecedes(user) {
-                place += 1
+            while index < rows.count, rows[index].name.lexicographicallyPrecedes(user) {
+                index += 1
             }
-            guard place < rows.count, rows[place].name == user else { continue }
-            rows[place].roles.append(Array(selectUserRoles.bytes(1)))
+            guard index < rows.count, rows[index].name == user else { continue }
+            rows[index].roles.append(Array(selectUserRoles.bytes(1)))
         }
         return rows
     }
@@ -241,18 +241,18 @@ public struct AuthTable {
         while try selectRoles.step() {
             rows.append(AuthRoleRow(name: Array(selectRoles.bytes(0))))
         }
-        var place = 0
+        var index = 0
         while try selectPermissions.step() {
             let role = Array(selectPermissions.bytes(0))
-            while place < rows.count, rows[place].name.lexicographicallyPrecedes(role) {
-                place += 1
+            while index < rows.count, rows[index].name.lexicographicallyPrecedes(role) {
+                index += 1
             }
             let number = selectPermissions.integer(3)
             guard let kind = AuthPermissionRow.Kind(rawValue: number) else {
                 throw .incompatible(file: "db", found: "a permission of kind \(number)")
             }
-            guard place < rows.count, rows[place].name == role else { continue }
-            rows[place].permissions.append(
+            guard index < rows.count, rows[index].name == role else { continue }
+            rows[index].permissions.append(
                 AuthPermissionRow(
                     key: Array(selectPermissions.bytes(1)),
                     rangeEnd: Array(selectPermissions.bytes(2)), kind: kind))

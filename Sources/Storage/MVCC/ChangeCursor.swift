@@ -2,7 +2,7 @@
 // Belongs here: stepping over `log`. Never here: which changes matter to whom.
 // Source: Rules.md W4, W10 (order), M6 (hash order).
 
-/// A pass over all changes from a place on, in order; bytes are valid until the next `next()` or `rest()`.
+/// A pass over all changes from a place on, in order; bytes are valid until the next `next()` or `suspend()`.
 ///
 /// One at a time on a reader.
 public final class ChangeCursor {
@@ -10,7 +10,7 @@ public final class ChangeCursor {
     private let reader: KeyReader
     private var isDone = false
     // The change at which the pass rests; nil while the statement is under way, or has yet to begin.
-    private var restsAt: PackedRevision?
+    private var suspendedAt: PackedRevision?
 
     /// Begins at the first change at or after `revision`.
     public convenience init(
@@ -35,27 +35,27 @@ public final class ChangeCursor {
         statement.reset()
     }
 
-    /// Ends the statement for a while; `wake` stands at the same change again, and `next` goes on from it.
+    /// Ends the statement for a while; `resume` stands at the same change again, and `next` goes on from it.
     ///
     /// To be called within the transaction in which they follow: they need the same state.
-    public func rest() {
-        guard !isDone, restsAt == nil, statement.hasRow else { return }
-        restsAt = revision
+    public func suspend() {
+        guard !isDone, suspendedAt == nil, statement.hasRow else { return }
+        suspendedAt = revision
         statement.reset()
     }
 
-    /// The opposite of `rest`.
-    public func wake() throws(StorageError) {
-        guard let place = restsAt else { return }
-        restsAt = nil
-        statement.bind(1, place.rawValue)
-        guard try statement.step(), revision == place else { throw KeyReader.lostPlace }
+    /// The opposite of `suspend`.
+    public func resume() throws(StorageError) {
+        guard let position = suspendedAt else { return }
+        suspendedAt = nil
+        statement.bind(1, position.rawValue)
+        guard try statement.step(), revision == position else { throw KeyReader.missingRowError }
     }
 
     /// Moves to the next change; false at the end.
     public func next() throws(StorageError) -> Bool {
         precondition(!isDone, "a finished cursor was moved")
-        try wake()
+        try resume()
         if try statement.step() { return true }
         close()
         return false

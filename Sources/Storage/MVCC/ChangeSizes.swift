@@ -22,7 +22,7 @@ public final class ChangeSizes {
     public func close() { cursor.close() }
 
     /// As `ChangeCursor.rest`.
-    public func rest() { cursor.rest() }
+    public func suspend() { cursor.suspend() }
 
     /// Moves to the next change; false at the end.
     public func next() throws(StorageError) -> Bool { try cursor.next() }

@@ -11,7 +11,7 @@
 /// of them: then `next` is behind the compaction's cursor.
 public struct CompactionHash: Equatable, Sendable {
     /// The revision compacted before; -1 if there was none.
-    public let former: Int64
+    public let previousRevision: Int64
     /// The compacted revision.
     public let revision: Int64
     /// The checksum so far.
@@ -22,8 +22,8 @@ public struct CompactionHash: Equatable, Sendable {
     private static let byteCount = 40
 
     /// Begins where the compaction begins.
-    init(former: Int64, revision: Int64, start: Int64) {
-        self.former = former
+    init(previousRevision: Int64, revision: Int64, start: Int64) {
+        self.previousRevision = previousRevision
         self.revision = revision
         next = start
     }
@@ -35,7 +35,7 @@ public struct CompactionHash: Equatable, Sendable {
                 Int64(bigEndian: bytes.loadUnaligned(fromByteOffset: $0 * 8, as: Int64.self))
             }
         }
-        former = numbers[0]
+        previousRevision = numbers[0]
         revision = numbers[1]
         next = numbers[2]
         checksum = RunningChecksum(
@@ -45,19 +45,19 @@ public struct CompactionHash: Equatable, Sendable {
     fileprivate var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Self.byteCount)
-        for number in [former, revision, next, Int64(checksum.value), checksum.byteCount] {
+        for number in [previousRevision, revision, next, Int64(checksum.value), checksum.byteCount] {
             withUnsafeBytes(of: number.bigEndian) { bytes.append(contentsOf: $0) }
         }
         return bytes
     }
 
     /// Whether a change has yet to be taken in.
-    func lacks(_ place: PackedRevision) -> Bool { place.rawValue >= next }
+    func lacks(_ position: PackedRevision) -> Bool { position.rawValue >= next }
 
     /// Takes in the next change, whose bytes `add` appends to the checksum.
-    mutating func take(_ place: PackedRevision, _ add: (inout RunningChecksum) -> Void) {
-        if place.main > former { add(&checksum) }
-        next = place.rawValue + 1
+    mutating func include(_ position: PackedRevision, _ add: (inout RunningChecksum) -> Void) {
+        if position.main > previousRevision { add(&checksum) }
+        next = position.rawValue + 1
     }
 
     /// Notes that there are no more changes.

@@ -33,7 +33,7 @@ public final class Compactor {
     /// Bytes that one step hashes, and those of a change more: about 10 ms.
     private static let hashedBytesPerStepMax: Int64 = 16 << 20
     /// Removals after which a step looks how many pages it has freed.
-    private static let changesPerLook = 8
+    private static let removalsPerCheck = 8
     /// Changes that are walked in the time that one is removed.
     private static let walkedPerRemoval = 4
     /// A window has the changes of this many steps of removal: 4 MiB of memory with the default limit.
@@ -45,11 +45,11 @@ public final class Compactor {
     public static let pageLoadsPerStepMax = 100
 
     /// Whether the last step was short because of its page reads or its duration: there may be many more such steps.
-    public private(set) var hasReadMuch = false
+    public private(set) var wasCutShort = false
     /// Rows that the last step removed, at most: some may have been gone before.
     public private(set) var removedCount = 0
     /// Repacks the pages in which these have left holes.
-    public let packer: Defragmenter
+    public let defragmenter: Defragmenter
     /// Returns the pages that have become free.
     public let space: FreeSpace
 
@@ -89,7 +89,7 @@ public final class Compactor {
     public init(connection: Connection, hasher: ChangeHasher? = nil) {
         self.connection = connection
         self.hasher = hasher
-        packer = Defragmenter(connection: connection)
+        defragmenter = Defragmenter(connection: connection)
         space = FreeSpace(connection: connection)
         meta = MetaTable(connection: connection)
         format = FormatTable(connection: connection)
@@ -132,7 +132,7 @@ public final class Compactor {
         // Of what an unfinished compaction has taken, no hash can be made any more; etcd has none then, either.
         if hasher != nil, pending == nil {
             try meta.set(
-                CompactionHash(former: compacted ?? -1, revision: revision, start: start))
+                CompactionHash(previousRevision: compacted ?? -1, revision: revision, start: start))
         } else {
             try meta.remove(.compactionHash)
         }
@@ -159,7 +159,7 @@ public final class Compactor {
             window.take().flatMap { $0.start == start ? $0 : nil }
             ?? Window(start: start, next: start)
         let loadsEnd = connection.pageLoads + pageLoadsMax
-        defer { hasReadMuch = !mayContinue(until: loadsEnd) }
+        defer { wasCutShort = !mayContinue(until: loadsEnd) }
         if !current.isWalked {
             try advance(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
         }
@@ -229,11 +229,11 @@ public final class Compactor {
 
     /// Hashes the change on which `hashingWalk` stands, unless an earlier walk of its window has.
     private func add(_ row: Statement, to hash: inout CompactionHash?) throws(StorageError) {
-        let place = PackedRevision(rawValue: row.integer(0))
-        guard let hasher, hash?.lacks(place) == true else { return }
+        let position = PackedRevision(rawValue: row.integer(0))
+        guard let hasher, hash?.lacks(position) == true else { return }
         let value = try decoder.value(row, 7)
-        hash?.take(place) { checksum in
-            hasher(&checksum, row.bytes(3), KeyRecord(at: place, row, from: 4), value)
+        hash?.include(position) { checksum in
+            hasher(&checksum, row.bytes(3), KeyRecord(at: position, row, from: 4), value)
         }
     }
 
@@ -256,7 +256,7 @@ public final class Compactor {
             guard count < limit, keyBytes < Self.keyBytesPerStepMax,
                 mayContinue(until: loadsEnd)
             else { return }
-            if count % Self.changesPerLook == 0, try space.freePages() >= freeEnd { return }
+            if count % Self.removalsPerCheck == 0, try space.freePages() >= freeEnd { return }
         }
     }
 

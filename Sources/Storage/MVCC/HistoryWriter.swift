@@ -33,29 +33,29 @@ public final class HistoryWriter {
         precondition(record.isLive, "a put of version \(record.version)")
         let former = try update(key, record)
         insertLog.bind(7, value)
-        try append(key, record, previous: former?.place ?? 0)
+        try append(key, record, previous: former?.position ?? 0)
     }
 
     /// Adds a deletion; the create revision is that of the generation that it ends, as far as known.
     public func delete(
-        _ key: UnsafeRawBufferPointer, at place: PackedRevision
+        _ key: UnsafeRawBufferPointer, at position: PackedRevision
     ) throws(StorageError) {
-        var record = KeyRecord(revision: place, createRevision: 0, version: 0, lease: 0)
+        var record = KeyRecord(revision: position, createRevision: 0, version: 0, lease: 0)
         let former = try update(key, record)
         record.createRevision = former?.createRevision ?? 0
         if record.createRevision != 0 { _ = try update(key, record) }
         insertLog.bindNull(7)
-        try append(key, record, previous: former?.place ?? 0)
+        try append(key, record, previous: former?.position ?? 0)
     }
 
     /// Makes `record` the newest of a key; returns what was the newest before.
     private func update(
         _ key: UnsafeRawBufferPointer, _ record: KeyRecord
-    ) throws(StorageError) -> (place: Int64, createRevision: Int64)? {
+    ) throws(StorageError) -> (position: Int64, createRevision: Int64)? {
         formerRow.clear()
         bind(updateKey, key, record)
         try updateKey.run()
-        if let (place, createRevision, _, _) = formerRow.numbers { return (place, createRevision) }
+        if let (position, createRevision, _, _) = formerRow.numbers { return (position, createRevision) }
         bind(insertKey, key, record)
         try insertKey.run()
         return nil

@@ -41,14 +41,14 @@ public final class KeyReader {
     /// The rows that `withLiveKey` and cursors over changes read are not counted, but decoding their values is.
     public private(set) var work = 0
     /// Added for each such change to the 8 steps that its row takes.
-    private static let passedChangeWork = 60
+    private static let skippedChangeWork = 60
     /// Added for each counted row, which SQLite returns to its caller.
     private static let countedRowWork = 8
     /// Bytes of a value that are decoded, or of keys that are counted, in the time of a step.
     private static let decodedBytesPerStep = 64
 
     /// What a pass meets that does not find the row on which it rested: the state that it reads does not change.
-    static let lostPlace = StorageError.corrupt(
+    static let missingRowError = StorageError.corrupt(
         file: "db", offset: 0, reason: "a row was missing when a scan resumed from it")
 
     /// The statements on a connection; the tables must exist by their first use.
@@ -162,21 +162,21 @@ public final class KeyReader {
             _ key: UnsafeRawBufferPointer, _ record: KeyRecord, _ value: UnsafeRawBufferPointer
         ) -> Result
     ) throws(StorageError) -> Result? {
-        let place = try revision(
+        let position = try revision(
             of: previous, asOf: PackedRevision.last(of: main - 1), until: .unbounded)
-        return place.rawValue == 0 ? nil : try withChange(at: place, body)
+        return position.rawValue == 0 ? nil : try withChange(at: position, body)
     }
 
-    /// Calls `body` for each key that hangs on a lease, in key order, up to a limit and as long as `isWanted`.
+    /// Calls `body` for each key that hangs on a lease, in key order, up to a limit and as long as `mayContinue`.
     public func forEachKey(
-        ofLease lease: Int64, limit: Int = .max, while isWanted: () -> Bool = { true },
+        ofLease lease: Int64, limit: Int = .max, while mayContinue: () -> Bool = { true },
         _ body: (UnsafeRawBufferPointer, KeyRecord) -> Void
     ) throws(StorageError) {
         defer { finish(selectLeaseKeys) }
         selectLeaseKeys.bind(1, lease)
         selectLeaseKeys.bind(2, Int64(limit))
         var rowCount = 0
-        while isWanted(), try selectLeaseKeys.step() {
+        while mayContinue(), try selectLeaseKeys.step() {
             rowCount += 1
             if rowCount % RangeCursor.rowsPerCount == 0 { count(selectLeaseKeys) }
             body(selectLeaseKeys.bytes(0), KeyRecord(selectLeaseKeys, from: 1))
@@ -315,19 +315,19 @@ public final class KeyReader {
     ///
     /// - Parameters:
     ///   - newest: The key's newest change, or the one at which a search for the same place was given up.
-    ///   - bound: Once the reader is past it, the search is given up: the result is a change after `place`. It passes
+    ///   - budget: Once the reader is past it, the search is given up: the result is a change after `position`. It passes
     ///     one change at least.
     public func revision(
-        of newest: PackedRevision, asOf place: PackedRevision, until bound: ReadingBound
+        of newest: PackedRevision, asOf position: PackedRevision, until budget: ReadBudget
     ) throws(StorageError) -> PackedRevision {
         var candidate = newest
-        while candidate > place {
+        while candidate > position {
             selectPrevious.bind(1, candidate.rawValue)
             defer { finish(selectPrevious) }
             guard try selectPrevious.step() else { return PackedRevision(rawValue: 0) }
             candidate = PackedRevision(rawValue: selectPrevious.integer(0))
-            work += Self.passedChangeWork
-            if isPast(bound) { break }
+            work += Self.skippedChangeWork
+            if isPast(budget) { break }
         }
         return candidate
     }

@@ -60,7 +60,7 @@ public final class KeyWriter {
         changesInRequest = 0
     }
 
-    private func takePlace() -> PackedRevision {
+    private func nextPosition() -> PackedRevision {
         precondition(
             changesInRequest < PackedRevision.changesPerRequestMax,
             "request with \(changesInRequest) changes was not refused")
@@ -74,9 +74,9 @@ public final class KeyWriter {
     public func put(
         _ key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: Int64
     ) throws(StorageError) -> (record: KeyRecord, former: KeyRecord?) {
-        let place = takePlace()
+        let position = nextPosition()
         var record = KeyRecord(
-            revision: place, createRevision: place.main, version: 1, lease: lease)
+            revision: position, createRevision: position.main, version: 1, lease: lease)
         let former = try update(key, record)
         if let former, former.isLive {
             record.createRevision = former.createRevision
@@ -88,11 +88,11 @@ public final class KeyWriter {
             if StorageBug.versionNotReset.isPlanted, let former {
                 record.version = former.version + 2
             }
-            if StorageBug.createRevisionMoves.isPlanted { record.createRevision = place.main }
+            if StorageBug.createRevisionMoves.isPlanted { record.createRevision = position.main }
         #endif
         if encoder.accepts(value) {
             let previous = try encoder.bases.reference(of: former?.revision.rawValue ?? 0)
-            insertLog.bind(7, text: try encoder.encode(value, at: place.rawValue, after: previous))
+            insertLog.bind(7, text: try encoder.encode(value, at: position.rawValue, after: previous))
         } else {
             insertLog.bind(7, value)
         }
@@ -135,17 +135,17 @@ public final class KeyWriter {
         _ key: UnsafeRawBufferPointer, replacing current: KeyRecord
     ) throws(StorageError) -> PackedRevision {
         precondition(current.isLive, "deleting a key that is not there")
-        let place = takePlace()
+        let position = nextPosition()
         deleteKey.bind(1, key)
-        deleteKey.bind(2, place.rawValue)
+        deleteKey.bind(2, position.rawValue)
         try deleteKey.run()
         insertLog.bindNull(7)
         try append(
             key,
             KeyRecord(
-                revision: place, createRevision: current.createRevision, version: 0, lease: 0),
+                revision: position, createRevision: current.createRevision, version: 0, lease: 0),
             replacing: current)
-        return place
+        return position
     }
 
     private func append(

@@ -12,7 +12,7 @@ public enum ValueNeed: Sendable {
     case full
 }
 
-/// A pass over a range in ascending key order; its bytes are valid until the next `next()` or `rest()`.
+/// A pass over a range in ascending key order; its bytes are valid until the next `next()` or `suspend()`.
 ///
 /// A cursor uses the reader's prepared statement: one cursor of
 /// a kind at a time on a reader.
@@ -21,11 +21,11 @@ public final class RangeCursor {
     private let statement: Statement
     private let values: ValueNeed
     // nil reads the newest state; else the last place that counts.
-    private let place: PackedRevision?
+    private let asOf: PackedRevision?
     // How far the search has come for what the statement's key was then; nil if none was paused.
-    private var searched: PackedRevision?
+    private var searchPosition: PackedRevision?
     // The key at which the pass rests; nil while the statement is under way, or has yet to begin.
-    private var restsAt: [UInt8]?
+    private var suspendedAt: [UInt8]?
     private var oldValue: [UInt8] = []
     private var oldValueCount = 0
     private(set) var isDone = false
@@ -33,7 +33,7 @@ public final class RangeCursor {
     /// The reader's `work` is that many rows behind a pass at most.
     static let rowsPerCount = 1_024
     // Where `next` asks whether it may go on.
-    private var nextQuestion: ReadingBound
+    private var budget: ReadBudget
     /// The record of the key under the cursor.
     public private(set) var record = KeyRecord.missing
 
@@ -46,11 +46,11 @@ public final class RangeCursor {
     ) throws(StorageError) {
         self.reader = reader
         self.values = values
-        place = revision.map { PackedRevision.last(of: $0) }
-        nextQuestion = RangeCursor.question(for: reader)
+        asOf = revision.map { PackedRevision.last(of: $0) }
+        budget = RangeCursor.newBudget(for: reader)
         let shape: KeyReader.Shape =
             switch values {
-            case _ where place != nil: .records
+            case _ where asOf != nil: .records
             case .none: .records
             case .length: .lengths
             case .full: .values
@@ -72,17 +72,17 @@ public final class RangeCursor {
     /// Ends the statement between two moves; the next one goes on from here.
     ///
     /// To be called within the transaction in which that one follows: it needs the same state.
-    public func rest() {
-        guard !isDone, restsAt == nil, statement.hasRow else { return }
-        restsAt = Array(key)
+    public func suspend() {
+        guard !isDone, suspendedAt == nil, statement.hasRow else { return }
+        suspendedAt = Array(key)
         reader.finish(statement)
     }
 
     // Stands at the key again at which the pass rests: a search for what it was may go on there.
-    private func wake(at rested: [UInt8]) throws(StorageError) {
-        restsAt = nil
-        rested.withUnsafeBytes { statement.bind(1, copying: $0) }
-        guard try statement.step(), key.elementsEqual(rested) else { throw KeyReader.lostPlace }
+    private func resume(at suspendedKey: [UInt8]) throws(StorageError) {
+        suspendedAt = nil
+        suspendedKey.withUnsafeBytes { statement.bind(1, copying: $0) }
+        guard try statement.step(), key.elementsEqual(suspendedKey) else { throw KeyReader.missingRowError }
     }
 
     /// The key under the cursor.
@@ -93,7 +93,7 @@ public final class RangeCursor {
     public func withValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) throws(StorageError)
         -> Result
     {
-        if place != nil { return oldValue.withUnsafeBytes { body($0) } }
+        if asOf != nil { return oldValue.withUnsafeBytes { body($0) } }
         guard case .full = values else {
             return body(UnsafeRawBufferPointer(start: nil, count: 0))
         }
@@ -104,8 +104,8 @@ public final class RangeCursor {
     public var valueCount: Int {
         switch values {
         case .none: 0
-        case .length: place == nil ? statement.valueCount(5) : oldValueCount
-        case .full: place == nil ? statement.valueCount(5) : oldValue.count
+        case .length: asOf == nil ? statement.valueCount(5) : oldValueCount
+        case .full: asOf == nil ? statement.valueCount(5) : oldValue.count
         }
     }
 
@@ -121,59 +121,59 @@ public final class RangeCursor {
 
     /// Moves to the next key of the range, however long that takes; false at the end.
     ///
-    /// - Parameter mayGoOn: Asked from time to time, also as long as nothing but deleted keys comes, or changes of one
+    /// - Parameter mayContinue: Asked from time to time, also as long as nothing but deleted keys comes, or changes of one
     ///   key; false ends the pass.
-    public func next(while mayGoOn: () -> Bool = { true }) throws(StorageError) -> Bool {
+    public func next(while mayContinue: () -> Bool = { true }) throws(StorageError) -> Bool {
         while true {
-            switch try move(until: nextQuestion) {
+            switch try move(until: budget) {
             case .key: return true
             case .end: return false
             case .paused:
-                guard mayGoOn() else { return false }
-                nextQuestion = Self.question(for: reader)
+                guard mayContinue() else { return false }
+                budget = Self.newBudget(for: reader)
             }
         }
     }
 
     // After some 0.5 ms, or longer if the disk is slow.
-    private static func question(for reader: KeyReader) -> ReadingBound {
-        ReadingBound(of: reader, work: 20_000, pageLoads: 10)
+    private static func newBudget(for reader: KeyReader) -> ReadBudget {
+        ReadBudget(of: reader, work: 20_000, pageLoads: 10)
     }
 
     /// Moves to the next key of the range, or a part of the way: past deleted keys, and at an old revision past all
     /// changes of keys since then.
     ///
-    /// - Parameter bound: It pauses once the reader is past that. A pass that has rested gets on all the same.
-    public func move(until bound: ReadingBound) throws(StorageError) -> Move {
+    /// - Parameter budget: It pauses once the reader is past that. A pass that has rested gets on all the same.
+    public func move(until budget: ReadBudget) throws(StorageError) -> Move {
         precondition(!isDone, "a finished cursor was moved")
-        if let restsAt {
-            try wake(at: restsAt)
-        } else if reader.isPast(bound) {
+        if let suspendedAt {
+            try resume(at: suspendedAt)
+        } else if reader.isPast(budget) {
             return .paused
         }
-        guard let place else { return try moveInNewest(until: bound) }
+        guard let asOf else { return try moveInNewest(until: budget) }
         repeat {
-            if searched == nil {
+            if searchPosition == nil {
                 guard try stepToRow() else { return .end }
             }
-            let newest = searched ?? PackedRevision(rawValue: statement.integer(1))
-            let then = try reader.revision(of: newest, asOf: place, until: bound)
-            guard then <= place else {
-                searched = then
+            let newest = searchPosition ?? PackedRevision(rawValue: statement.integer(1))
+            let historical = try reader.revision(of: newest, asOf: asOf, until: budget)
+            guard historical <= asOf else {
+                searchPosition = historical
                 return .paused
             }
-            searched = nil
-            if try load(then) { return .key }
-        } while !reader.isPast(bound)
+            searchPosition = nil
+            if try load(historical) { return .key }
+        } while !reader.isPast(budget)
         return .paused
     }
 
-    private func moveInNewest(until bound: ReadingBound) throws(StorageError) -> Move {
+    private func moveInNewest(until budget: ReadBudget) throws(StorageError) -> Move {
         repeat {
             guard try stepToRow() else { return .end }
             record = newestRecord
             if record.isLive { return .key }
-        } while !reader.isPast(bound)
+        } while !reader.isPast(budget)
         return .paused
     }
 
@@ -191,9 +191,9 @@ public final class RangeCursor {
     private var newestRecord: KeyRecord { KeyRecord(statement, from: 1) }
 
     // Takes over the change that counted then; false if the key did not exist.
-    private func load(_ then: PackedRevision) throws(StorageError) -> Bool {
-        guard then.rawValue != 0 else { return false }
-        if then.rawValue == statement.integer(1) {
+    private func load(_ historical: PackedRevision) throws(StorageError) -> Bool {
+        guard historical.rawValue != 0 else { return false }
+        if historical.rawValue == statement.integer(1) {
             // Most keys have not changed since: the key index has all but the value.
             record = newestRecord
             guard record.isLive else { return false }
@@ -201,14 +201,14 @@ public final class RangeCursor {
         }
         let isLive: Bool?
         if case .full = values {
-            isLive = try reader.withChange(at: then) { _, record, value in
+            isLive = try reader.withChange(at: historical) { _, record, value in
                 self.record = record
                 oldValue.removeAll(keepingCapacity: true)
                 oldValue.append(contentsOf: value)
                 return record.isLive
             }
         } else {
-            isLive = try reader.withRecord(at: then) { _, record, valueCount in
+            isLive = try reader.withRecord(at: historical) { _, record, valueCount in
                 self.record = record
                 oldValueCount = valueCount
                 return record.isLive

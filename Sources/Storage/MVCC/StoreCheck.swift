@@ -16,7 +16,7 @@ public struct StoreCheck {
     }
 
     /// How many keys point to a change that is missing, or that belongs to another key.
-    public func lostKeyCount() throws(StorageError) -> Int64 {
+    public func danglingKeyCount() throws(StorageError) -> Int64 {
         try connection.integer(
             """
             SELECT count(*) FROM cur LEFT JOIN log ON log.rev = cur.rev \

@@ -16,7 +16,7 @@ struct ByteReader {
 
     /// A LEB128 number of up to 32 bits, or nil if there is none.
     @inline(__always)
-    mutating func number() -> UInt32? {
+    mutating func varint() -> UInt32? {
         var value: UInt32 = 0
         var shift: UInt32 = 0
         while position < end {
@@ -57,13 +57,13 @@ enum VarInt {
         _ value: UInt32, to output: UnsafeMutableRawPointer
     ) -> UnsafeMutableRawPointer {
         var rest = value
-        var place = output
+        var cursor = output
         while rest >= 0x80 {
-            place.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
-            place += 1
+            cursor.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
+            cursor += 1
             rest >>= 7
         }
-        place.storeBytes(of: UInt8(rest), as: UInt8.self)
-        return place + 1
+        cursor.storeBytes(of: UInt8(rest), as: UInt8.self)
+        return cursor + 1
     }
 }

@@ -79,8 +79,8 @@ public final class Checkpoint {
     }
 
     /// Whether the file system has the space by which the files will grow.
-    public func hasRoom() throws(StorageError) -> Bool {
-        try store.files.hasRoom(for: target)
+    public func hasSpace() throws(StorageError) -> Bool {
+        try store.files.hasSpace(for: target)
     }
 
     /// Does some of the work, about `pages` pages or one sync; true when the checkpoint is

@@ -58,7 +58,7 @@ struct CheckpointIntent: Equatable {
             var pages: [(page: UInt32, hash: UInt64)] = []
             var last: UInt32 = 0
             for _ in 0..<count {
-                guard let step = reader.number(), step > 0, step <= state.pageCount - last,
+                guard let step = reader.varint(), step > 0, step <= state.pageCount - last,
                     let hash = hasHashes ? reader.integer(UInt64.self) : 0
                 else { return nil }
                 last += step
@@ -124,12 +124,12 @@ extension StoreState {
             let databaseHash = reader.integer(UInt64.self),
             let revision = reader.integer(Int64.self),
             let compactedRevision = reader.integer(Int64.self),
-            let spare = reader.integer(Int64.self)
+            let packedWord = reader.integer(Int64.self)
         else { return nil }
         self.init(
             index: index, term: term, pageCount: pageCount, databaseHash: databaseHash,
             header: StateHeader(
-                revision: revision, compactedRevision: compactedRevision, packedWord: spare))
+                revision: revision, compactedRevision: compactedRevision, packedWord: packedWord))
     }
 }
 

@@ -50,7 +50,7 @@ struct EntryHeader: Equatable {
             let databaseHash = reader.integer(UInt64.self),
             let revision = reader.integer(Int64.self),
             let compactedRevision = reader.integer(Int64.self),
-            let spare = reader.integer(Int64.self)
+            let packedWord = reader.integer(Int64.self)
         else { return nil }
         self.rawBytes = rawBytes
         isCompressed = flags & Self.compressedFlag != 0
@@ -59,7 +59,7 @@ struct EntryHeader: Equatable {
         self.changedPages = changedPages
         self.databaseHash = databaseHash
         header = StateHeader(
-            revision: revision, compactedRevision: compactedRevision, packedWord: spare)
+            revision: revision, compactedRevision: compactedRevision, packedWord: packedWord)
     }
 
     init(pageCount: UInt32, changedPages: UInt32, databaseHash: UInt64, header: StateHeader) {
@@ -135,8 +135,8 @@ struct EntryBuffer: ~Copyable {
         let payload = [UInt8](unsafeUninitializedCapacity: EntryHeader.bytes + bound) {
             output, filled in
             guard let base = output.baseAddress else { return }
-            let room = UnsafeMutableRawPointer(base)
-            let body = room + EntryHeader.bytes
+            let destination = UnsafeMutableRawPointer(base)
+            let body = destination + EntryHeader.bytes
             filled = EntryHeader.bytes + count
             if count >= PageLimits.compressBytesMin {
                 let size = LZ4_compress_fast(
@@ -149,7 +149,7 @@ struct EntryBuffer: ~Copyable {
                 }
             }
             if !header.isCompressed { body.copyMemory(from: start, byteCount: count) }
-            header.write(to: room)
+            header.write(to: destination)
         }
         // Entries are counted by their length, so one that compressed well must not keep the larger allocation.
         guard payload.capacity > 2 * payload.count + 1024 else { return payload }
@@ -157,7 +157,7 @@ struct EntryBuffer: ~Copyable {
     }
 
     /// Unpacks the body behind a header; nil if it is not what the header says.
-    mutating func unpack(_ header: EntryHeader, _ reader: inout ByteReader) -> ByteReader? {
+    mutating func decompress(_ header: EntryHeader, _ reader: inout ByteReader) -> ByteReader? {
         let count = Int(header.rawBytes)
         let stored = reader.remaining
         guard let body = reader.bytes(stored) else { return nil }

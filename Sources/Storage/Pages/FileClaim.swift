@@ -18,11 +18,11 @@ struct FileClaim {
 
     /// Takes it for a checkpoint; false while those are held.
     ///
-    /// - Parameter isPressing: whether there can't be a hold any longer.
+    /// - Parameter isUrgent: whether there can't be a hold any longer.
     /// - Throws: `busy` while somebody has it; the failure of whoever had it before.
-    mutating func takeForCheckpoint(isPressing: Bool) throws(StorageError) -> Bool {
+    mutating func takeForCheckpoint(isUrgent: Bool) throws(StorageError) -> Bool {
         try check()
-        guard !areCheckpointsHeld || isPressing else { return false }
+        guard !areCheckpointsHeld || isUrgent else { return false }
         isTaken = true
         return true
     }
@@ -39,20 +39,20 @@ struct FileClaim {
     }
 
     /// A checkpoint has brought the file to a later state, and that is durable.
-    mutating func reach(_ state: StoreState) {
+    mutating func advance(_ state: StoreState) {
         precondition(
             isTaken && state.index > base.index,
             "a checkpoint of \(state.index) ends, the file stands at \(base.index)")
         base = state
     }
 
-    mutating func giveBack() { isTaken = false }
+    mutating func release() { isTaken = false }
 
     mutating func hold(_ isHeld: Bool) { areCheckpointsHeld = isHeld }
 
     /// Nobody gets it any more; the error that everybody gets instead.
     mutating func fail(_ error: StorageError) -> StorageError {
-        let latched = failure ?? error.asFinal
+        let latched = failure ?? error.asPermanent
         failure = latched
         return latched
     }

@@ -34,7 +34,7 @@ struct FrameCache {
     }
 
     /// Moves the clock's hand to a frame that nobody used since it last passed; there has to be one at all.
-    mutating func nextToGo() -> Frame {
+    mutating func nextVictim() -> Frame {
         var steps = 2 * frames.count
         while true {
             if hand >= frames.count { hand = 0 }

@@ -38,7 +38,7 @@ struct FramePool: ~Copyable {
     }
 
     /// Takes back a buffer that no thread can reach.
-    mutating func give(_ frame: Frame) { free.append(frame.raw) }
+    mutating func recycle(_ frame: Frame) { free.append(frame.raw) }
 
     private mutating func makeFrame() -> Frame {
         if untouched.isEmpty {
@@ -94,9 +94,9 @@ struct FramePool: ~Copyable {
 extension PageStore {
     /// Returns the memory of page buffers that were not needed since the last call to the system; any thread.
     public func releaseIdleMemory() {
-        var idle = underGate { $0.buffers.takeIdle() }
+        var idle = withLock { $0.buffers.takeIdle() }
         guard !idle.isEmpty else { return }
         FramePool.release(&idle)
-        underGate { $0.buffers.add(released: idle) }
+        withLock { $0.buffers.add(released: idle) }
     }
 }

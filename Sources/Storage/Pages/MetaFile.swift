@@ -41,7 +41,7 @@ final class MetaFile: @unchecked Sendable {
             do throws(DiskError) {
                 try file.read(into: &bytes, at: slot * Self.slotStride)
             } catch {
-                guard error.isOfMedium else { throw .disk(error) }
+                guard error.isMediaError else { throw .disk(error) }
                 failure = error
                 continue
             }
@@ -59,10 +59,10 @@ final class MetaFile: @unchecked Sendable {
     /// It may have died between writing the slot and its sync, or on that sync, after which the system holds the
     /// slot as clean although the disk never got it: so it is written once more, over itself. The other slot is
     /// still whole if a crash tears this one.
-    func settle() throws(StorageError) {
+    func rewriteAndSync() throws(StorageError) {
         guard !newest.isEmpty else { return }
         try onDisk { () throws(DiskError) in
-            try file.settle(Self.block(newest), at: Self.offset(of: sequence))
+            try file.rewriteAndSync(Self.block(newest), at: Self.offset(of: sequence))
         }
     }
 
@@ -70,7 +70,7 @@ final class MetaFile: @unchecked Sendable {
     ///
     /// Should the medium give that slot back later, it would count again, and the log and the file have gone another
     /// way.
-    func renew(_ state: StoreState) throws(StorageError) {
+    func rewriteUnreadableSlot(_ state: StoreState) throws(StorageError) {
         guard failure != nil else { return }
         try store(state)
     }

@@ -64,7 +64,7 @@ struct PageBatches {
     }
 
     /// Has the committed state reach an entry up to which all batches are published: the last ones may have none.
-    mutating func reach(_ index: UInt64, term: UInt64) {
+    mutating func advance(_ index: UInt64, term: UInt64) {
         precondition(index >= committed.index, "\(index) is before committed \(committed.index)")
         (committed.index, committed.term) = (index, term)
         if index > tip.index { (tip.index, tip.term) = (index, term) }
@@ -98,8 +98,8 @@ struct PageBatches {
         for batch in batches[..<publishedCount] {
             let previous = merged.last?.state.index ?? 0
             pins = pins.drop { $0 < previous }
-            let isToldApart = pins.first.map { $0 < batch.state.index } ?? false
-            if merged.isEmpty || isToldApart {
+            let isSeparatedByPin = pins.first.map { $0 < batch.state.index } ?? false
+            if merged.isEmpty || isSeparatedByPin {
                 merged.append(batch)
             } else {
                 merged[merged.count - 1].state = batch.state

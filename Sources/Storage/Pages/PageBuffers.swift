@@ -38,7 +38,7 @@ struct PageBuffers: ~Copyable {
     }
 
     /// Takes back a buffer that was not linked.
-    mutating func give(_ frame: Frame) { pool.give(frame) }
+    mutating func recycle(_ frame: Frame) { pool.recycle(frame) }
 
     /// As in `FramePool`.
     mutating func takeIdle() -> [UnsafeMutableRawPointer] { pool.takeIdle() }
@@ -49,7 +49,7 @@ struct PageBuffers: ~Copyable {
     /// Frees what was unlinked before an epoch in which no reader is left.
     mutating func reclaim(before oldest: UInt64, now epoch: UInt64) {
         self.epoch = epoch
-        while let frame = retired.popFirst(before: oldest) { pool.give(frame) }
+        while let frame = retired.popFirst(before: oldest) { pool.recycle(frame) }
     }
 
     // MARK: versions
@@ -71,7 +71,7 @@ struct PageBuffers: ~Copyable {
     }
 
     /// Hangs what the file holds of a page behind its oldest version.
-    mutating func hang(_ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>) {
+    mutating func linkBaseImage(_ frame: Frame, _ slot: UnsafeMutablePointer<PageSlot>) {
         frame.header.pointee.index.store(
             slot.pointee.baseIndex.load(ordering: .relaxed), ordering: .relaxed)
         frame.header.pointee.hash = slot.pointee.baseHash.load(ordering: .relaxed)
@@ -84,7 +84,7 @@ struct PageBuffers: ~Copyable {
     }
 
     /// Retires all versions older than the one that a reader of `oldest` sees.
-    mutating func cutBelow(_ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64) {
+    mutating func retireBelow(_ slot: UnsafeMutablePointer<PageSlot>, _ oldest: UInt64) {
         guard let kept = slot.pointee.version(at: oldest) else { return }
         var next = kept.header.pointee.older.load(ordering: .relaxed)
         guard next != nil else { return }
@@ -102,7 +102,7 @@ struct PageBuffers: ~Copyable {
     /// sees.
     ///
     /// - Parameter pins: the pinned indexes below `limit`, ascending.
-    mutating func cutUnpinned(
+    mutating func retireUnpinned(
         _ slot: UnsafeMutablePointer<PageSlot>, limit: UInt64, pins: [UInt64]
     ) {
         guard var kept = slot.pointee.version(at: limit) else { return }
@@ -126,7 +126,7 @@ struct PageBuffers: ~Copyable {
     /// - Parameters:
     ///   - base: what the database file holds.
     ///   - oldest: the oldest state that a reader has pinned.
-    mutating func letGo(
+    mutating func releaseVersions(
         of page: UInt32, base: StoreState, oldest: UInt64, _ table: borrowing PageTable
     ) -> Bool {
         let slot = table[page]
@@ -211,7 +211,7 @@ struct PageBuffers: ~Copyable {
         guard slot.pointee.baseIndex.load(ordering: .relaxed) == index,
             slot.pointee.clean.load(ordering: .relaxed) == nil, !slot.pointee.isSuspect
         else {
-            pool.give(frame)
+            pool.recycle(frame)
             return nil
         }
         admit(frame, slot)
@@ -230,12 +230,12 @@ struct PageBuffers: ~Copyable {
     }
 
     /// Takes images out that nobody has used lately, until there is room for another.
-    mutating func makeRoom(_ table: borrowing PageTable) {
+    mutating func evictUntilNotFull(_ table: borrowing PageTable) {
         while cache.isFull { evictOne(table) }
     }
 
     private mutating func evictOne(_ table: borrowing PageTable) {
-        dropImage(table[cache.nextToGo().header.pointee.page])
+        dropImage(table[cache.nextVictim().header.pointee.page])
     }
 }
 

@@ -90,9 +90,9 @@ enum PageDiff {
     static func apply(_ reader: inout ByteReader, to page: UnsafeMutableRawPointer) -> Bool {
         var position = 0
         while true {
-            guard let length = reader.number() else { return false }
+            guard let length = reader.varint() else { return false }
             if length == 0 { return true }
-            guard let gap = reader.number() else { return false }
+            guard let gap = reader.varint() else { return false }
             position += Int(gap)
             guard position + Int(length) <= PageLimits.pageBytes,
                 let bytes = reader.bytes(Int(length))

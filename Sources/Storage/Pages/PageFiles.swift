@@ -29,18 +29,18 @@ struct PageFiles {
     /// What lies behind the end of the file is zeroes, which a checksum then judges.
     @inline(__always)
     func read(
-        from page: UInt32, into room: UnsafeMutableRawBufferPointer,
+        from page: UInt32, into buffer: UnsafeMutableRawBufferPointer,
         whileWaiting: (() -> Void)? = nil
     ) throws(DiskError) {
         let offset = Self.offset(of: page)
         let count =
             if let whileWaiting {
-                try database.read(into: room, at: offset, whileWaiting: whileWaiting)
+                try database.read(into: buffer, at: offset, whileWaiting: whileWaiting)
             } else {
-                try database.read(into: room, at: offset)
+                try database.read(into: buffer, at: offset)
             }
-        guard count < room.count else { return }
-        UnsafeMutableRawBufferPointer(rebasing: room[count...]).initializeMemory(
+        guard count < buffer.count else { return }
+        UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(
             as: UInt8.self, repeating: 0)
     }
 
@@ -61,7 +61,7 @@ struct PageFiles {
     func syncDirectory() throws(DiskError) { try disk.syncDirectory(directory) }
 
     /// Whether the file system has the space by which the files grow until they hold a state.
-    func hasRoom(for state: StoreState) throws(StorageError) -> Bool {
+    func hasSpace(for state: StoreState) throws(StorageError) -> Bool {
         let growth = try state.growth(of: database, side)
         return try onDisk { () throws(DiskError) in try disk.freeBytes(directory) >= growth }
     }

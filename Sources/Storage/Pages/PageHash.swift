@@ -24,11 +24,11 @@ enum PageHash {
     ///
     /// The page number takes part, so that two exchanged pages change the hash of the database.
     static func hash(page: UInt32, _ bytes: UnsafeRawPointer) -> UInt64 {
-        let place = UInt64(page) &* 0x9E37_79B9_7F4A_7C15
-        var a = seeds.0 ^ place
-        var b = seeds.1 ^ place
-        var c = seeds.2 ^ place
-        var d = seeds.3 ^ place
+        let pageSalt = UInt64(page) &* 0x9E37_79B9_7F4A_7C15
+        var a = seeds.0 ^ pageSalt
+        var b = seeds.1 ^ pageSalt
+        var c = seeds.2 ^ pageSalt
+        var d = seeds.3 ^ pageSalt
         var e = ~a
         var f = ~b
         var g = ~c

@@ -61,7 +61,7 @@ public enum PageLimits {
     /// Pages that a store looks at after each publication to check itself, on average; in builds for tests alone.
     static let checkedPagesMax: UInt32 = 64
     /// The most pages of one piece of a snapshot: 4 MiB unpacked, however few bytes it claims.
-    static let piecePagesMax = 1024
+    static let chunkPagesMax = 1024
     /// Interrupted attempts that a receiver of a snapshot can tell apart; further ones are merged.
     static let snapshotSegmentsMax = 64
     /// Corrupt pages that a receiver may name; with more it asks for all pages.

@@ -24,13 +24,13 @@ extension PageStore {
         precondition(
             !pending.hasChanges && pending.encoded == nil, "applying beneath an open batch")
         if let recovery, index > recovery.state.index { try verifyRecovery(recovery) }
-        refuseWriter()
+        invalidateWriter()
         readers.enter(readers.writer)
         defer { readers.leave(readers.writer) }
         var patched: [Frame] = []
         do {
             let batch = try patch(payload, index: index, term: term, into: &patched)
-            underGate { shared in
+            withLock { shared in
                 table.reserve(through: max(batch.state.pageCount, 1))
                 for frame in patched {
                     shared.buffers.push(frame, table[frame.header.pointee.page])
@@ -38,7 +38,7 @@ extension PageStore {
             }
             append(batch)
         } catch {
-            underGate { for frame in patched { $0.buffers.give(frame) } }
+            withLock { for frame in patched { $0.buffers.recycle(frame) } }
             throw error
         }
     }
@@ -52,7 +52,7 @@ extension PageStore {
                 throw .incompatible(file: "log", found: "entry \(index) has format \(version)")
             }
             var reader = ByteReader(start, count: all.count)
-            guard let entry = EntryHeader(&reader), var body = buffer.unpack(entry, &reader) else {
+            guard let entry = EntryHeader(&reader), var body = buffer.decompress(entry, &reader) else {
                 throw Self.malformed(index, "no header, or another length")
             }
             var state = batches.tip
@@ -67,7 +67,7 @@ extension PageStore {
                 // Torn pages beneath: the sum is verified once redo has passed the checkpoint.
                 state.databaseHash = entry.databaseHash
             } else if state.databaseHash != entry.databaseHash {
-                try compareOrigins(of: pages)
+                try verifyInputPages(of: pages)
                 throw Self.malformed(
                     index, "applying it gives a different database than on the leader")
             }
@@ -78,11 +78,11 @@ extension PageStore {
     /// Looks whether a page that an entry changes had changed in memory before: then that one alone has to be mended.
     ///
     /// Asked only when an entry has come out wrong, so that others don't cost a hash more for each page.
-    private func compareOrigins(of pages: [UInt32]) throws(StorageError) {
+    private func verifyInputPages(of pages: [UInt32]) throws(StorageError) {
         for page in pages where page <= batches.tip.pageCount {
             let old = try bytes(of: page, at: batches.tip.index)
             guard try PageHash.hash(page: page, old) == tipHash(page) else {
-                throw changedInMemory(page).damage
+                throw diagnoseMemoryCorruption(page).corruption
             }
         }
     }
@@ -95,14 +95,14 @@ extension PageStore {
         var last: UInt32 = 0
         var added: UInt32 = 0
         for _ in 0..<entry.changedPages {
-            guard let step = body.number(), step > 0, step <= entry.pageCount - last else {
+            guard let step = body.varint(), step > 0, step <= entry.pageCount - last else {
                 throw Self.malformed(index, "a page out of order or past the end")
             }
             let page = last + step
             last = page
             let isNew = page > batches.tip.pageCount
             if isNew { added += 1 }
-            let frame = underGate { $0.buffers.take(page: page, index: index) }
+            let frame = withLock { $0.buffers.take(page: page, index: index) }
             patched.append(frame)
             if isNew {
                 frame.bytes.initializeMemory(
@@ -168,7 +168,7 @@ extension PageStore {
                 file: "db.pages", offset: 0, reason: "checksums do not add up to the database's")
         }
         // Not what lies behind the end: the file may have lost that, and nobody needs it any more.
-        underGate { _ in for (page, _) in intent.pages { table[page].pointee.isSuspect = false } }
+        withLock { _ in for (page, _) in intent.pages { table[page].pointee.isSuspect = false } }
         endRecovery()
         collect()
     }

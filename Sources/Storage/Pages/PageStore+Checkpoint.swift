@@ -14,9 +14,9 @@ extension PageStore {
     /// checkpoints are held. Let go of a checkpoint that was not begun to be written without harm.
     /// - Throws: `busy` while another runs; the failure of an earlier checkpoint.
     public func beginCheckpoint() throws(StorageError) -> Checkpoint? {
-        let claimed = try underGate { (shared) throws(StorageError) -> StoreState? in
-            let isPressing = shared.buffers.versionBytes > options.pinnedBytesMax
-            return try shared.file.takeForCheckpoint(isPressing: isPressing)
+        let claimed = try withLock { (shared) throws(StorageError) -> StoreState? in
+            let isUrgent = shared.buffers.versionBytes > options.pinnedBytesMax
+            return try shared.file.takeForCheckpoint(isUrgent: isUrgent)
                 ? shared.file.base : nil
         }
         guard let from = claimed else { return nil }
@@ -25,7 +25,7 @@ extension PageStore {
             return nil
         }
         defer { readers.leave(readers.checkpoint) }
-        let (changed, cut) = underGate { $0.dirty.take(through: target, table) }
+        let (changed, cut) = withLock { $0.dirty.take(through: target, table) }
         let intent = CheckpointIntent(fromIndex: from.index, state: target, pages: changed)
         return Checkpoint(
             store: self, from: from, target: target, pages: changed.map { $0.page }, cut: cut,
@@ -43,7 +43,7 @@ extension PageStore {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return true }
         #endif
-        return underGate { shared in
+        return withLock { shared in
             shared.file.hold(true)
             return !shared.file.isTaken
         }
@@ -51,12 +51,12 @@ extension PageStore {
 
     /// The opposite of `holdCheckpoints`.
     public func resumeCheckpoints() {
-        underGate { $0.file.hold(false) }
+        withLock { $0.file.hold(false) }
     }
 
     /// Lets go of the pin, and lists again the pages that were not written, or not for good.
     func endCheckpoint(unfinished: [UInt32], cut: [UInt32]) {
-        underGate { shared in
+        withLock { shared in
             for page in unfinished {
                 var frame = table[page].pointee.newest
                 while let current = frame {
@@ -67,15 +67,15 @@ extension PageStore {
                 shared.dirty.add(page, table[page])
             }
             for page in cut { shared.dirty.add(page, table[page]) }
-            readers.rest(readers.checkpoint)
-            shared.file.giveBack()
+            readers.clear(readers.checkpoint)
+            shared.file.release()
         }
     }
 
     /// Ends checkpoints for good, and returns the error that each one throws from now on.
     @discardableResult
     func failCheckpoint(_ error: StorageError) -> StorageError {
-        underGate { $0.file.fail(error) }
+        withLock { $0.file.fail(error) }
     }
 
     /// Makes the newest version up to the target the image that the file is about to hold.
@@ -84,11 +84,11 @@ extension PageStore {
     func replaceImage(_ page: UInt32, target: UInt64) throws(StorageError) -> Frame {
         let slot = table[page]
         try keepOldImage(page, slot, below: target)
-        return underGate { shared in
+        return withLock { shared in
             guard let version = slot.pointee.version(at: target) else {
                 preconditionFailure("page \(page) of \(target) is lost")
             }
-            shared.buffers.cutUnpinned(
+            shared.buffers.retireUnpinned(
                 slot, limit: version.index, pins: readers.pins(below: version.index))
             shared.buffers.dropImage(slot)
             version.header.pointee.isInBase = true
@@ -114,7 +114,7 @@ extension PageStore {
         // checkpoint that came to nothing the file may not even hold that image. A pin before `collectedIndex` is no
         // reader's: it is about to be taken back, and what it would need may be gone. What is still suspect lay behind
         // the end when readers were admitted.
-        let needed = underGate { shared -> (frame: Frame, reader: UInt64)? in
+        let needed = withLock { shared -> (frame: Frame, reader: UInt64)? in
             let first = max(
                 slot.pointee.baseIndex.load(ordering: .relaxed), shared.collectedIndex)
             guard let reader = readers.pins(below: target).first(where: { $0 >= first }),
@@ -127,10 +127,10 @@ extension PageStore {
         do {
             try copy(page, at: reader, to: frame.bytes)
         } catch {
-            underGate { $0.buffers.give(frame) }
+            withLock { $0.buffers.recycle(frame) }
             throw error
         }
-        underGate { $0.buffers.hang(frame, slot) }
+        withLock { $0.buffers.linkBaseImage(frame, slot) }
     }
 
     /// Keeps the images of pages that the file is about to lose, for readers of states that had
@@ -142,7 +142,7 @@ extension PageStore {
         for page in (target.pageCount + 1)...from.pageCount {
             try keepOldImage(page, table[page], below: target.index)
         }
-        underGate { shared in
+        withLock { shared in
             for page in (target.pageCount + 1)...from.pageCount {
                 shared.buffers.dropImage(table[page])
             }
@@ -151,8 +151,8 @@ extension PageStore {
 
     /// Lets go of versions that the file now holds durably.
     func release(_ pages: [UInt32], cut: [UInt32], target: StoreState, from: StoreState) {
-        underGate { shared in
-            shared.file.reach(target)
+        withLock { shared in
+            shared.file.advance(target)
             for page in cut { shared.residual.add(page, table[page]) }
             if target.pageCount < from.pageCount {
                 for page in (target.pageCount + 1)...from.pageCount {
@@ -166,7 +166,7 @@ extension PageStore {
             for page in pages { shared.residual.add(page, table[page]) }
             shared.releaseResidual(oldest: oldest, table)
             // Versions of a reader that left meanwhile are cut by the next collection, which then tries again.
-            shared.residual.forgetTry()
+            shared.residual.forceRetry()
             shared.reclaim(readers)
         }
     }

@@ -46,18 +46,18 @@ extension PageStore {
     /// Refuses the writer connection that is open now, for pages are about to change beneath it (trap 11).
     ///
     /// Writer.
-    func refuseWriter() {
+    func invalidateWriter() {
         #if SIMULATION
             if StorageBug.staleCache.isPlanted { return }
         #endif
-        pending.refuseWriter()
+        pending.invalidateWriter()
     }
 
     /// Opens a connection that reads committed states, for one thread; any thread may open it.
     ///
     /// - Throws: `recovering` before recovery is complete; `corruptPage` if the first page is.
     public func openReader() throws(StorageError) -> StoreReader {
-        guard published.isThere else {
+        guard published.isAvailable else {
             throw .recovering
         }
         let connection = try connect(readOnly: true)
@@ -104,12 +104,12 @@ public final class StoreReader {
     ///
     /// It then costs no memory but that of pages changed meanwhile, as a snapshot does. No statement may be under way:
     /// SQLite looks at buffers as long as one is.
-    public func rest() {
+    public func suspend() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.leave(file.pointee.slot) }
     }
 
-    /// The opposite of `rest`.
-    public func wake() {
+    /// The opposite of `suspend`.
+    public func resume() {
         file.pointee.store._withUnsafeGuaranteedRef { $0.readers.enter(file.pointee.slot) }
     }
 

@@ -8,17 +8,17 @@ internal import Synchronization
 extension PageStore {
     /// Traps if the store is not as it must be between two calls of its writer; under the gate.
     func checkInvariants(_ shared: borrowing SharedPages) {
-        if let fault = orderFault(shared) { preconditionFailure(fault) }
+        if let violation = orderViolation(shared) { preconditionFailure(violation) }
         #if DEBUG || SIMULATION
             // Of a large store not each time: that is as cheap as a look at few pages.
-            let turns = UInt64(batches.pageCountMax / PageLimits.checkedPagesMax + 1)
-            guard batches.committed.index % turns == 0 else { return }
-            if let fault = pageFault(shared) { preconditionFailure(fault) }
+            let interval = UInt64(batches.pageCountMax / PageLimits.checkedPagesMax + 1)
+            guard batches.committed.index % interval == 0 else { return }
+            if let violation = pageViolation(shared) { preconditionFailure(violation) }
         #endif
     }
 
     /// What is wrong with the order of checkpoint, committed state and tip.
-    func orderFault(_ shared: borrowing SharedPages) -> String? {
+    func orderViolation(_ shared: borrowing SharedPages) -> String? {
         let (committed, tip) = (batches.committed.index, batches.tip.index)
         guard shared.file.base.index <= committed else {
             return "the file stands at \(shared.file.base.index), committed \(committed)"
@@ -27,7 +27,7 @@ extension PageStore {
             return "versions before \(shared.collectedIndex) are gone, committed \(committed)"
         }
         guard committed <= tip else { return "committed \(committed), tip \(tip)" }
-        guard recovery == nil || !published.isThere else {
+        guard recovery == nil || !published.isAvailable else {
             return "readers are admitted before redo has passed \(recoveryIndex ?? 0)"
         }
         return nil
@@ -35,7 +35,7 @@ extension PageStore {
 
     #if DEBUG || SIMULATION
         /// What a walk over all pages finds wrong.
-        func pageFault(_ shared: borrowing SharedPages) -> String? {
+        func pageViolation(_ shared: borrowing SharedPages) -> String? {
             // Their versions have no place yet.
             guard !pending.hasChanges, batches.pageCountMax > 0 else { return nil }
             var (versions, images, dirty, residual) = (0, 0, 0, 0)
@@ -56,7 +56,7 @@ extension PageStore {
                 images += slot.pointee.clean.load(ordering: .relaxed) == nil ? 0 : 1
                 dirty += slot.pointee.isDirty ? 1 : 0
                 residual += slot.pointee.isResidual ? 1 : 0
-                if let fault = committedFault(page, slot, shared) { return fault }
+                if let violation = committedViolation(page, slot, shared) { return violation }
             }
             for (what, found, counted) in [
                 ("versions", versions, shared.buffers.versionCount),
@@ -71,7 +71,7 @@ extension PageStore {
 
         /// What is wrong with a page of the committed state: what the file lacks has to be listed for the next
         /// checkpoint, and what the file may have in pieces has to be in memory.
-        private func committedFault(
+        private func committedViolation(
             _ page: UInt32, _ slot: UnsafeMutablePointer<PageSlot>,
             _ shared: borrowing SharedPages
         ) -> String? {

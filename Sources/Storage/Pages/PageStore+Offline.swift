@@ -26,20 +26,20 @@ extension PageStore {
         try files.meta.store(.empty)
         var state = StoreState(
             index: index, term: term, pageCount: pageCount, databaseHash: 0, header: header)
-        let room = UnsafeMutableRawPointer.allocate(
+        let buffer = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
-        defer { room.deallocate() }
+        defer { buffer.deallocate() }
         var page: UInt32 = 1
         while page <= pageCount {
             let count = min(PageLimits.runPagesMax, Int(pageCount - page) + 1)
             let offset = UInt64(page - 1) << PageLimits.pageShift
             let run = UnsafeMutableRawBufferPointer(
-                start: room, count: count * PageLimits.pageBytes)
+                start: buffer, count: count * PageLimits.pageBytes)
             try read(run, offset)
             var entries: [(index: UInt64, hash: UInt64)] = []
             for position in 0..<count {
                 let hash = PageHash.hash(
-                    page: page + UInt32(position), room + position * PageLimits.pageBytes)
+                    page: page + UInt32(position), buffer + position * PageLimits.pageBytes)
                 state.databaseHash ^= hash
                 entries.append((state.index, hash))
             }
@@ -56,7 +56,7 @@ extension PageStore {
     }
 
     /// Writes everything that is committed into the database file, with no log to fall back on.
-    public func foldEverything() throws(StorageError) {
+    public func checkpointWithoutLog() throws(StorageError) {
         guard let checkpoint = try beginCheckpoint() else { return }
         checkpoint.intentIsDurable()
         while try !checkpoint.step(pages: PageLimits.runPagesMax * 16) {}

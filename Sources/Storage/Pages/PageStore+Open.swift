@@ -31,7 +31,7 @@ extension PageStore {
         do throws(StorageError) {
             let store = PageStore(
                 files: files, options: options, state: state,
-                recovery: try unfinished(intent, at: state, files))
+                recovery: try interruptedCheckpoint(intent, at: state, files))
             try store.prepare(databaseBytes: databaseBytes)
             try store.register()
             return store
@@ -46,7 +46,7 @@ extension PageStore {
         _ files: PageFiles, databaseBytes: UInt64
     ) throws(StorageError) -> StoreState {
         let state = try files.meta.load()
-        try files.meta.settle()
+        try files.meta.rewriteAndSync()
         if let state { return state }
         let sideBytes = try files.side.size()
         guard databaseBytes == 0 && sideBytes == 0 else {
@@ -90,8 +90,8 @@ extension PageStore {
     ///
     /// Not a part of opening: whoever only reads may still get everything off a disk that takes no more.
     /// - Throws: `disk` if the slot can't be written either.
-    public func renewUnreadableSlot() throws(StorageError) {
-        try files.meta.renew(checkpointState)
+    public func rewriteUnreadableSlot() throws(StorageError) {
+        try files.meta.rewriteUnreadableSlot(checkpointState)
     }
 
     private func prepare(databaseBytes: UInt64) throws(StorageError) {
@@ -120,20 +120,20 @@ extension PageStore {
                     file: "\(files.directory)/db.pages", offset: 0,
                     reason: "checksums do not add up to that of index \(base.index)")
             }
-            try cutLeftovers(databaseBytes: databaseBytes, size: size)
+            try truncateExcess(databaseBytes: databaseBytes, size: size)
             admitReaders()
             return
         }
         // Nothing is cut off: if redo comes to nothing, the file is all that there is.
         table.reserve(through: max(recovery.state.pageCount, 1))
-        suspect(recovery)
+        markSuspect(recovery)
     }
 
     /// Marks what the file may hold in pieces.
     ///
     /// That is what the checkpoint was to write, and what it was to cut off: one that was
     /// interrupted before it may have written there, and redo reads those pages up to the cut.
-    private func suspect(_ intent: CheckpointIntent) {
+    private func markSuspect(_ intent: CheckpointIntent) {
         for (page, _) in intent.pages { table[page].pointee.isSuspect = true }
         guard intent.state.pageCount < batches.committed.pageCount else { return }
         for page in (intent.state.pageCount + 1)...batches.committed.pageCount {
@@ -145,13 +145,13 @@ extension PageStore {
     ///
     /// A file that is too short stays so: the pages it lacks have gone astray on the disk, and are mended as bad ones.
     /// So does one that has pages although it should be empty: no checksums prove that.
-    private func cutLeftovers(databaseBytes: UInt64, size: UInt64) throws(StorageError) {
+    private func truncateExcess(databaseBytes: UInt64, size: UInt64) throws(StorageError) {
         guard size > 0, databaseBytes > size else { return }
         try onDisk { () throws(DiskError) in try files.cut(to: batches.committed.pageCount) }
     }
 
     /// The checkpoint that was interrupted, if that of the newest intent was.
-    private static func unfinished(
+    private static func interruptedCheckpoint(
         _ payload: [UInt8]?, at base: StoreState, _ files: PageFiles
     ) throws(StorageError) -> CheckpointIntent? {
         guard let payload else { return nil }

@@ -14,9 +14,9 @@ extension PageStore {
     ///   - term: the term of the entry at `index`.
     public func publish(through index: UInt64, term: UInt64) {
         while let pages = batches.publishNext(through: index) {
-            underGate { for page in pages { $0.dirty.add(page, table[page]) } }
+            withLock { for page in pages { $0.dirty.add(page, table[page]) } }
         }
-        batches.reach(index, term: term)
+        batches.advance(index, term: term)
         // Before recovery is complete nobody reads, but old versions must go all the same.
         if recovery == nil { admitReaders() }
         collect()
@@ -26,7 +26,7 @@ extension PageStore {
     /// Shows the committed state to readers.
     func admitReaders() {
         guard let old = published.replace(by: batches.committed) else { return }
-        underGate { $0.states.append(old, epoch: $0.buffers.epoch) }
+        withLock { $0.states.append(old, epoch: $0.buffers.epoch) }
     }
 
     /// Cuts the tip back to `index`; the writer connection must be opened anew.
@@ -38,12 +38,12 @@ extension PageStore {
         precondition(
             index >= batches.committed.index,
             "\(index) is before committed \(batches.committed.index)")
-        refuseWriter()
+        invalidateWriter()
         dropPending()
         #if SIMULATION
             if StorageBug.tipNotCut.isPlanted { return }
         #endif
-        underGate { shared in
+        withLock { shared in
             while let pages = batches.takeNewest(after: index) {
                 for page in pages { shared.buffers.popNewest(table[page]) }
             }
@@ -53,7 +53,7 @@ extension PageStore {
 
     /// Takes back what SQLite wrote since the last seal.
     func dropPending() {
-        underGate { shared in
+        withLock { shared in
             for page in pending.pages {
                 let slot = table[page]
                 guard let newest = slot.pointee.newest, newest.index == Frame.unsealed else {
@@ -76,7 +76,7 @@ extension PageStore {
     }
 
     private func collect(upTo newest: UInt64) {
-        underGate { shared in
+        withLock { shared in
             let oldest = readers.oldestPin(atMost: newest)
             shared.collect(&batches, oldest: oldest, table)
             shared.reclaim(readers)
@@ -88,6 +88,6 @@ extension PageStore {
     ///
     /// Writer.
     func mergePublished() {
-        batches.merge(pins: underGate { _ in readers.pins(below: batches.committed.index) })
+        batches.merge(pins: withLock { _ in readers.pins(below: batches.committed.index) })
     }
 }

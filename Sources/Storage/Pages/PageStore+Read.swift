@@ -75,24 +75,24 @@ extension PageStore {
         while true {
             let image = baseImage(slot)
             if image.isSuspect { return nil }
-            let taken = underGate { $0.takeForImage(of: page, table, readers) }
+            let taken = withLock { $0.takeForImage(of: page, table, readers) }
             guard let frame = taken else { return nil }
             do {
                 try readFile(page, into: frame.bytes, for: reader)
                 if let version = slot.pointee.version(at: index) {
-                    giveBack(frame)
+                    recycle(frame)
                     return version
                 }
                 if try !verify(page, frame.bytes, is: image, slot) {
-                    giveBack(frame)
+                    recycle(frame)
                     continue
                 }
             } catch {
-                giveBack(frame)
+                recycle(frame)
                 throw error
             }
             frame.header.pointee.hash = image.hash
-            let installed = underGate {
+            let installed = withLock {
                 $0.buffers.install(frame, slot, expecting: image.index)
             }
             if let installed { return installed }
@@ -106,15 +106,15 @@ extension PageStore {
         }
     }
 
-    private func giveBack(_ frame: Frame) {
-        underGate { $0.buffers.give(frame) }
+    private func recycle(_ frame: Frame) {
+        withLock { $0.buffers.recycle(frame) }
     }
 
     /// What the file is said to hold of a page, as one consistent pair.
     func baseImage(
         _ slot: UnsafeMutablePointer<PageSlot>
     ) -> (index: UInt64, hash: UInt64, isSuspect: Bool) {
-        underGate { _ in
+        withLock { _ in
             (
                 slot.pointee.baseIndex.load(ordering: .relaxed),
                 slot.pointee.baseHash.load(ordering: .relaxed), slot.pointee.isSuspect
@@ -127,13 +127,13 @@ extension PageStore {
         for reader: UnsafeMutablePointer<ReaderSlot>?
     ) throws(StorageError) {
         if let reader { countLoad(for: reader) }
-        let room = UnsafeMutableRawBufferPointer(start: output, count: PageLimits.pageBytes)
+        let buffer = UnsafeMutableRawBufferPointer(start: output, count: PageLimits.pageBytes)
         let whileWaiting = reader == readers.writer ? whileBusy : nil
         whileWaiting?()
         do {
-            try files.read(from: page, into: room, whileWaiting: whileWaiting)
+            try files.read(from: page, into: buffer, whileWaiting: whileWaiting)
         } catch {
-            try readAgain(page, into: room)
+            try retryRead(page, into: buffer)
         }
     }
 
@@ -147,16 +147,16 @@ extension PageStore {
 
     /// Reads a page that could not be read a moment ago: what the medium never gives back is as bad as what it has
     /// changed, and comes from another member.
-    private func readAgain(
-        _ page: UInt32, into room: UnsafeMutableRawBufferPointer
+    private func retryRead(
+        _ page: UInt32, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageError) {
         do {
-            try files.read(from: page, into: room)
+            try files.read(from: page, into: buffer)
         } catch {
             guard case .failed = error else { throw .disk(error) }
-            let damage = StorageError.corruptPage(page: page, reason: "\(error)")
-            note(damage)
-            throw damage
+            let corruption = StorageError.corruptPage(page: page, reason: "\(error)")
+            recordFailure(corruption)
+            throw corruption
         }
     }
 
@@ -174,9 +174,9 @@ extension PageStore {
         if image.isSuspect || PageHash.hash(page: page, bytes) == image.hash { return true }
         guard baseImage(slot).index == image.index else { return false }
         // Whoever asked for the page: what is not told here is mended only when a scrub comes by.
-        let damage = StorageError.corruptPage(
+        let corruption = StorageError.corruptPage(
             page: page, reason: "the file's bytes do not match their checksum")
-        note(damage)
-        throw damage
+        recordFailure(corruption)
+        throw corruption
     }
 }

@@ -13,7 +13,7 @@ public struct ScrubResult: Equatable, Sendable {
     /// Pages that were read and compared.
     public var pagesRead: Int
     /// Pages whose bytes in the file are not what they should be, ascending.
-    public var badPages: [UInt32]
+    public var corruptPages: [UInt32]
     /// Pages that cannot be judged now, because a checkpoint is writing them or will write them
     /// again.
     public var postponedPages: Int
@@ -46,17 +46,17 @@ extension PageStore {
     /// - Throws: `disk` if it is not the medium that failed.
     public func scrub(from page: UInt32, count: Int) throws(StorageError) -> ScrubResult {
         precondition(page > 0 && count > 0, "\(count) pages from \(page)")
-        var result = ScrubResult(nextPage: nil, pagesRead: 0, badPages: [], postponedPages: 0)
-        let room = UnsafeMutableRawPointer.allocate(
+        var result = ScrubResult(nextPage: nil, pagesRead: 0, corruptPages: [], postponedPages: 0)
+        let buffer = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
-        defer { room.deallocate() }
+        defer { buffer.deallocate() }
         let last = checkpointState.pageCount
         guard page <= last else { return result }
         let through = UInt32(min(UInt64(last), UInt64(page) + UInt64(count) - 1))
         var next = page
         while next <= through {
             let run = Int(min(through - next + 1, UInt32(PageLimits.runPagesMax)))
-            try scrubRun(next, run, room, &result)
+            try scrubRun(next, run, buffer, &result)
             next += UInt32(run)
         }
         if through < last { result.nextPage = next }
@@ -64,13 +64,13 @@ extension PageStore {
     }
 
     private func scrubRun(
-        _ first: UInt32, _ count: Int, _ room: UnsafeMutableRawPointer, _ result: inout ScrubResult
+        _ first: UInt32, _ count: Int, _ buffer: UnsafeMutableRawPointer, _ result: inout ScrubResult
     ) throws(StorageError) {
         let expected = expected(first, count)
-        let isRead = try readPages(first, count, to: room)
+        let isRead = try readPages(first, count, to: buffer)
         for position in 0..<count {
             let page = first + UInt32(position)
-            let bytes = room + position * PageLimits.pageBytes
+            let bytes = buffer + position * PageLimits.pageBytes
             let image = expected.images[position]
             // The run as a whole may be unreadable for the sake of one page.
             let isReadable = isRead ? true : try readPages(page, 1, to: bytes)
@@ -78,8 +78,8 @@ extension PageStore {
             if isReadable && !image.isSuspect && PageHash.hash(page: page, bytes) == image.hash {
                 continue
             }
-            if canJudge(page, image.index, expected.base) {
-                result.badPages.append(page)
+            if isMismatchConclusive(page, image.index, expected.base) {
+                result.corruptPages.append(page)
             } else {
                 result.postponedPages += 1
             }
@@ -87,7 +87,7 @@ extension PageStore {
     }
 
     private func expected(_ first: UInt32, _ count: Int) -> Expected {
-        underGate { shared in
+        withLock { shared in
             let images = (0..<UInt32(count)).map { offset in
                 let slot = table[first + offset]
                 return (
@@ -101,10 +101,10 @@ extension PageStore {
 
     /// Reads neighbouring pages; false if the medium failed.
     private func readPages(
-        _ first: UInt32, _ count: Int, to room: UnsafeMutableRawPointer
+        _ first: UInt32, _ count: Int, to buffer: UnsafeMutableRawPointer
     ) throws(StorageError) -> Bool {
         let bytes = UnsafeMutableRawBufferPointer(
-            start: room, count: count * PageLimits.pageBytes)
+            start: buffer, count: count * PageLimits.pageBytes)
         do throws(DiskError) {
             try files.read(from: first, into: bytes)
             return true
@@ -118,9 +118,9 @@ extension PageStore {
     ///
     /// Not if the file was about to change, nor if a version of the page is in memory: a checkpoint is
     /// writing it, or one that was torn has written it already, and the next writes it in any case.
-    private func canJudge(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool {
+    private func isMismatchConclusive(_ page: UInt32, _ index: UInt64, _ before: StoreState) -> Bool {
         let slot = table[page]
-        return underGate { shared in
+        return withLock { shared in
             !shared.file.isTaken && shared.file.base == before && !slot.pointee.isSuspect
                 && slot.pointee.baseIndex.load(ordering: .relaxed) == index
                 && slot.pointee.newest == nil
@@ -133,7 +133,7 @@ extension PageStore {
     ///
     /// Nil if there is no such page, or if it is not known before recovery is complete.
     public func expected(of page: UInt32) -> (index: UInt64, hash: UInt64)? {
-        underGate { shared in
+        withLock { shared in
             guard page > 0, page <= shared.file.base.pageCount, !table[page].pointee.isSuspect
             else { return nil }
             return (
@@ -158,24 +158,24 @@ extension PageStore {
         let (slot, state) = try pinForCopy()
         defer { unpinCopy(slot) }
         guard page > 0, page <= state.pageCount else { return nil }
-        let room = UnsafeMutableRawPointer.allocate(
+        let buffer = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.pageBytes, alignment: 64)
-        defer { room.deallocate() }
+        defer { buffer.deallocate() }
         readers.enter(slot)
         defer { readers.leave(slot) }
         var index = lastChange(of: page, at: state.index)
         if index > limit {
             let image = baseImage(table[page])
-            guard image.index <= limit, !image.isSuspect, try readPages(page, 1, to: room),
-                PageHash.hash(page: page, room) == image.hash
+            guard image.index <= limit, !image.isSuspect, try readPages(page, 1, to: buffer),
+                PageHash.hash(page: page, buffer) == image.hash
             else { return nil }
             index = image.index
         } else {
-            _ = try copyChecked(page, at: state.index, to: room)
+            _ = try copyChecked(page, at: state.index, to: buffer)
         }
-        let bytes = UnsafeRawBufferPointer(start: room, count: PageLimits.pageBytes)
+        let bytes = UnsafeRawBufferPointer(start: buffer, count: PageLimits.pageBytes)
         return PageImage(
-            page: page, index: index, hash: PageHash.hash(page: page, room), bytes: Array(bytes))
+            page: page, index: index, hash: PageHash.hash(page: page, buffer), bytes: Array(bytes))
     }
 
     /// Writes good copies over bad pages of the file and makes them durable; no checkpoint runs
@@ -208,14 +208,14 @@ extension PageStore {
     }
 
     private func beginRepair(_ copies: [(page: UInt32, hash: UInt64?)]) throws(StorageError) {
-        try underGate { (shared) throws(StorageError) in
+        try withLock { (shared) throws(StorageError) in
             try shared.file.takeForRepair()
             for (page, hash) in copies {
                 guard page > 0, page <= shared.file.base.pageCount,
                     !table[page].pointee.isSuspect,
                     table[page].pointee.baseHash.load(ordering: .relaxed) == hash
                 else {
-                    shared.file.giveBack()
+                    shared.file.release()
                     throw .corruptPage(
                         page: page, reason: "the copy offered is not what the file should hold")
                 }
@@ -224,8 +224,8 @@ extension PageStore {
     }
 
     private func endRepair(_ copies: [PageImage]) {
-        underGate { shared in
-            shared.file.giveBack()
+        withLock { shared in
+            shared.file.release()
             for copy in copies { shared.buffers.dropImage(table[copy.page]) }
         }
     }

@@ -11,7 +11,7 @@ extension PageStore {
     ///
     /// Writer.
     func write(_ page: UInt32, _ bytes: UnsafeRawPointer) {
-        let frame = underGate { pendingFrame(page, &$0.buffers) }
+        let frame = withLock { pendingFrame(page, &$0.buffers) }
         frame.bytes.copyMemory(from: bytes, byteCount: PageLimits.pageBytes)
         // Where SQLite notes its own version, and never looks: members with different ones need the same pages.
         if page == 1 { frame.bytes.storeBytes(of: 0, toByteOffset: 96, as: UInt32.self) }
@@ -76,7 +76,7 @@ extension PageStore {
         precondition(recovery == nil, "writing before recovery is complete")
         readers.enter(readers.writer)
         defer { readers.leave(readers.writer) }
-        settlePending()
+        normalizePending()
         guard split != nil || pending.pages.count <= PageLimits.entryPagesMax else {
             throw .tooLarge(what: "a batch of \(pending.pages.count) pages")
         }
@@ -147,16 +147,16 @@ extension PageStore {
         let oldHash = isNew ? 0 : try tipHash(page)
         // A bit that turned over in memory would go out as the truth, and the others would mend what is whole by it.
         if let old, PageHash.hash(page: page, old) != oldHash {
-            let (damage, isInFile) = changedInMemory(page)
+            let (corruption, isInFile) = diagnoseMemoryCorruption(page)
             // The next who needs it reads it anew: only what was built on it is lost.
             guard !isInFile else { throw .changedInMemory(page: page) }
-            note(damage)
-            throw damage
+            recordFailure(corruption)
+            throw corruption
         }
         var end = PageDiff.encode(old: old, new: frame.bytes, to: output)
         if end == output {
             guard isNew else {
-                underGate { $0.buffers.popNewest(slot) }
+                withLock { $0.buffers.popNewest(slot) }
                 return nil
             }
             end = VarInt.write(0, to: output)
@@ -169,14 +169,14 @@ extension PageStore {
 
     /// What to say of a page of the tip whose bytes in memory are not what they were, and whether they were but a
     /// copy of the file's, which is dropped.
-    func changedInMemory(_ page: UInt32) -> (damage: StorageError, isInFile: Bool) {
+    func diagnoseMemoryCorruption(_ page: UInt32) -> (corruption: StorageError, isInFile: Bool) {
         let slot = table[page]
-        let isInFile = underGate { shared in
+        let isInFile = withLock { shared in
             slot.pointee.version(at: batches.tip.index) == nil && shared.buffers.dropImage(slot)
         }
-        let damage = StorageError.corruptPage(
+        let corruption = StorageError.corruptPage(
             page: page, reason: "its bytes in memory do not match their checksum")
-        return (damage, isInFile)
+        return (corruption, isInFile)
     }
 
     /// The hash of a page of the tip.
@@ -199,9 +199,9 @@ extension PageStore {
     }
 
     /// Sorts what is pending, drops what lies past the end, fills in what the database grew over.
-    private func settlePending() {
+    private func normalizePending() {
         pending.sort()
-        underGate { shared in
+        withLock { shared in
             while let page = pending.takeCut() { shared.buffers.popNewest(table[page]) }
             guard pending.pageCount > batches.tip.pageCount else { return }
             let written = pending.pages.drop { $0 <= batches.tip.pageCount }.count

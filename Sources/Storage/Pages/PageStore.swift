@@ -2,7 +2,7 @@
 // Belongs here: fields, opening, statistics. Never here: SQL, Raft, the log (WAL/).
 // Source: Docs.docc/Pages.md. Threads: one writer (the replica loop) calls what is marked writer;
 // readers look things up without a lock; a checkpoint runs on any one thread beside them. What they
-// share is reached by `underGate`.
+// share is reached by `withLock`.
 // Invariants: checkpoint <= committed <= tip; no pin is after committed; a page of any pinned state
 // is in memory or in the file. See PageStore+Invariants.swift.
 
@@ -18,8 +18,8 @@ public final class PageStore: @unchecked Sendable {
     private var vfs: RegisteredVFS?
 
     /// Guards `shared`.
-    private let gate = Monitor()
-    /// What the threads share; see `underGate`.
+    private let lock = Monitor()
+    /// What the threads share; see `withLock`.
     private var shared: SharedPages
     /// Slots: see the fields there.
     ///
@@ -62,11 +62,11 @@ public final class PageStore: @unchecked Sendable {
 
     /// Looks at what the threads share, or changes it: a few instructions, never a system call.
     @inline(__always)
-    func underGate<Value, Failure: Error>(
+    func withLock<Value, Failure: Error>(
         _ body: (inout SharedPages) throws(Failure) -> Value
     ) throws(Failure) -> Value {
-        gate.lock()
-        defer { gate.unlock() }
+        lock.lock()
+        defer { lock.unlock() }
         return try body(&shared)
     }
 
@@ -98,18 +98,18 @@ public final class PageStore: @unchecked Sendable {
     public var recoveryIndex: UInt64? { recovery?.state.index }
 
     /// The state the database file stands at; any thread.
-    public var checkpointState: StoreState { underGate { $0.file.base } }
+    public var checkpointState: StoreState { withLock { $0.file.base } }
 
     /// Failures met by readers, the writer and whoever copies pages since the last call, each once; any thread.
-    public func takeFailures() -> [StorageError] { underGate { $0.failures.take() } }
+    public func takeFailures() -> [StorageError] { withLock { $0.failures.take() } }
 
-    func note(_ failure: StorageError) { underGate { $0.failures.add(failure) } }
+    func recordFailure(_ failure: StorageError) { withLock { $0.failures.add(failure) } }
 
     /// Figures of this moment; writer's thread.
     public func statistics() -> PageStoreStatistics {
         let free = freePages()
         let (tip, committed) = (batches.tip, batches.committed)
-        return underGate { shared in
+        return withLock { shared in
             PageStoreStatistics(
                 pageCount: committed.pageCount, freePages: free,
                 overlayBytes: shared.buffers.versionCount * Frame.strideBytes,
@@ -123,13 +123,13 @@ public final class PageStore: @unchecked Sendable {
     }
 
     /// Bytes of page versions in memory, for back-pressure; any thread.
-    public var overlayBytes: Int { underGate { $0.buffers.versionBytes } }
+    public var overlayBytes: Int { withLock { $0.buffers.versionBytes } }
 
     /// Those of them that no state needs any more, but that a reader may still look at; any thread.
-    public var retiredBytes: Int { underGate { $0.buffers.retiredCount * Frame.strideBytes } }
+    public var retiredBytes: Int { withLock { $0.buffers.retiredCount * Frame.strideBytes } }
 
     /// Bytes of the pages that the next checkpoint would write; any thread.
-    public var dirtyBytes: Int { underGate { $0.dirty.count * PageLimits.pageBytes } }
+    public var dirtyBytes: Int { withLock { $0.dirty.count * PageLimits.pageBytes } }
 
     /// Page versions above which a reader of an old state has to give it up.
     public var pinnedBytesMax: Int { options.pinnedBytesMax }
@@ -139,7 +139,7 @@ public final class PageStore: @unchecked Sendable {
 
     /// Changes the size of the cache, which shrinks when the next page is read; any thread.
     public func resizeCache(to bytes: Int) {
-        underGate { $0.buffers.resizeCache(to: bytes) }
+        withLock { $0.buffers.resizeCache(to: bytes) }
     }
 
     /// Pages on SQLite's free list as of the committed state: header bytes 36 to 39.
@@ -151,7 +151,7 @@ public final class PageStore: @unchecked Sendable {
             let page = try bytes(of: 1, at: batches.committed.index)
             return UInt32(bigEndian: page.load(fromByteOffset: 36, as: UInt32.self))
         } catch {
-            note(error)
+            recordFailure(error)
             return 0
         }
     }

@@ -64,7 +64,7 @@ struct PendingPages {
     }
 
     /// Pages are about to change beneath the connection that writes.
-    mutating func refuseWriter() { generation += 1 }
+    mutating func invalidateWriter() { generation += 1 }
 
     /// Nothing is pending on a tip of so many pages.
     mutating func clear(pageCount: UInt32) {

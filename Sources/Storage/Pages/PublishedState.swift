@@ -13,7 +13,7 @@ struct PublishedState: ~Copyable {
     }
 
     /// Whether readers are admitted.
-    var isThere: Bool { newest.load(ordering: .acquiring) != nil }
+    var isAvailable: Bool { newest.load(ordering: .acquiring) != nil }
 
     /// Shows a state to readers; returns the former one, which some of them may be copying.
     func replace(by state: StoreState) -> UnsafeMutablePointer<StoreState>? {

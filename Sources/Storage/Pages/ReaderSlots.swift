@@ -68,13 +68,13 @@ struct ReaderSlots: ~Copyable {
     /// Gives a slot back.
     ///
     /// Called under the gate.
-    func give(_ slot: UnsafeMutablePointer<ReaderSlot>) {
-        rest(slot)
+    func release(_ slot: UnsafeMutablePointer<ReaderSlot>) {
+        clear(slot)
         slot.pointee.isTaken = false
     }
 
     /// Ends what a slot announces; it stays with its owner.
-    func rest(_ slot: UnsafeMutablePointer<ReaderSlot>) {
+    func clear(_ slot: UnsafeMutablePointer<ReaderSlot>) {
         slot.pointee.pin.store(ReaderSlot.idle, ordering: .sequentiallyConsistent)
         slot.pointee.epoch.store(ReaderSlot.idle, ordering: .sequentiallyConsistent)
     }

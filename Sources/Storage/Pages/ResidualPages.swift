@@ -6,7 +6,7 @@
 struct ResidualPages {
     private var pages: [UInt32] = []
     /// The oldest pin when they were last tried.
-    private var tried: UInt64 = 0
+    private var lastAttemptPin: UInt64 = 0
 
     var count: Int { pages.count }
 
@@ -20,7 +20,7 @@ struct ResidualPages {
     /// Whether readers that were in the way may have left.
     ///
     /// One try for each move of the oldest reader: a long list and a slow reader would cost too much.
-    func isWorthTrying(oldest: UInt64) -> Bool { !pages.isEmpty && oldest > tried }
+    func shouldRetry(oldest: UInt64) -> Bool { !pages.isEmpty && oldest > lastAttemptPin }
 
     /// Lets go of the versions that no reader needs, and keeps the other pages.
     ///
@@ -31,14 +31,14 @@ struct ResidualPages {
         oldest: UInt64, base: StoreState, from buffers: inout PageBuffers,
         _ table: borrowing PageTable
     ) {
-        tried = oldest
+        lastAttemptPin = oldest
         pages.removeAll { page in
-            guard buffers.letGo(of: page, base: base, oldest: oldest, table) else { return false }
+            guard buffers.releaseVersions(of: page, base: base, oldest: oldest, table) else { return false }
             table[page].pointee.isResidual = false
             return true
         }
     }
 
     /// Has them tried again whatever became of the oldest reader.
-    mutating func forgetTry() { tried = 0 }
+    mutating func forceRetry() { lastAttemptPin = 0 }
 }

@@ -1,4 +1,4 @@
-// SharedPages.swift: what the threads of a page store share, and reach under its gate alone (`PageStore.underGate`).
+// SharedPages.swift: what the threads of a page store share, and reach under its gate alone (`PageStore.withLock`).
 // Belongs here: what concerns several of these values. Never here: the rule of one, which has a file of its own.
 
 /// The part of a page store that the gate guards.
@@ -27,11 +27,11 @@ struct SharedPages: ~Copyable {
     ) {
         collectedIndex = max(collectedIndex, oldest)
         while let pages = batches.takeOldest(through: oldest) {
-            for page in pages { buffers.cutBelow(table[page], oldest) }
+            for page in pages { buffers.retireBelow(table[page], oldest) }
         }
         // Not beside a checkpoint, which does so itself in the end: the file has yet to get the images that it
         // announced, and those that it replaces must stay where it saw them.
-        if !file.isTaken, residual.isWorthTrying(oldest: oldest) {
+        if !file.isTaken, residual.shouldRetry(oldest: oldest) {
             releaseResidual(oldest: oldest, table)
         }
     }
@@ -55,7 +55,7 @@ struct SharedPages: ~Copyable {
         #if SIMULATION
             if StorageBug.cacheOvergrows.isPlanted { return buffers.take(page: page, index: 0) }
         #endif
-        buffers.makeRoom(table)
+        buffers.evictUntilNotFull(table)
         if buffers.retiredCount > 0 { reclaim(readers) }
         guard buffers.retiredCount < min(PageLimits.retiredFramesMax, buffers.cachedMax) else {
             return nil

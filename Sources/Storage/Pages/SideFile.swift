@@ -40,14 +40,14 @@ final class SideFile: @unchecked Sendable {
                 throw .disk(error)
             }
             bytes.withUnsafeBytes { all in
-                for place in 0..<(all.count / Self.entryBytes) {
-                    let offset = place * Self.entryBytes
+                for position in 0..<(all.count / Self.entryBytes) {
+                    let offset = position * Self.entryBytes
                     let index = UInt64(
                         littleEndian: all.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
                     let mixed = UInt64(
                         littleEndian: all.loadUnaligned(
                             fromByteOffset: offset + 8, as: UInt64.self))
-                    each(page + UInt32(place), index, Self.mix(mixed, index))
+                    each(page + UInt32(position), index, Self.mix(mixed, index))
                 }
             }
             page += UInt32(count)

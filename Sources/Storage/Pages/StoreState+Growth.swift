@@ -6,7 +6,7 @@ extension StoreState {
     func growth(of database: any DiskFile, _ side: SideFile) throws(StorageError) -> UInt64 {
         let pageBytes = UInt64(pageCount) << PageLimits.pageShift
         let sideBytes = UInt64(pageCount) * UInt64(SideFile.entryBytes)
-        let has = try onDisk { () throws(DiskError) in try database.size() }
-        return pageBytes - min(pageBytes, has) + sideBytes - min(sideBytes, try side.size())
+        let currentBytes = try onDisk { () throws(DiskError) in try database.size() }
+        return pageBytes - min(pageBytes, currentBytes) + sideBytes - min(sideBytes, try side.size())
     }
 }

@@ -10,23 +10,23 @@ internal import Glibc
 ///
 /// One thread at a time may use it. Work without an allowance is not counted.
 package final class MemoryAllowance {
-    private let left: UnsafeMutablePointer<Int>
+    private let remaining: UnsafeMutablePointer<Int>
 
     /// Allows so many bytes at one time.
     package init(byteCount: Int) {
-        left = .allocate(capacity: 1)
-        left.initialize(to: byteCount)
+        remaining = .allocate(capacity: 1)
+        remaining.initialize(to: byteCount)
     }
 
     deinit {
-        left.deallocate()
+        remaining.deallocate()
     }
 
     /// Counts what SQLite takes on this thread during `body`.
     package func use<Result, Failure: Error>(
         _ body: () throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        pthread_setspecific(Self.key, left)
+        pthread_setspecific(Self.key, remaining)
         defer { pthread_setspecific(Self.key, nil) }
         return try body()
     }
@@ -57,31 +57,31 @@ package final class MemoryAllowance {
         var methods = system.pointee
         methods.xMalloc = { count in
             let system = MemoryAllowance.system
-            guard let left = MemoryAllowance.current else { return system.pointee.xMalloc(count) }
-            guard left.pointee >= Int(count), let made = system.pointee.xMalloc(count) else {
+            guard let remaining = MemoryAllowance.current else { return system.pointee.xMalloc(count) }
+            guard remaining.pointee >= Int(count), let allocation = system.pointee.xMalloc(count) else {
                 return nil
             }
-            left.pointee -= Int(system.pointee.xSize(made))
-            return made
+            remaining.pointee -= Int(system.pointee.xSize(allocation))
+            return allocation
         }
         methods.xFree = { memory in
             let system = MemoryAllowance.system
-            if let left = MemoryAllowance.current {
-                left.pointee += Int(system.pointee.xSize(memory))
+            if let remaining = MemoryAllowance.current {
+                remaining.pointee += Int(system.pointee.xSize(memory))
             }
             system.pointee.xFree(memory)
         }
         methods.xRealloc = { memory, count in
             let system = MemoryAllowance.system
-            guard let left = MemoryAllowance.current else {
+            guard let remaining = MemoryAllowance.current else {
                 return system.pointee.xRealloc(memory, count)
             }
             let former = Int(system.pointee.xSize(memory))
-            guard left.pointee + former >= Int(count),
-                let made = system.pointee.xRealloc(memory, count)
+            guard remaining.pointee + former >= Int(count),
+                let allocation = system.pointee.xRealloc(memory, count)
             else { return nil }
-            left.pointee += former - Int(system.pointee.xSize(made))
-            return made
+            remaining.pointee += former - Int(system.pointee.xSize(allocation))
+            return allocation
         }
         return withUnsafePointer(to: methods) { martlet_sqlite_set_allocator($0) }
     }

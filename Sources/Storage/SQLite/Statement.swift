@@ -17,7 +17,7 @@ public final class Statement {
     /// Nil until it is prepared.
     private var handle: OpaquePointer?
     /// Why it could not be prepared, or not have its parameters.
-    private var refusal: StorageError?
+    private var deferredError: StorageError?
     /// SQLite's count of steps at the last `takeWork`.
     private var countedSteps: Int32 = 0
     // Keeps the connection open for as long as a statement may run on it.
@@ -40,10 +40,10 @@ public final class Statement {
 
     // Once only: parameters are bound before the first step, and would be missing if a later attempt succeeded.
     private func prepare() -> OpaquePointer? {
-        guard refusal == nil else { return nil }
+        guard deferredError == nil else { return nil }
         let code = sqlite3_prepare_v3(
             connection.handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &handle, nil)
-        if code != SQLITE_OK { refusal = connection.failure(code, during: sql) }
+        if code != SQLITE_OK { deferredError = connection.failure(code, during: sql) }
         return handle
     }
 
@@ -75,7 +75,7 @@ public final class Statement {
             bytes.count == 0
             ? sqlite3_bind_zeroblob(prepared, index, 0)
             : sqlite3_bind_blob(prepared, index, bytes.baseAddress, Int32(bytes.count), keeping)
-        if code != SQLITE_OK { refuse(index, code) }
+        if code != SQLITE_OK { failBind(index, code) }
     }
 
     /// Binds bytes as TEXT; SQLite stores them as they are, whether or not they are UTF-8.
@@ -83,7 +83,7 @@ public final class Statement {
         guard let prepared else { return }
         let code = sqlite3_bind_text(
             prepared, index, bytes.baseAddress, Int32(bytes.count), isCopied ? Self.transient : nil)
-        if code != SQLITE_OK { refuse(index, code) }
+        if code != SQLITE_OK { failBind(index, code) }
     }
 
     /// Binds NULL.
@@ -97,13 +97,13 @@ public final class Statement {
     public func bind(_ index: Int32, _ text: String) {
         guard let prepared else { return }
         let code = sqlite3_bind_text(prepared, index, text, -1, Self.transient)
-        if code != SQLITE_OK { refuse(index, code) }
+        if code != SQLITE_OK { failBind(index, code) }
     }
 
     /// Has `step` tell that there is no memory for a copy: work with an allowance ends by it, not the process.
-    private func refuse(_ index: Int32, _ code: Int32) {
+    private func failBind(_ index: Int32, _ code: Int32) {
         precondition(code == SQLITE_NOMEM, "bind \(index): result \(code)")
-        refusal = connection.failure(code, during: sql)
+        deferredError = connection.failure(code, during: sql)
         sqlite3_finalize(handle)
         handle = nil
     }
@@ -194,7 +194,7 @@ public final class Statement {
     }
 
     private func failure(_ code: Int32) -> StorageError {
-        if let refusal { return refusal }
+        if let deferredError { return deferredError }
         let error = connection.failure(code, during: sql)
         sqlite3_reset(handle)
         return error

@@ -7,10 +7,10 @@
 /// Takes another member's answer to a `PageRequest`; confined to one thread at a time.
 public final class PageRepair {
     /// A version of a page that is older than what the file should hold.
-    private struct OldCopy {
+    private struct OutdatedCopy {
         var image: PageImage
         /// The entry that made what the file should hold.
-        var due: UInt64
+        var targetIndex: UInt64
         /// Entries have cut the page off the database; one that brings it back begins with zeroes.
         var isCut = false
     }
@@ -18,11 +18,11 @@ public final class PageRepair {
     private let store: PageStore
     /// What was asked for and may still come.
     private var awaited: ArraySlice<PageRequest.Item>
-    private var good: [PageImage] = []
-    private var old: [OldCopy] = []
+    private var current: [PageImage] = []
+    private var outdated: [OutdatedCopy] = []
     private var buffer = EntryBuffer()
     /// Where changes that nobody asked for go.
-    private var spare = [UInt8](repeating: 0, count: PageLimits.pageBytes)
+    private var scratch = [UInt8](repeating: 0, count: PageLimits.pageBytes)
 
     /// Waits for the answer to what was asked for a store.
     public init(_ request: PageRequest, of store: PageStore) {
@@ -33,22 +33,22 @@ public final class PageRepair {
     /// Takes a piece.
     ///
     /// - Throws: `corrupt` if it is not what was asked for.
-    public func take(_ piece: [UInt8]) throws(StorageError) {
-        try SnapshotPiece.read(piece) { (header, bytes) throws(StorageError) in
+    public func take(_ chunk: [UInt8]) throws(StorageError) {
+        try SnapshotChunk.read(chunk) { (header, bytes) throws(StorageError) in
             while let item = awaited.first, item.page < header.page { awaited.removeFirst() }
             guard let item = awaited.popFirst(), item.page == header.page,
                 header.index <= item.index
             else {
-                throw SnapshotPiece.malformed(
+                throw SnapshotChunk.malformed(
                     "page \(header.page) as of \(header.index) was not asked for")
             }
             let image = PageImage(
                 page: header.page, index: header.index, hash: header.hash,
                 bytes: Array(UnsafeRawBufferPointer(start: bytes, count: PageLimits.pageBytes)))
             if header.index == item.index {
-                good.append(image)
+                current.append(image)
             } else {
-                old.append(OldCopy(image: image, due: item.index))
+                outdated.append(OutdatedCopy(image: image, targetIndex: item.index))
             }
         }
     }
@@ -58,8 +58,8 @@ public final class PageRepair {
     /// - Parameter first: where this store's log begins. A copy from before may do all the same: its sender may have
     ///   seen later entries that left the page alone.
     public func missingEntries(logBeginsAt first: UInt64) -> ClosedRange<UInt64>? {
-        guard let last = old.map(\.due).max(), first <= last else { return nil }
-        return max(first, old.reduce(last) { min($0, $1.image.index + 1) })...last
+        guard let last = outdated.map(\.targetIndex).max(), first <= last else { return nil }
+        return max(first, outdated.reduce(last) { min($0, $1.image.index + 1) })...last
     }
 
     /// Lays what an entry changed over the older copies; entries come in order, and without gaps.
@@ -69,7 +69,7 @@ public final class PageRepair {
         let isRead = payload.withUnsafeBytes { all in
             guard let start = all.baseAddress else { return false }
             var reader = ByteReader(start, count: all.count)
-            guard let entry = EntryHeader(&reader), var body = buffer.unpack(entry, &reader)
+            guard let entry = EntryHeader(&reader), var body = buffer.decompress(entry, &reader)
             else { return false }
             return replay(index, entry, &body)
         }
@@ -80,29 +80,29 @@ public final class PageRepair {
 
     private func replay(_ index: UInt64, _ entry: EntryHeader, _ body: inout ByteReader) -> Bool {
         var page: UInt32 = 0
-        var place = 0
+        var position = 0
         for _ in 0..<entry.changedPages {
-            guard let step = body.number(), step > 0, step <= entry.pageCount - page else {
+            guard let step = body.varint(), step > 0, step <= entry.pageCount - page else {
                 return false
             }
             page += step
-            while place < old.count, old[place].image.page < page { place += 1 }
+            while position < outdated.count, outdated[position].image.page < page { position += 1 }
             let isWanted =
-                place < old.count && old[place].image.page == page
-                && old[place].image.index < index && index <= old[place].due
+                position < outdated.count && outdated[position].image.page == page
+                && outdated[position].image.index < index && index <= outdated[position].targetIndex
             guard isWanted else {
-                guard Self.apply(&body, to: &spare) else { return false }
+                guard Self.apply(&body, to: &scratch) else { return false }
                 continue
             }
-            if old[place].isCut {
-                old[place].image.bytes = [UInt8](repeating: 0, count: PageLimits.pageBytes)
-                old[place].isCut = false
+            if outdated[position].isCut {
+                outdated[position].image.bytes = [UInt8](repeating: 0, count: PageLimits.pageBytes)
+                outdated[position].isCut = false
             }
-            guard Self.apply(&body, to: &old[place].image.bytes) else { return false }
+            guard Self.apply(&body, to: &outdated[position].image.bytes) else { return false }
         }
-        for place in old.indices
-        where old[place].image.index < index && old[place].image.page > entry.pageCount {
-            old[place].isCut = true
+        for position in outdated.indices
+        where outdated[position].image.index < index && outdated[position].image.page > entry.pageCount {
+            outdated[position].isCut = true
         }
         return true
     }
@@ -120,10 +120,10 @@ public final class PageRepair {
     /// - Returns: which they are, ascending.
     /// - Throws: as `PageStore.repair`.
     public func finish() throws(StorageError) -> [UInt32] {
-        let whole = (good + old.map(\.image))
+        let repaired = (current + outdated.map(\.image))
             .filter { store.expected(of: $0.page)?.hash == $0.computedHash }
             .sorted { $0.page < $1.page }
-        try store.repair(whole)
-        return whole.map(\.page)
+        try store.repair(repaired)
+        return repaired.map(\.page)
     }
 }

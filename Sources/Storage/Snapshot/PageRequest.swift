@@ -69,12 +69,12 @@ public struct PageRequest: Equatable, Sendable {
 /// The copies that a member has for another one, in bounded pieces; confined to one thread at a time.
 public struct PageCopies {
     private let store: PageStore
-    private var left: ArraySlice<PageRequest.Item>
+    private var remaining: ArraySlice<PageRequest.Item>
 
     /// Copies out of a store, for a question that another member asked.
     public init(_ request: PageRequest, from store: PageStore) {
         self.store = store
-        left = request.items[...]
+        remaining = request.items[...]
     }
 
     /// The next piece, at most `bytesMax` long unless one page alone is longer; nil at the end.
@@ -82,8 +82,8 @@ public struct PageCopies {
     /// Pages of which this member has nothing that old, or no good copy, are left out.
     /// - Throws: `busy` before recovery is complete, or if there are too many readers.
     public mutating func next(bytesMax: Int) throws(StorageError) -> [UInt8]? {
-        var writer = SnapshotPieceWriter()
-        while writer.hasRoom(bytesMax: bytesMax), let item = left.popFirst() {
+        var writer = SnapshotChunkWriter()
+        while writer.hasSpace(bytesMax: bytesMax), let item = remaining.popFirst() {
             guard let copy = try copy(of: item) else { continue }
             let header = SnapshotPageHeader(page: copy.page, index: copy.index, hash: copy.hash)
             copy.bytes.withUnsafeBytes { bytes in
@@ -99,7 +99,7 @@ public struct PageCopies {
             return try store.image(of: item.page, notAfter: item.index)
         } catch {
             // Damage here is this member's own affair, and was noted by whoever met it.
-            if error.isPassing { throw error }
+            if error.isTransient { throw error }
             return nil
         }
     }
@@ -110,11 +110,11 @@ extension PageStore {
     ///
     /// Not for pages of which memory has newer versions: it may be one of those that is bad, and only a new start gets
     /// rid of it. Nor for those that a torn checkpoint has left.
-    /// - Parameter bad: pages that were found bad, in any order.
-    public func request(for bad: [UInt32]) -> PageRequest {
-        underGate { shared in
+    /// - Parameter corruptPages: pages that were found bad, in any order.
+    public func request(for corruptPages: [UInt32]) -> PageRequest {
+        withLock { shared in
             var items: [PageRequest.Item] = []
-            for page in bad.sorted() where page > 0 && page <= shared.file.base.pageCount {
+            for page in corruptPages.sorted() where page > 0 && page <= shared.file.base.pageCount {
                 let slot = table[page]
                 guard page != items.last?.page, !slot.pointee.isSuspect,
                     slot.pointee.newest == nil, items.count < PageLimits.snapshotWantedMax

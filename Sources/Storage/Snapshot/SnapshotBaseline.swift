@@ -29,7 +29,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
     public private(set) var wanted: [UInt32]
 
     /// Nothing: every page is sent.
-    public static let nothing = SnapshotBaseline(segments: [], wanted: [])
+    public static let empty = SnapshotBaseline(segments: [], wanted: [])
 
     private init(segments: [Segment], wanted: [UInt32]) {
         self.segments = segments
@@ -48,7 +48,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
             segments.append(Segment(throughPage: state.pageCount, index: state.index))
         }
         self.wanted = []
-        guard want(wanted) else { return nil }
+        guard addWanted(wanted) else { return nil }
     }
 
     /// The newest index of any segment: an older state cannot be laid over this.
@@ -70,7 +70,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
     }
 
     /// Adds pages to the list of the wanted; false if they are too many.
-    mutating func want(_ pages: [UInt32]) -> Bool {
+    mutating func addWanted(_ pages: [UInt32]) -> Bool {
         let all = (wanted + pages).sorted()
         wanted = []
         for page in all where page > 0 && page != wanted.last { wanted.append(page) }
@@ -78,7 +78,7 @@ public struct SnapshotBaseline: Equatable, Sendable {
     }
 
     /// Takes pages off the list of the wanted.
-    mutating func noLongerWants(where isHere: (UInt32) -> Bool) {
+    mutating func removeWanted(where isHere: (UInt32) -> Bool) {
         wanted.removeAll(where: isHere)
     }
 
@@ -101,8 +101,8 @@ public struct SnapshotBaseline: Equatable, Sendable {
         let read = bytes.withUnsafeBytes { all -> SnapshotBaseline? in
             guard let start = all.baseAddress else { return nil }
             var reader = ByteReader(start, count: all.count)
-            guard let have = SnapshotBaseline(&reader), reader.remaining == 0 else { return nil }
-            return have
+            guard let baseline = SnapshotBaseline(&reader), reader.remaining == 0 else { return nil }
+            return baseline
         }
         guard let read else { return nil }
         self = read
@@ -134,22 +134,22 @@ public struct SnapshotBaseline: Equatable, Sendable {
 
 /// The sender's walk along a receiver's statement; pages are asked about in ascending order.
 struct SnapshotSelection {
-    private let have: SnapshotBaseline
+    private let baseline: SnapshotBaseline
     private var segment = 0
     private var wanted = 0
 
-    init(_ have: SnapshotBaseline) {
-        self.have = have
+    init(_ baseline: SnapshotBaseline) {
+        self.baseline = baseline
     }
 
     /// Whether a page that was last changed by the entry at `index` has to be sent.
     mutating func needs(_ page: UInt32, changedAt index: UInt64) -> Bool {
-        while segment < have.segments.count, have.segments[segment].throughPage < page {
+        while segment < baseline.segments.count, baseline.segments[segment].throughPage < page {
             segment += 1
         }
-        while wanted < have.wanted.count, have.wanted[wanted] < page { wanted += 1 }
-        if wanted < have.wanted.count && have.wanted[wanted] == page { return true }
-        return segment == have.segments.count || index > have.segments[segment].index
+        while wanted < baseline.wanted.count, baseline.wanted[wanted] < page { wanted += 1 }
+        if wanted < baseline.wanted.count && baseline.wanted[wanted] == page { return true }
+        return segment == baseline.segments.count || index > baseline.segments[segment].index
     }
 }
 
@@ -162,7 +162,7 @@ extension PageStore {
     /// checkpoint brings it. Installing makes sure that it is not older.
     /// - Parameter corrupt: pages that `scrub`, or a reader, found bad.
     /// - Returns: nil if there are too many of them: a whole snapshot is needed.
-    public func snapshotHave(corrupt: [UInt32] = []) -> SnapshotBaseline? {
+    public func snapshotBaseline(corrupt: [UInt32] = []) -> SnapshotBaseline? {
         SnapshotBaseline(checkpointState, wanted: corrupt)
     }
 }

@@ -41,23 +41,23 @@ extension SnapshotStaging {
             return .nothing
         }
         let work = try SnapshotInstall(disk: disk, directory: directory, manifest: manifest)
-        if let reason = try work.obstacle(log.contents) {
+        if let reason = try work.rejectionReason(log.contents) {
             try discard(disk: disk, directory: directory)
             return .discarded(reason: reason)
         }
-        try log.alignmentIsPossible(index: manifest.state.index, term: manifest.state.term)
+        try log.checkAlignment(index: manifest.state.index, term: manifest.state.term)
         // The process that gave the manifest its name may have died before it was durable. Were it lost with the
         // power from here on, the old database would be half written over, and no start would do the rest.
         try onDisk { () throws(DiskError) in try disk.syncDirectory(folder(directory)) }
-        let grown: UInt32
+        let firstNewPage: UInt32
         do throws(StorageError) {
-            grown = try work.growDatabase()
+            firstNewPage = try work.growDatabase()
         } catch .disk(.full) where work.hasDatabase {
             // Kept, it would itself fill the disk, and no start would ever come to its end.
             try discard(disk: disk, directory: directory)
             return .discarded(reason: "there is no space for it")
         }
-        try work.writeDatabase(before: grown)
+        try work.writeDatabase(before: firstNewPage)
         try log.alignAfterSnapshot(index: manifest.state.index, term: manifest.state.term)
         try discard(disk: disk, directory: directory)
         return .installed(manifest.state)
@@ -76,8 +76,8 @@ extension SnapshotStaging {
         let file = try onDisk { () throws(DiskError) in
             try disk.open("\(directory)/db.meta", create: true)
         }
-        guard let own = try MetaFile(file: file).load() else { return false }
-        return own.index >= manifest.state.index
+        guard let local = try MetaFile(file: file).load() else { return false }
+        return local.index >= manifest.state.index
     }
 }
 
@@ -128,7 +128,7 @@ private struct SnapshotInstall {
         meta = MetaFile(file: files.2)
         stagedFile = files.3
         found = try meta.load()
-        try meta.settle()
+        try meta.rewriteAndSync()
         staged = try StagedPages.load(
             stagedFile, count: manifest.records, pageCount: manifest.state.pageCount)
     }
@@ -137,34 +137,34 @@ private struct SnapshotInstall {
     ///
     /// A checkpoint may have moved the database file on since the snapshot began, or be half done.
     /// Up to the snapshot's index that is harmless; beyond, the file has what the snapshot lacks.
-    func obstacle(_ log: RecoveredLog) throws(StorageError) -> String? {
+    func rejectionReason(_ log: RecoveredLog) throws(StorageError) -> String? {
         #if SIMULATION
             if StorageBug.snapshotNotProved.isPlanted { return nil }
         #endif
-        let own = found ?? .empty
+        let local = found ?? .empty
         let target = manifest.state
         let intent = log.checkpointIntent.flatMap { CheckpointIntent($0) }
-        if let intent, intent.state.index > max(own.index, target.index) {
+        if let intent, intent.state.index > max(local.index, target.index) {
             return "it is at index \(target.index), a checkpoint of \(intent.state.index) was begun"
         }
         guard log.firstIndex <= target.index + 1 else {
             return "it is at index \(target.index), the log begins at \(log.firstIndex)"
         }
         if manifest.base != .empty {
-            guard own.index >= manifest.base.index,
-                own.index > manifest.base.index || own == manifest.base
+            guard local.index >= manifest.base.index,
+                local.index > manifest.base.index || local == manifest.base
             else {
                 return "it builds on a database of \(manifest.base.index), "
-                    + "which is not the one here, of \(own.index)"
+                    + "which is not the one here, of \(local.index)"
             }
         }
         guard let staged else { return "staged pages do not match their checksums" }
-        let proof = SnapshotProof(
+        let verifier = SnapshotVerifier(
             disk: disk, directory: directory, base: manifest.base, state: target)
-        switch try proof.verdict(staged) {
-        case .whole: return nil
-        case .overtaken: return "it is at index \(target.index), the database is at \(own.index)"
-        case .contradiction(let reason): return reason
+        switch try verifier.verify(staged) {
+        case .complete: return nil
+        case .superseded: return "it is at index \(target.index), the database is at \(local.index)"
+        case .inconsistent(let reason): return reason
         }
     }
 
@@ -199,8 +199,8 @@ private struct SnapshotInstall {
     }
 
     /// Brings the rest of the database file and what belongs to it to the snapshot's state.
-    func writeDatabase(before grown: UInt32) throws(StorageError) {
-        try writePages(1..<grown)
+    func writeDatabase(before firstNewPage: UInt32) throws(StorageError) {
+        try writePages(1..<firstNewPage)
         try meta.store(manifest.state)
         try onDisk { () throws(DiskError) in
             try database.truncate(to: UInt64(manifest.state.pageCount) << PageLimits.pageShift)
@@ -211,7 +211,7 @@ private struct SnapshotInstall {
     /// Writes the staged ones of some pages in order, neighbours together, with their entries; durably.
     private func writePages(_ pages: Range<UInt32>) throws(StorageError) {
         guard let staged else { preconditionFailure("installing what was not read back") }
-        let room = StagedRecords(capacity: 1)
+        let records = StagedRecords(capacity: 1)
         let run = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
         defer { run.deallocate() }
@@ -222,8 +222,8 @@ private struct SnapshotInstall {
             while page < pages.upperBound, entries.count < PageLimits.runPagesMax,
                 staged.hash(of: page) != nil
             {
-                let place = run + entries.count * PageLimits.pageBytes
-                guard let header = try staged.read(page, room, to: place) else {
+                let destination = run + entries.count * PageLimits.pageBytes
+                guard let header = try staged.read(page, records, to: destination) else {
                     throw .corrupt(
                         file: stagedFile.path, offset: 0,
                         reason: "page \(page) changed since it was looked at")

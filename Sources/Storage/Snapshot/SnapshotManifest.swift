@@ -22,7 +22,7 @@ struct SnapshotManifest: Equatable {
     /// How many records of the file `pages` count.
     var records: UInt32
     /// What to tell a sender in order to go on.
-    var have: SnapshotBaseline
+    var baseline: SnapshotBaseline
 
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
@@ -34,7 +34,7 @@ struct SnapshotManifest: Equatable {
         bytes.append(records)
         base.append(to: &bytes)
         state.append(to: &bytes)
-        bytes += have.encoded()
+        bytes += baseline.encoded()
         let sum = bytes.withUnsafeBytes { martlet_crc32c(0, $0.baseAddress, $0.count) }
         bytes.append(sum)
         return bytes
@@ -42,13 +42,13 @@ struct SnapshotManifest: Equatable {
 
     init(
         isComplete: Bool, base: StoreState, state: StoreState, records: UInt32,
-        have: SnapshotBaseline
+        baseline: SnapshotBaseline
     ) {
         self.isComplete = isComplete
         self.base = base
         self.state = state
         self.records = records
-        self.have = have
+        self.baseline = baseline
     }
 
     /// Reads the bytes back; nil if they are not a manifest.
@@ -63,12 +63,12 @@ struct SnapshotManifest: Equatable {
                 let flags = reader.integer(UInt8.self), flags <= Self.completeFlag,
                 reader.integer(UInt16.self) == 0, let records = reader.integer(UInt32.self),
                 let base = StoreState(&reader), let state = StoreState(&reader),
-                let have = SnapshotBaseline(&reader), reader.integer(UInt32.self) == sum,
+                let baseline = SnapshotBaseline(&reader), reader.integer(UInt32.self) == sum,
                 reader.remaining == 0
             else { return nil }
             return SnapshotManifest(
                 isComplete: flags == Self.completeFlag, base: base, state: state,
-                records: records, have: have)
+                records: records, baseline: baseline)
         }
         guard let read else { return nil }
         self = read

@@ -26,13 +26,13 @@ public final class SnapshotSource {
 
     init(
         store: PageStore, slot: UnsafeMutablePointer<ReaderSlot>, state: StoreState,
-        have: SnapshotBaseline
+        baseline: SnapshotBaseline
     ) {
         self.store = store
         self.slot = slot
         self.state = state
-        selection = SnapshotSelection(have)
-        pagesToSend = Self.count(store, slot, state, have)
+        selection = SnapshotSelection(baseline)
+        pagesToSend = Self.count(store, slot, state, baseline)
     }
 
     deinit {
@@ -45,11 +45,11 @@ public final class SnapshotSource {
     /// - Throws: `corruptPage` or `disk` if this member cannot read a page: the receiver has to ask
     ///   another one. What was sent before is good.
     public func next(bytesMax: Int) throws(StorageError) -> [UInt8]? {
-        var writer = SnapshotPieceWriter()
+        var writer = SnapshotChunkWriter()
         store.readers.enter(slot)
         defer { store.readers.leave(slot) }
         while nextPage <= state.pageCount, pagesSent < pagesToSend,
-            writer.hasRoom(bytesMax: bytesMax)
+            writer.hasSpace(bytesMax: bytesMax)
         {
             let page = nextPage
             nextPage += 1
@@ -76,10 +76,10 @@ public final class SnapshotSource {
 
     private static func count(
         _ store: PageStore, _ slot: UnsafeMutablePointer<ReaderSlot>, _ state: StoreState,
-        _ have: SnapshotBaseline
+        _ baseline: SnapshotBaseline
     ) -> Int {
         guard state.pageCount > 0 else { return 0 }
-        var selection = SnapshotSelection(have)
+        var selection = SnapshotSelection(baseline)
         var count = 0
         store.readers.enter(slot)
         defer { store.readers.leave(slot) }
@@ -99,16 +99,16 @@ extension PageStore {
     /// - Throws: `busy` before recovery is complete, if there are too many readers, or if the
     ///   receiver has pages of a newer state than this member's.
     public func openSnapshotSource(
-        for have: SnapshotBaseline
+        for baseline: SnapshotBaseline
     ) throws(StorageError) -> SnapshotSource {
         let (slot, state) = try pinForCopy()
-        guard have.newestIndex <= state.index else {
+        guard baseline.newestIndex <= state.index else {
             unpinCopy(slot)
             throw .busy(
-                what: "the receiver has pages as of \(have.newestIndex), "
+                what: "the receiver has pages as of \(baseline.newestIndex), "
                     + "this member is at \(state.index)")
         }
-        return SnapshotSource(store: self, slot: slot, state: state, have: have)
+        return SnapshotSource(store: self, slot: slot, state: state, baseline: baseline)
     }
 
     /// The index of the entry that last changed a page as of `index`.

@@ -5,7 +5,7 @@
 // Source: Docs.docc/Pages.md, "Snapshots between members", with the argument why pages that were
 // not sent may be taken from the own file.
 //   idle --begin()--> receiving --add()--> receiving --finish()--> idle, complete
-//                     receiving --begin(), or anything that throws--> idle, to go on from `have`
+//                     receiving --begin(), or anything that throws--> idle, to go on from `baseline`
 // Invariant: pages are staged without a gap: after a piece that was not taken, none of its attempt
 // is.
 
@@ -13,7 +13,7 @@
 /// thread at a time.
 ///
 /// The database is not touched and goes on serving. What was received outlives a broken connection
-/// and a restart: `have` then says where to go on, with the sender's state of that moment.
+/// and a restart: `baseline` then says where to go on, with the sender's state of that moment.
 public final class SnapshotStaging {
     /// The folder's name within the data directory.
     public static let folderName = "incoming"
@@ -27,7 +27,7 @@ public final class SnapshotStaging {
     /// The newest state that pages are of; no older ones may come.
     private var newest: StoreState
     /// What was there before the present attempt.
-    private var held: SnapshotBaseline
+    private var previousBaseline: SnapshotBaseline
     /// The sender's state in the present attempt.
     private var attempt: StoreState?
     /// The last page that came in the present attempt.
@@ -39,7 +39,7 @@ public final class SnapshotStaging {
 
     private init(
         disk: any Disk, directory: String, pages: StagedPages, base: StoreState,
-        newest: StoreState, held: SnapshotBaseline
+        newest: StoreState, previousBaseline: SnapshotBaseline
     ) {
         self.disk = disk
         self.directory = directory
@@ -47,7 +47,7 @@ public final class SnapshotStaging {
         self.pages = pages
         self.base = base
         self.newest = newest
-        self.held = held
+        self.previousBaseline = previousBaseline
     }
 
     static func folder(_ directory: String) -> String { "\(directory)/\(folderName)" }
@@ -78,23 +78,23 @@ public final class SnapshotStaging {
             return file
         }
         if let found = try SnapshotManifest.load(disk, folder), found.isUseful(for: base),
-            let have = found.have.wanting(corrupt),
+            let baseline = found.baseline.addingWanted(corrupt),
             let pages = try StagedPages.load(
                 file, count: found.records, pageCount: found.state.pageCount)
         {
             return SnapshotStaging(
                 disk: disk, directory: directory, pages: pages, base: found.base,
-                newest: found.state, held: have)
+                newest: found.state, previousBaseline: baseline)
         }
         try onDisk { () throws(DiskError) in
             try SnapshotManifest.remove(disk, folder)
             try file.truncate(to: 0)
         }
-        let own = SnapshotBaseline(base, wanted: corrupt)
-        let relied = own == nil ? .empty : base
+        let local = SnapshotBaseline(base, wanted: corrupt)
+        let trustedBase = local == nil ? .empty : base
         return SnapshotStaging(
-            disk: disk, directory: directory, pages: StagedPages(file: file), base: relied,
-            newest: relied, held: own ?? .nothing)
+            disk: disk, directory: directory, pages: StagedPages(file: file), base: trustedBase,
+            newest: trustedBase, previousBaseline: local ?? .empty)
     }
 
     /// Takes away what is staged, as is due when the log has caught up without it.
@@ -115,7 +115,7 @@ public final class SnapshotStaging {
     /// None can if the database file, which stands at `index`, is as new, or if there is no manifest.
     /// - Throws: `disk`.
     public static func discard(
-        overtakenBy index: UInt64, disk: any Disk, directory: String
+        supersededBy index: UInt64, disk: any Disk, directory: String
     ) throws(StorageError) -> Bool {
         let found = try SnapshotManifest.load(disk, folder(directory))
         if let found, found.state.index > index { return false }
@@ -124,13 +124,13 @@ public final class SnapshotStaging {
     }
 
     /// What to tell a sender, so that it sends the rest.
-    public var have: SnapshotBaseline {
-        var have = held
+    public var baseline: SnapshotBaseline {
+        var baseline = previousBaseline
         if let attempt, lastPage > 0 {
-            have.advance(throughPage: lastPage, index: attempt.index)
+            baseline.advance(throughPage: lastPage, index: attempt.index)
         }
-        have.noLongerWants { pages.hash(of: $0) != nil }
-        return have
+        baseline.removeWanted { pages.hash(of: $0) != nil }
+        return baseline
     }
 
     /// Begins an attempt: the pieces that follow are of the sender's state, in the order of pages.
@@ -147,17 +147,17 @@ public final class SnapshotStaging {
                     + "pages as of \(newest.index) are here already")
         }
         // At least these come: the own file does not have them at all.
-        let coming = Int(state.pageCount) - Int(base.pageCount) - Int(pages.count)
+        let incomingPages = Int(state.pageCount) - Int(base.pageCount) - Int(pages.count)
         try checkSpace(
             for: state,
-            beside: UInt64(max(0, coming) * StagedPages.recordBytes + LogLimits.segmentBytes))
+            reserving: UInt64(max(0, incomingPages) * StagedPages.recordBytes + LogLimits.segmentBytes))
         attempt = state
         pages.reserve(pageCount: state.pageCount)
     }
 
     /// Drops everything if the database could not grow to a state beside so many bytes more.
     private func checkSpace(
-        for state: StoreState, beside bytes: UInt64
+        for state: StoreState, reserving bytes: UInt64
     ) throws(StorageError) {
         let files = try onDisk { () throws(DiskError) in
             (
@@ -173,7 +173,7 @@ public final class SnapshotStaging {
     }
 
     private func endAttempt() {
-        held = have
+        previousBaseline = baseline
         attempt = nil
         lastPage = 0
     }
@@ -187,14 +187,14 @@ public final class SnapshotStaging {
 
     /// Takes a piece; every 16 MiB progress is made durable.
     ///
-    /// Whatever it throws ends the attempt; another one goes on from `have`.
+    /// Whatever it throws ends the attempt; another one goes on from `baseline`.
     /// - Throws: `corrupt` if the piece is not what a sender may send next. `busy` if no attempt is
     ///   under way, or if more was sent again than is allowed: everything is dropped then, and the
     ///   next attempt brings all pages. `disk`, which is final unless it is full.
-    public func add(_ piece: [UInt8]) throws(StorageError) {
+    public func add(_ chunk: [UInt8]) throws(StorageError) {
         let state = try current()
         do throws(StorageError) {
-            try take(piece, of: state)
+            try take(chunk, of: state)
         } catch {
             endAttempt()
             throw error
@@ -202,17 +202,17 @@ public final class SnapshotStaging {
         if unsavedBytes >= PageLimits.stagingSaveBytes { try save() }
     }
 
-    private func take(_ piece: [UInt8], of state: StoreState) throws(StorageError) {
+    private func take(_ chunk: [UInt8], of state: StoreState) throws(StorageError) {
         var records: [UInt8] = []
         var headers: [SnapshotPageHeader] = []
         var last = lastPage
-        try SnapshotPiece.read(piece) { (header, bytes) throws(StorageError) in
+        try SnapshotChunk.read(chunk) { (header, bytes) throws(StorageError) in
             guard header.page > last, header.page <= state.pageCount else {
-                throw SnapshotPiece.malformed(
+                throw SnapshotChunk.malformed(
                     "page \(header.page) after \(last) of \(state.pageCount)")
             }
             guard header.index > 0, header.index <= state.index else {
-                throw SnapshotPiece.malformed(
+                throw SnapshotChunk.malformed(
                     "page \(header.page) as of \(header.index), the state is of \(state.index)")
             }
             last = header.page
@@ -233,7 +233,7 @@ public final class SnapshotStaging {
     /// What came again in later attempts must not fill the disk.
     private func checkBound(_ more: Int, _ state: StoreState) throws(StorageError) {
         let bound =
-            PageLimits.stagedRecordsPerPage * max(Int(state.pageCount), PageLimits.piecePagesMax)
+            PageLimits.stagedRecordsPerPage * max(Int(state.pageCount), PageLimits.chunkPagesMax)
         guard Int(pages.count) + more > bound else { return }
         try startOver()
         throw .busy(what: "a snapshot transfer was interrupted too often and restarts")
@@ -256,7 +256,7 @@ public final class SnapshotStaging {
             throw .disk(error)
         }
         let manifest = SnapshotManifest(
-            isComplete: isComplete, base: base, state: newest, records: pages.count, have: have)
+            isComplete: isComplete, base: base, state: newest, records: pages.count, baseline: baseline)
         do throws(DiskError) {
             try manifest.store(disk, folder)
         } catch {
@@ -283,16 +283,16 @@ public final class SnapshotStaging {
     ///   is dropped too if the database has no space to become what it is.
     public func finish() throws(StorageError) -> StoreState {
         let state = try current()
-        switch try verdict(state) {
-        case .whole: break
-        case .overtaken:
+        switch try verify(state) {
+        case .complete: break
+        case .superseded:
             try startOver()
             throw .busy(what: "the database has gone past the snapshot of \(state.index)")
-        case .contradiction(let reason):
+        case .inconsistent(let reason):
             try startOver()
             throw .corrupt(file: folder, offset: 0, reason: "the snapshot is incomplete: \(reason)")
         }
-        try checkSpace(for: state, beside: 0)
+        try checkSpace(for: state, reserving: 0)
         newest = state
         lastPage = state.pageCount
         endAttempt()
@@ -300,12 +300,12 @@ public final class SnapshotStaging {
         return state
     }
 
-    private func verdict(_ state: StoreState) throws(StorageError) -> SnapshotProof.Verdict {
-        for page in have.wanted where page <= state.pageCount {
-            return .contradiction("page \(page) was requested but not received")
+    private func verify(_ state: StoreState) throws(StorageError) -> SnapshotVerifier.Outcome {
+        for page in baseline.wanted where page <= state.pageCount {
+            return .inconsistent("page \(page) was requested but not received")
         }
-        return try SnapshotProof(disk: disk, directory: directory, base: base, state: state)
-            .verdict(pages)
+        return try SnapshotVerifier(disk: disk, directory: directory, base: base, state: state)
+            .verify(pages)
     }
 
     /// Drops everything, and relies on nothing of the own file from now on.
@@ -319,7 +319,7 @@ public final class SnapshotStaging {
         }
         base = .empty
         newest = .empty
-        held = .nothing
+        previousBaseline = .empty
         attempt = nil
         lastPage = 0
         unsavedBytes = 0
@@ -327,21 +327,21 @@ public final class SnapshotStaging {
 }
 
 extension SnapshotManifest {
-    /// Whether to go on from here, for a caller whose database file stands at `own`.
+    /// Whether to go on from here, for a caller whose database file stands at `local`.
     ///
     /// Not if that file may not be relied on any more, and not if it is as new as what was
     /// received.
-    fileprivate func isUseful(for own: StoreState) -> Bool {
-        guard base.index <= own.index, base.index < own.index || base == own || base == .empty
+    fileprivate func isUseful(for local: StoreState) -> Bool {
+        guard base.index <= local.index, base.index < local.index || base == local || base == .empty
         else { return false }
-        return own.index < state.index
+        return local.index < state.index
     }
 }
 
 extension SnapshotBaseline {
     /// The same with more pages wanted; nil if they are too many.
-    fileprivate func wanting(_ more: [UInt32]) -> SnapshotBaseline? {
-        var have = self
-        return have.want(more) ? have : nil
+    fileprivate func addingWanted(_ more: [UInt32]) -> SnapshotBaseline? {
+        var baseline = self
+        return baseline.addWanted(more) ? baseline : nil
     }
 }

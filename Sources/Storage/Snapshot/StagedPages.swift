@@ -16,7 +16,7 @@ final class StagedPages {
     /// How many records there are, durable or not.
     private(set) var count: UInt32 = 0
     /// By page - 1: the number of its newest record plus one; 0 is none.
-    private var places: [UInt32] = []
+    private var recordNumbers: [UInt32] = []
     /// By page - 1: the hash of that record's page.
     private var hashes: [UInt64] = []
 
@@ -31,13 +31,13 @@ final class StagedPages {
     ) throws(StorageError) -> StagedPages? {
         let pages = StagedPages(file: file)
         pages.reserve(pageCount: pageCount)
-        let room = StagedRecords(capacity: recordsPerRead)
+        let buffer = StagedRecords(capacity: recordsPerRead)
         while pages.count < count {
             let wanted = min(recordsPerRead, Int(count - pages.count))
-            guard try room.read(file, from: pages.count, count: wanted) else { return nil }
+            guard try buffer.read(file, from: pages.count, count: wanted) else { return nil }
             for position in 0..<wanted {
-                guard let header = room.header(position) else { return nil }
-                pages.note(header)
+                guard let header = buffer.header(position) else { return nil }
+                pages.register(header)
             }
         }
         return pages
@@ -45,30 +45,30 @@ final class StagedPages {
 
     /// Makes room in the table.
     func reserve(pageCount: UInt32) {
-        let missing = Int(pageCount) - places.count
+        let missing = Int(pageCount) - recordNumbers.count
         guard missing > 0 else { return }
-        places.append(contentsOf: repeatElement(0, count: missing))
+        recordNumbers.append(contentsOf: repeatElement(0, count: missing))
         hashes.append(contentsOf: repeatElement(0, count: missing))
     }
 
-    private func note(_ header: SnapshotPageHeader) {
+    private func register(_ header: SnapshotPageHeader) {
         reserve(pageCount: header.page)
         count += 1
-        places[Int(header.page) - 1] = count
+        recordNumbers[Int(header.page) - 1] = count
         hashes[Int(header.page) - 1] = header.hash
     }
 
     /// The hash of a staged page, or nil if it is not staged; pages count from 1.
     func hash(of page: UInt32) -> UInt64? {
         let position = Int(page) - 1
-        guard position < places.count, places[position] != 0 else { return nil }
+        guard position < recordNumbers.count, recordNumbers[position] != 0 else { return nil }
         return hashes[position]
     }
 
     /// Writes records behind the last; none of them counts if that fails.
     func append(_ records: [UInt8], _ headers: [SnapshotPageHeader]) throws(DiskError) {
         try file.write(records, at: UInt64(count) * UInt64(Self.recordBytes))
-        for header in headers { note(header) }
+        for header in headers { register(header) }
     }
 
     func sync() throws(DiskError) {
@@ -78,7 +78,7 @@ final class StagedPages {
     /// Forgets all records and gives their space back.
     func clear() throws(DiskError) {
         count = 0
-        places = []
+        recordNumbers = []
         hashes = []
         try file.truncate(to: 0)
     }
@@ -86,14 +86,14 @@ final class StagedPages {
     /// Copies a staged page and says which entry last changed it; nil if it is no longer what was
     /// written.
     func read(
-        _ page: UInt32, _ room: StagedRecords, to output: UnsafeMutableRawPointer
+        _ page: UInt32, _ buffer: StagedRecords, to output: UnsafeMutableRawPointer
     ) throws(StorageError) -> SnapshotPageHeader? {
-        let place = places[Int(page) - 1]
-        precondition(place > 0, "page \(page) is not staged")
-        guard try room.read(file, from: place - 1, count: 1), let header = room.header(0),
+        let recordNumber = recordNumbers[Int(page) - 1]
+        precondition(recordNumber > 0, "page \(page) is not staged")
+        guard try buffer.read(file, from: recordNumber - 1, count: 1), let header = buffer.header(0),
             header.page == page
         else { return nil }
-        output.copyMemory(from: room.page(0), byteCount: PageLimits.pageBytes)
+        output.copyMemory(from: buffer.page(0), byteCount: PageLimits.pageBytes)
         return header
     }
 
@@ -139,11 +139,11 @@ final class StagedRecords {
         _ file: any DiskFile, from first: UInt32, count: Int
     ) throws(StorageError) -> Bool {
         precondition(count <= capacity, "\(count) records, at most \(capacity)")
-        let room = UnsafeMutableRawBufferPointer(
+        let buffer = UnsafeMutableRawBufferPointer(
             start: start, count: count * StagedPages.recordBytes)
         let offset = UInt64(first) * UInt64(StagedPages.recordBytes)
         return try onDisk { () throws(DiskError) in
-            try file.read(into: room, at: offset) == room.count
+            try file.read(into: buffer, at: offset) == buffer.count
         }
     }
 

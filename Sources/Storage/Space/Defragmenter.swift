@@ -16,7 +16,7 @@ public final class Defragmenter {
         public fileprivate(set) var rowCount = 0
         fileprivate var table = 0
         /// Where it goes on in the table; nil at its beginning.
-        fileprivate var place: Value?
+        fileprivate var resumeKey: Value?
 
         /// A pass that begins.
         public init() {}
@@ -34,7 +34,7 @@ public final class Defragmenter {
         /// What comes before all keys.
         let start: Value
         /// The most bytes that a row may take of a page and have nothing elsewhere.
-        let wholeRowBytesMax: Int
+        let inlineRowBytesMax: Int
         /// Whether `sizes` has to read the other pages of a long row, too.
         let readsLongRows: Bool
         let columnCount: Int32
@@ -70,21 +70,21 @@ public final class Defragmenter {
         }
 
         /// Whether enough pages would become free.
-        var isLoose: Bool {
+        var isSparse: Bool {
             neededCount < pageCount
-                && (pageCount - neededCount) * Defragmenter.leastGainDivisor >= pageCount
+                && (pageCount - neededCount) * Defragmenter.minGainDivisor >= pageCount
         }
     }
 
     /// Rows are moved where that frees one in so many pages: each byte freed costs some two to six of log.
-    public static let leastGainDivisor = 8
+    public static let minGainDivisor = 8
     /// Pages that are looked at, and packed, together.
     private static let pagesPerRun = 16
     /// What rows can take of a page.
     private static let pageBytes = PageLimits.pageBytes - 8
     /// What is at least on the table's page of a row that is continued elsewhere, and what each further page has of it.
     private static let longRowBytesMin = 489
-    private static let furtherPageBytes = PageLimits.pageBytes - 4
+    private static let overflowPageBytes = PageLimits.pageBytes - 4
     /// By so much the size of a row may be wrong.
     private static let sizeTolerance = 32
     /// Rows that are read in the time of a change, and changes that take as long as writing down a page.
@@ -98,7 +98,7 @@ public final class Defragmenter {
     init(connection: Connection) {
         self.connection = connection
         let changes = Table(
-            start: .integer(0), wholeRowBytesMax: 4061, readsLongRows: false, columnCount: 7,
+            start: .integer(0), inlineRowBytesMax: 4061, readsLongRows: false, columnCount: 7,
             sizes: connection.statement(
                 """
                 SELECT rev, length(key) + CASE typeof(val) WHEN 'text' \
@@ -111,7 +111,7 @@ public final class Defragmenter {
             delete: connection.statement("DELETE FROM log WHERE rev = ?"),
             insert: connection.statement("INSERT INTO log VALUES(?, ?, ?, ?, ?, ?, ?)"))
         let keys = Table(
-            start: .bytes([]), wholeRowBytesMax: 1002, readsLongRows: true, columnCount: 5,
+            start: .bytes([]), inlineRowBytesMax: 1002, readsLongRows: true, columnCount: 5,
             sizes: connection.statement(
                 """
                 SELECT key, length(key) + CASE WHEN length(key) < 400 \
@@ -122,7 +122,7 @@ public final class Defragmenter {
             delete: connection.statement("DELETE FROM cur WHERE key = ?"),
             insert: connection.statement("INSERT INTO cur VALUES(?, ?, ?, ?, ?)"))
         let bases = Table(
-            start: .integer(0), wholeRowBytesMax: 4061, readsLongRows: false, columnCount: 3,
+            start: .integer(0), inlineRowBytesMax: 4061, readsLongRows: false, columnCount: 3,
             sizes: connection.statement(
                 "SELECT rev, length(data) + 18 FROM value_base WHERE rev >= ? ORDER BY rev"),
             select: connection.statement("SELECT * FROM value_base WHERE rev = ?"),
@@ -146,10 +146,10 @@ public final class Defragmenter {
         var work = 0
         repeat {
             let table = tables[pass.table]
-            let run = try measure(table, from: pass.place ?? table.start)
+            let run = try measure(table, from: pass.resumeKey ?? table.start)
             pass.rowCount += run.rowCount
             var next = run.next
-            if run.isLoose {
+            if run.isSparse {
                 let moved = try move(run, in: table, while: mayContinue)
                 if moved < run.keys.count {
                     next = run.keys[moved]
@@ -159,7 +159,7 @@ public final class Defragmenter {
             } else {
                 work += max(run.rowCount, run.visitCount) / Self.rowsPerChange
             }
-            pass.place = next
+            pass.resumeKey = next
             if next == nil {
                 pass.table += 1
                 // The last table does not exist in format 1.
@@ -179,7 +179,7 @@ public final class Defragmenter {
         while try table.sizes.step() {
             let key = table.sizes.value(0)
             let rowBytes = Int(table.sizes.integer(1))
-            let isWhole = rowBytes <= table.wholeRowBytesMax
+            let fitsOnPage = rowBytes <= table.inlineRowBytesMax
             let visits = connection.takePageVisits()
             if visits > 0 {
                 guard run.pageCount < Self.pagesPerRun, run.visitCount < 2 * Self.pagesPerRun else {
@@ -188,21 +188,21 @@ public final class Defragmenter {
                 }
                 run.visitCount += visits
                 // To the first row there are several.
-                if isWhole || !table.readsLongRows { run.pageCount += 1 }
+                if fitsOnPage || !table.readsLongRows { run.pageCount += 1 }
             }
-            run.add(rowBytes: Self.bytesOnPage(rowBytes, wholeRowMax: table.wholeRowBytesMax))
+            run.add(rowBytes: Self.bytesOnPage(rowBytes, inlineRowMax: table.inlineRowBytesMax))
             // To write the other pages of a long row anew would cost more than it frees.
-            if isWhole { run.keys.append(key) }
+            if fitsOnPage { run.keys.append(key) }
         }
         return run
     }
 
     /// How much of a row is on its table's own page.
-    private static func bytesOnPage(_ rowBytes: Int, wholeRowMax: Int) -> Int {
+    private static func bytesOnPage(_ rowBytes: Int, inlineRowMax: Int) -> Int {
         guard rowBytes > longRowBytesMin else { return rowBytes }
-        let rest = (rowBytes - longRowBytesMin) % furtherPageBytes
+        let rest = (rowBytes - longRowBytesMin) % overflowPageBytes
         let bytes = longRowBytesMin + rest
-        return bytes > wholeRowMax + sizeTolerance ? longRowBytesMin : bytes
+        return bytes > inlineRowMax + sizeTolerance ? longRowBytesMin : bytes
     }
 
     /// Takes out what a page and a quarter of it have, puts that in again, and so on.
@@ -210,26 +210,26 @@ public final class Defragmenter {
     /// With less at a time SQLite does not merge pages, with more it fills them less. Where keys have leases each row
     /// may need a page of their index, too: so it goes on only while it may, and says how many rows it has moved.
     private func move(
-        _ run: Run, in table: Table, while mayGoOn: () -> Bool
+        _ run: Run, in table: Table, while mayContinue: () -> Bool
     ) throws(StorageError) -> Int {
         let divisor = 4 * run.pageCount
-        let together = (5 * run.keys.count + divisor - 1) / divisor
+        let rowsPerBatch = (5 * run.keys.count + divisor - 1) / divisor
         var rest = run.keys[...]
         while !rest.isEmpty {
             var rows: [[Value]] = []
-            for key in rest.prefix(together) {
+            for key in rest.prefix(rowsPerBatch) {
                 rows.append(try columns(of: key, in: table))
                 table.delete.bind(1, key)
                 try table.delete.run()
             }
-            rest = rest.dropFirst(together)
+            rest = rest.dropFirst(rowsPerBatch)
             for row in rows {
                 for (index, value) in row.enumerated() {
                     table.insert.bind(Int32(index) + 1, value)
                 }
                 try table.insert.run()
             }
-            guard mayGoOn() else { break }
+            guard mayContinue() else { break }
         }
         return run.keys.count - rest.count
     }
@@ -237,7 +237,7 @@ public final class Defragmenter {
     private func columns(of key: Value, in table: Table) throws(StorageError) -> [Value] {
         defer { table.select.reset() }
         table.select.bind(1, key)
-        guard try table.select.step() else { throw KeyReader.lostPlace }
+        guard try table.select.step() else { throw KeyReader.missingRowError }
         return (0..<table.columnCount).map { table.select.value($0) }
     }
 }

@@ -6,7 +6,7 @@ public struct FreeSpace {
     private let connection: Connection
 
     /// Pages that are moved between two looks at what has been read.
-    private static let pagesPerLook = 8
+    private static let pagesPerCheck = 8
 
     init(connection: Connection) {
         self.connection = connection
@@ -25,11 +25,11 @@ public struct FreeSpace {
     /// Moves up to `pages` free pages to the end of the file and truncates it; fewer if much has to be read.
     public func reclaim(pages: Int) throws(StorageError) {
         let loads = connection.pageLoads
-        var left = pages
-        while left > 0, connection.pageLoads - loads < Compactor.pageLoadsPerStepMax {
-            let count = min(left, Self.pagesPerLook)
+        var remaining = pages
+        while remaining > 0, connection.pageLoads - loads < Compactor.pageLoadsPerStepMax {
+            let count = min(remaining, Self.pagesPerCheck)
             try connection.execute("PRAGMA incremental_vacuum(\(count))")
-            left -= count
+            remaining -= count
         }
     }
 }

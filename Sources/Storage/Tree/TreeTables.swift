@@ -107,10 +107,10 @@ public final class TreeTables {
     private let replaceState: Statement
     /// Those that follow a path, by the number of its names less one.
     private let walks: [Statement]
-    private let glances: [Statement]
+    private let lookups: [Statement]
 
     /// The most names of a path that one statement follows.
-    public static let longestWalk = 8
+    public static let walkDepthMax = 8
     /// Bytes of values after which one read of children ends.
     private static let valueBytesPerRead = 1 << 20
     private static let columns = "dir, name, sub, val, cidx, midx, expires"
@@ -152,9 +152,9 @@ public final class TreeTables {
         deleteEvent = connection.statement("DELETE FROM v2_event WHERE idx = ?")
         selectState = connection.statement("SELECT first, time, offset, expired FROM v2_state")
         replaceState = connection.statement("INSERT OR REPLACE INTO v2_state VALUES(1, ?, ?, ?, ?)")
-        let counts = 1...Self.longestWalk
+        let counts = 1...Self.walkDepthMax
         walks = counts.map { connection.statement(Self.walk($0)) }
-        glances = counts.map { connection.statement(Self.glance($0)) }
+        lookups = counts.map { connection.statement(Self.lookup($0)) }
     }
 
     /// Whether anybody has made the tables.
@@ -191,7 +191,7 @@ public final class TreeTables {
         return try selectNode.step() ? Self.node(selectNode) : nil
     }
 
-    /// The node at a path of one to `longestWalk` names; nil if there is none.
+    /// The node at a path of one to `walkDepthMax` names; nil if there is none.
     public func node(
         at names: [[UInt8]], below root: Int64
     ) throws(StorageError) -> TreeNode? {
@@ -202,7 +202,7 @@ public final class TreeTables {
     }
 
     /// What one statement tells of a node.
-    public struct Glance {
+    public struct Lookup {
         /// The node.
         public let node: TreeNode
         /// The index of the last event.
@@ -216,23 +216,23 @@ public final class TreeTables {
     ///
     /// One statement is a transaction by itself: this is what the commonest request costs.
     ///
-    /// - Parameter seen: called while the statement still sees that state.
-    public func glance(
+    /// - Parameter whilePinned: called while the statement still sees that state.
+    public func lookup(
         at names: [[UInt8]], below root: Int64, andIn parent: Int64, named other: [UInt8],
-        seen: () -> Void
-    ) throws(StorageError) -> Glance? {
-        let glance = glances[names.count - 1]
-        defer { glance.reset() }
-        Self.bind(names, below: root, to: glance)
-        glance.bind(Int32(names.count + 2), parent)
-        other.withUnsafeBytes { glance.bind(Int32(names.count + 3), copying: $0) }
-        guard try glance.step(), !glance.isNull(7) else { return nil }
-        seen()
-        return Glance(
-            node: Self.node(glance), index: glance.integer(7), other: Array(glance.bytes(8)))
+        whilePinned: () -> Void
+    ) throws(StorageError) -> Lookup? {
+        let lookup = lookups[names.count - 1]
+        defer { lookup.reset() }
+        Self.bind(names, below: root, to: lookup)
+        lookup.bind(Int32(names.count + 2), parent)
+        other.withUnsafeBytes { lookup.bind(Int32(names.count + 3), copying: $0) }
+        guard try lookup.step(), !lookup.isNull(7) else { return nil }
+        whilePinned()
+        return Lookup(
+            node: Self.node(lookup), index: lookup.integer(7), other: Array(lookup.bytes(8)))
     }
 
-    private static func glance(_ count: Int) -> String {
+    private static func lookup(_ count: Int) -> String {
         walk(
             count,
             more: """
@@ -246,17 +246,17 @@ public final class TreeTables {
         let columns = columns.split(separator: ", ").map { "n\(count).\($0)" }
         var sql = "SELECT \(columns.joined(separator: ", "))\(more) FROM v2_node n1"
         // In this order, and only through directories: 0 is the number of none.
-        for place in 1..<count {
-            sql += " CROSS JOIN v2_node n\(place + 1) ON n\(place).sub <> 0"
-            sql += " AND n\(place + 1).dir = n\(place).sub AND n\(place + 1).name = ?\(place + 2)"
+        for depth in 1..<count {
+            sql += " CROSS JOIN v2_node n\(depth + 1) ON n\(depth).sub <> 0"
+            sql += " AND n\(depth + 1).dir = n\(depth).sub AND n\(depth + 1).name = ?\(depth + 2)"
         }
         return sql + " WHERE n1.dir = ?1 AND n1.name = ?2"
     }
 
     private static func bind(_ names: [[UInt8]], below root: Int64, to statement: Statement) {
         statement.bind(1, root)
-        for (place, name) in names.enumerated() {
-            name.withUnsafeBytes { statement.bind(Int32(place + 2), copying: $0) }
+        for (depth, name) in names.enumerated() {
+            name.withUnsafeBytes { statement.bind(Int32(depth + 2), copying: $0) }
         }
     }
 
@@ -324,7 +324,7 @@ public final class TreeTables {
     }
 
     /// Where the directory of a number lies; nil for a root.
-    public func place(
+    public func location(
         ofDirectory number: Int64
     ) throws(StorageError) -> (parent: Int64, name: [UInt8])? {
         defer { selectDirectory.reset() }

@@ -57,7 +57,7 @@ final class BaseTable {
     func remove(_ base: Int64) throws(StorageError) {
         deleteBase.bind(1, base)
         try deleteBase.run()
-        try forgetStale(base)
+        try unmarkStale(base)
     }
 
     /// Lists a base whose own change is about to be removed, while later versions need it.
@@ -71,11 +71,11 @@ final class BaseTable {
         let found =
             try firstStale.step() ? (firstStale.integer(0), Array(firstStale.bytes(1))) : nil
         firstStale.reset()
-        if let found { try forgetStale(found.0) }
+        if let found { try unmarkStale(found.0) }
         return found
     }
 
-    private func forgetStale(_ base: Int64) throws(StorageError) {
+    private func unmarkStale(_ base: Int64) throws(StorageError) {
         deleteStale.bind(1, base)
         try deleteStale.run()
     }

@@ -24,7 +24,7 @@ package enum CompressedBlock {
     }
 
     /// The bytes in a block; nil if it is malformed, or they are more than `bytesMax`.
-    package static func expand(_ block: [UInt8], bytesMax: Int) -> [UInt8]? {
+    package static func decompress(_ block: [UInt8], bytesMax: Int) -> [UInt8]? {
         block.withUnsafeBytes { block -> [UInt8]? in
             guard block.count > 4 else { return nil }
             let size = Int(UInt32(littleEndian: block.loadUnaligned(as: UInt32.self)))

@@ -150,8 +150,8 @@ struct LogFrameHeader: Equatable {
     private static func checksum(
         _ bytes: UnsafeRawBufferPointer, at position: Int, segmentOffset offset: Int
     ) -> UInt32 {
-        let place = UInt32(offset / LogLimits.sectorBytes)
-        return crc32c(place, bytes, from: position + 4, count: Self.bytes - 4)
+        let sector = UInt32(offset / LogLimits.sectorBytes)
+        return crc32c(sector, bytes, from: position + 4, count: Self.bytes - 4)
     }
 }
 

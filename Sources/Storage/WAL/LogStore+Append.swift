@@ -18,9 +18,9 @@ extension LogStore {
         var bytes = hardState == nil ? 0 : LogRecordHeader.bytes + LogHardState.payloadBytes
         for entry in entries { bytes += LogRecordHeader.bytes + entry.payload.count }
         monitor.lock()
-        defer { handedOver() }
+        defer { unlockAndSignal() }
         let reserve = min(LogLimits.controlReserveBytes, options.segmentBytes / 16)
-        let charge = try admit(bytes, sparing: entries.isEmpty ? nil : reserve)
+        let charge = try admit(bytes, reserving: entries.isEmpty ? nil : reserve)
         for entry in entries {
             let size = entry.payload.count
             precondition(entry.index == queuedLast + 1, "entry \(entry.index) after \(queuedLast)")
@@ -50,17 +50,17 @@ extension LogStore {
     /// - Throws: as `append` of a hard state.
     public func truncate(after index: UInt64, term: UInt64) throws(StorageError) -> LogTicket {
         monitor.lock()
-        defer { handedOver() }
+        defer { unlockAndSignal() }
         precondition(
             index >= table.base && index < queuedLast,
             "cut after \(index) in \(table.base)...\(queuedLast)")
-        let charge = try admit(LogRecordHeader.bytes, sparing: nil)
+        let charge = try admit(LogRecordHeader.bytes, reserving: nil)
         let header = LogRecordHeader(type: .truncation, index: index, term: term, length: 0)
         pending.append(header, payload: UnsafeRawBufferPointer(start: nil, count: 0))
         queuedLast = index
         queuedLastTerm = term
-        voidingFloor = min(voidingFloor, index)
-        voidingQueued += 1
+        truncationFloor = min(truncationFloor, index)
+        queuedTruncations += 1
         return enqueue(charge: charge)
     }
 
@@ -69,14 +69,14 @@ extension LogStore {
     /// - Throws: as `append` of a hard state.
     public func reset(to index: UInt64, term: UInt64) throws(StorageError) -> LogTicket {
         monitor.lock()
-        defer { handedOver() }
-        let charge = try admit(LogRecordHeader.bytes, sparing: nil)
+        defer { unlockAndSignal() }
+        let charge = try admit(LogRecordHeader.bytes, reserving: nil)
         let header = LogRecordHeader(type: .reset, index: index, term: term, length: 0)
         pending.append(header, payload: UnsafeRawBufferPointer(start: nil, count: 0))
         queuedLast = index
         queuedLastTerm = term
-        voidingFloor = 0
-        voidingQueued += 1
+        truncationFloor = 0
+        queuedTruncations += 1
         return enqueue(charge: charge)
     }
 
@@ -90,8 +90,8 @@ extension LogStore {
         let size = payload.count
         precondition(size <= payloadBytesMax, "payload of \(size), at most \(payloadBytesMax)")
         monitor.lock()
-        defer { handedOver() }
-        let charge = try admit(LogRecordHeader.bytes + size, sparing: 0)
+        defer { unlockAndSignal() }
+        let charge = try admit(LogRecordHeader.bytes + size, reserving: 0)
         let header = LogRecordHeader(type: .checkpointIntent, index: 0, term: 0, length: size)
         payload.withUnsafeBytes { pending.append(header, payload: $0) }
         return enqueue(charge: charge)
@@ -107,7 +107,7 @@ extension LogStore {
     ///
     /// - Parameter reserve: bytes that have to be left behind it on a full disk. Nil for what the
     ///   caller cannot do without, which is never refused for want of space.
-    private func admit(_ bytes: Int, sparing reserve: Int?) throws(StorageError) -> Int {
+    private func admit(_ bytes: Int, reserving reserve: Int?) throws(StorageError) -> Int {
         if let failure { throw failure }
         let charge = Self.frameBytes(bytes)
         guard queuedBytes == 0 || queuedBytes + charge <= options.queueBytesMax else {
@@ -129,7 +129,7 @@ extension LogStore {
     }
 
     /// Gives `monitor` back and wakes the writer, in this order, lest it wake only to wait for it.
-    private func handedOver() {
+    private func unlockAndSignal() {
         monitor.unlock()
         workArrived.signal()
     }

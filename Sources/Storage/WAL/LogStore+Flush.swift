@@ -8,7 +8,7 @@ extension LogStore {
     /// One party at a time; `LogWriter` does this on its thread, a simulator may do it directly.
     ///
     /// - Returns: the newest ticket saved if this call completed any, else nil.
-    /// - Throws: an error that `isPassing` if there was no space: the work stays queued, and the
+    /// - Throws: an error that `isTransient` if there was no space: the work stays queued, and the
     ///   next call tries again. Any other error is final, see `LogStore`.
     public func flush() throws(StorageError) -> LogTicket? {
         precondition(!isFlushing, "two writers")
@@ -19,12 +19,12 @@ extension LogStore {
             do throws(StorageError) {
                 try writeFrame()
             } catch {
-                if case .disk(.full) = error, try giveUpSpace(needsSpare: !fitsCurrent) {
+                if case .disk(.full) = error, try releaseSpare(needsSpare: !fitsCurrent) {
                     continue
                 }
                 // Tell of the progress first; the next call meets the same obstacle.
                 let saved = savedThrough
-                guard error.isPassing, saved > before else { throw error }
+                guard error.isTransient, saved > before else { throw error }
                 return saved
             }
         }
@@ -67,14 +67,14 @@ extension LogStore {
         let salt = salt
         let written = LogFrameHeader.bytes + body
         let padding = Self.paddingBytes(after: segment.end + written, size: segment.size)
-        try writing { () throws(DiskError) in
+        try runWrite { () throws(DiskError) in
             try outgoing.withFrame(end: end, padding: padding) { (bytes) throws(DiskError) in
                 let frame = UnsafeMutableRawBufferPointer(rebasing: bytes[..<written])
                 Self.seal(frame, in: segment, salt: salt)
                 try segment.file.write(UnsafeRawBufferPointer(bytes), at: UInt64(segment.end))
             }
         }
-        try syncing(segment.file)
+        try runSync(segment.file)
         let recordsOffset = segment.end + LogFrameHeader.bytes
         monitor.lock()
         defer { monitor.unlock() }
@@ -153,26 +153,26 @@ extension LogStore {
                 rebasing: body[offset + LogRecordHeader.bytes..<offset + record.recordBytes])
             switch record.type {
             case .entry:
-                let place = LogPosition(sequence: sequence, offset: start + offset)
-                table.append(index: record.index, term: record.term, place: place)
+                let location = LogLocation(sequence: sequence, offset: start + offset)
+                table.append(index: record.index, term: record.term, location: location)
             case .hardState:
                 savedHardState = LogHardState(record, payload)
             case .checkpointIntent:
                 savedIntent = Array(payload)
             case .truncation:
                 table.truncate(after: record.index)
-                voidingDone()
+                finishTruncation()
             case .reset:
                 table.reset(to: record.index, term: record.term)
-                voidingDone()
+                finishTruncation()
             }
             offset += record.recordBytes
         }
     }
 
-    private func voidingDone() {
-        voidingQueued -= 1
-        if voidingQueued == 0 { voidingFloor = .max }
+    private func finishTruncation() {
+        queuedTruncations -= 1
+        if queuedTruncations == 0 { truncationFloor = .max }
     }
 
     /// Begins the next segment, with everything at its head that must outlive the ones before it.
@@ -193,15 +193,15 @@ extension LogStore {
         sectors.withUnsafeMutableBytes { header.encode(to: $0) }
         let head = Self.headFrame(of: segment, salt: salt, hardState: hardState, intent: intent)
         sectors.append(contentsOf: head)
-        try writing { () throws(DiskError) in try file.write(sectors, at: 0) }
-        try syncing(file)
+        try runWrite { () throws(DiskError) in try file.write(sectors, at: 0) }
+        try runSync(file)
         segment.end += Self.frameBytes(head.count - LogFrameHeader.bytes)
         monitor.lock()
         defer { monitor.unlock() }
         writeFull = false
         spares.removeFirst()
         segments.append(segment)
-        askForHousekeeping()
+        requestHousekeeping()
         return segment
     }
 
@@ -234,7 +234,7 @@ extension LogStore {
 
     /// Runs a write, after which a full disk may be tried again: what it left lies where the next
     /// frame goes.
-    private func writing(_ body: () throws(DiskError) -> Void) throws(StorageError) {
+    private func runWrite(_ body: () throws(DiskError) -> Void) throws(StorageError) {
         do throws(DiskError) {
             try body()
         } catch {
@@ -247,7 +247,7 @@ extension LogStore {
     }
 
     /// Runs a sync, any failure of which is final: nobody knows what is on the disk after it.
-    private func syncing(_ file: any DiskFile) throws(StorageError) {
+    private func runSync(_ file: any DiskFile) throws(StorageError) {
         #if SIMULATION
             if StorageBug.logNotSynced.isPlanted { return }
         #endif

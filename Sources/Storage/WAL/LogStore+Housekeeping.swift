@@ -23,7 +23,7 @@ extension LogStore {
         retired.append(contentsOf: segments[..<count])
         segments.removeFirst(count)
         table.drop(through: segments[0].baseIndex)
-        askForHousekeeping()
+        requestHousekeeping()
     }
 
     /// Gives up all entries up to `index`, of which some cannot be read: none of them will be again.
@@ -31,7 +31,7 @@ extension LogStore {
     /// Their segments go as by `release`, but the rest of one that has later entries too counts no more.
     /// - Precondition: as for `release`; a checkpoint has these entries.
     public func forget(through index: UInt64) {
-        markBad(through: index)
+        markCorrupt(through: index)
         release(through: index)
         monitor.lock()
         defer { monitor.unlock() }
@@ -39,11 +39,11 @@ extension LogStore {
     }
 
     /// Notes that none of the segments with these entries is to be used again: which one is bad is not known.
-    private func markBad(through index: UInt64) {
+    private func markCorrupt(through index: UInt64) {
         monitor.lock()
         defer { monitor.unlock() }
         for position in segments.indices where segments[position].baseIndex < index {
-            segments[position].isBad = true
+            segments[position].isCorrupt = true
         }
     }
 
@@ -97,8 +97,8 @@ extension LogStore {
 
     /// How far into the log an entry is, or the end if it is past the last one; `monitor` is held.
     private func position(of index: UInt64, _ starts: [Int]) -> Int {
-        guard let place = table.place(of: index) else { return starts[starts.count - 1] }
-        return starts[Int(place.sequence - segments[0].sequence)] + place.offset
+        guard let location = table.location(of: index) else { return starts[starts.count - 1] }
+        return starts[Int(location.sequence - segments[0].sequence)] + location.offset
     }
 
     /// Does all housekeeping that is due: gives back released segments, prepares the next one.
@@ -106,12 +106,12 @@ extension LogStore {
     /// One party at a time; `LogWriter` does this on a thread of its own, a simulator may do it
     /// directly.
     ///
-    /// - Throws: an error that `isPassing` if no segment could be prepared, for want of space or of
+    /// - Throws: an error that `isTransient` if no segment could be prepared, for want of space or of
     ///   a file descriptor: the next call tries again. Any other is final, see `LogStore`.
     public func housekeep() throws(StorageError) {
         housekeeping.lock()
         defer { housekeeping.unlock() }
-        while let segment = try nextRetired() { try giveBack(segment) }
+        while let segment = try nextRetired() { try reclaim(segment) }
         try recordLastSegment()
         guard wantsSpare() else { return }
         _ = try prepareSpare(leaving: options.freeBytesKept)
@@ -120,7 +120,7 @@ extension LogStore {
     /// Whether the disk has room for so many more segments beside `bytes` of others.
     ///
     /// Any thread.
-    public func hasRoom(forSegments count: Int, beside bytes: UInt64) throws(StorageError) -> Bool {
+    public func hasSpace(forSegments count: Int, reserving bytes: UInt64) throws(StorageError) -> Bool {
         let free = try onDisk { () throws(DiskError) in try disk.freeBytes(directory) }
         return free >= bytes + UInt64(count * options.segmentBytes)
     }
@@ -131,14 +131,14 @@ extension LogStore {
     public func retry() {
         monitor.lock()
         defer { monitor.unlock() }
-        askForHousekeeping()
+        requestHousekeeping()
         isRetryDue = true
         workArrived.signal()
     }
 
     /// Wakes the housekeeper; `monitor` is held.
-    func askForHousekeeping() {
-        housekeepingAsked = true
+    func requestHousekeeping() {
+        isHousekeepingRequested = true
         housekeepingDue.signal()
     }
 
@@ -159,15 +159,15 @@ extension LogStore {
 
     /// Turns a released segment into a prepared one, or removes it if it is bad or one too many; `housekeeping` is
     /// held.
-    private func giveBack(_ segment: LogSegment) throws(StorageError) {
-        let (sequence, hasRoom) = nextSequence()
+    private func reclaim(_ segment: LogSegment) throws(StorageError) {
+        let (sequence, hasSpace) = nextSequence()
         let old = path(segment.sequence)
         var isRecycled = false
-        if hasRoom && !segment.isBad && segment.size == options.segmentBytes {
+        if hasSpace && !segment.isCorrupt && segment.size == options.segmentBytes {
             isRecycled = try install(old, as: sequence) != nil
         }
         if !isRecycled {
-            try fatal { () throws(DiskError) in
+            try latchingFailure { () throws(DiskError) in
                 try disk.remove(old)
                 try disk.syncDirectory(directory)
             }
@@ -188,12 +188,12 @@ extension LogStore {
         do throws(DiskError) {
             try fillScratch(scratch, leaving: kept)
         } catch {
-            guard error.isPassing else { throw latch(error) }
-            try fatal { () throws(DiskError) in try disk.remove(scratch) }
-            throw refuse(error)
+            guard error.isTransient else { throw latch(error) }
+            try latchingFailure { () throws(DiskError) in try disk.remove(scratch) }
+            throw recordPrepareFailure(error)
         }
         if let spare = try install(scratch, as: nextSequence().sequence) { return spare }
-        throw refuse(.full(path: directory))
+        throw recordPrepareFailure(.full(path: directory))
     }
 
     /// Makes room if a write into prepared space found none, as it may where files are copied on write: the segment
@@ -201,11 +201,11 @@ extension LogStore {
     ///
     /// - Parameter needsSpare: whether the next frame does not fit into the present segment.
     /// - Returns: whether there may be room now.
-    func giveUpSpace(needsSpare: Bool) throws(StorageError) -> Bool {
+    func releaseSpare(needsSpare: Bool) throws(StorageError) -> Bool {
         housekeeping.lock()
         defer { housekeeping.unlock() }
         guard let sequence = takeLastSpare(keeping: needsSpare ? 1 : 0) else { return false }
-        try fatal { () throws(DiskError) in
+        try latchingFailure { () throws(DiskError) in
             try disk.remove(path(sequence))
             try disk.syncDirectory(directory)
         }
@@ -217,12 +217,12 @@ extension LogStore {
         monitor.lock()
         defer { monitor.unlock() }
         guard writeFull, spares.count > count else { return nil }
-        (hasGivenUp, prepareFull) = (true, true)
+        (hasReleasedSpare, prepareFull) = (true, true)
         return spares.removeLast().sequence
     }
 
     /// Notes that a segment could not be prepared or given back for want of space, or of a descriptor: `retry` is due.
-    private func refuse(_ error: DiskError) -> StorageError {
+    private func recordPrepareFailure(_ error: DiskError) -> StorageError {
         monitor.lock()
         defer { monitor.unlock() }
         prepareFull = true
@@ -242,7 +242,7 @@ extension LogStore {
             default: throw latch(error)
             }
         }
-        let file = try fatal { () throws(DiskError) in
+        let file = try latchingFailure { () throws(DiskError) in
             try disk.syncDirectory(directory)
             return try disk.open(new, create: false)
         }
@@ -250,7 +250,7 @@ extension LogStore {
         monitor.lock()
         defer { monitor.unlock() }
         spares.append(spare)
-        (hasGivenUp, prepareFull) = (false, false)
+        (hasReleasedSpare, prepareFull) = (false, false)
         isRetryDue = true
         workArrived.signal()
         return spare
@@ -265,7 +265,7 @@ extension LogStore {
         try file.truncate(to: 0)
         if try !file.allocate(UInt64(options.segmentBytes)) { try fill(file) }
         try file.sync()
-        file.forgetCached()
+        file.dropCache()
     }
 
     private func fill(_ file: any DiskFile) throws(DiskError) {
@@ -280,7 +280,7 @@ extension LogStore {
         }
     }
 
-    private func nextSequence() -> (sequence: UInt64, hasRoom: Bool) {
+    private func nextSequence() -> (sequence: UInt64, hasSpace: Bool) {
         monitor.lock()
         defer { monitor.unlock() }
         let last = spares.last?.sequence ?? segments.last?.sequence ?? 0
@@ -289,11 +289,11 @@ extension LogStore {
 
     /// Runs disk calls any failure of which shuts the log, but for want of a descriptor: the call
     /// that found none did nothing, and housekeeping that is done again mends what is half done.
-    private func fatal<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
+    private func latchingFailure<R>(_ body: () throws(DiskError) -> R) throws(StorageError) -> R {
         do throws(DiskError) {
             return try body()
         } catch {
-            guard !error.isOutOfDescriptors else { throw refuse(error) }
+            guard !error.isOutOfDescriptors else { throw recordPrepareFailure(error) }
             throw latch(error)
         }
     }

@@ -43,7 +43,7 @@ extension LogStore {
             try disk.syncDirectory(directory)
         } catch {
             // Without space the older name stays, and is still a lower bound.
-            guard error.isPassing else { throw latch(error) }
+            guard error.isTransient else { throw latch(error) }
         }
     }
 }

@@ -14,18 +14,18 @@ extension LogStore {
     public func entries(
         from first: UInt64, through last: UInt64, maxBytes: Int
     ) throws(StorageError) -> [LogEntry]? {
-        guard let (places, files) = try places(from: first, through: last) else { return nil }
+        guard let (locations, files) = try locations(from: first, through: last) else { return nil }
         var entries: [LogEntry] = []
         var bytes = 0
         var window = ReadWindow()
-        for (position, place) in places.enumerated() {
+        for (position, location) in locations.enumerated() {
             let index = first + UInt64(position)
-            let file = files[Int(place.sequence - places[0].sequence)]
-            guard let entry = try window.entry(index, place, file) else {
+            let file = files[Int(location.sequence - locations[0].sequence)]
+            guard let entry = try window.entry(index, location, file) else {
                 // Its segment may have been given back and written over since the look-up.
                 guard isReadable(index) else { return entries.isEmpty ? nil : entries }
                 throw .corrupt(
-                    file: path(place.sequence), offset: UInt64(place.offset),
+                    file: path(location.sequence), offset: UInt64(location.offset),
                     reason: "entry \(index)")
             }
             entries.append(entry)
@@ -43,7 +43,7 @@ extension LogStore {
     }
 
     /// The last entry that is durable and not void by anything still queued; `monitor` is held.
-    private var readableLast: UInt64 { min(table.last, voidingFloor) }
+    private var readableLast: UInt64 { min(table.last, truncationFloor) }
 
     private func isReadable(_ index: UInt64) -> Bool {
         monitor.lock()
@@ -52,22 +52,22 @@ extension LogStore {
     }
 
     /// The places of a run of entries, and the files from the first one's segment on.
-    private func places(
+    private func locations(
         from first: UInt64, through last: UInt64
-    ) throws(StorageError) -> (places: [LogPosition], files: [any DiskFile])? {
+    ) throws(StorageError) -> (locations: [LogLocation], files: [any DiskFile])? {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw failure }
         let last = min(last, readableLast, first &+ UInt64(LogLimits.entriesPerReadMax - 1))
         guard first > table.base && first <= last else { return nil }
-        var places: [LogPosition] = []
-        places.reserveCapacity(Int(last - first) + 1)
+        var locations: [LogLocation] = []
+        locations.reserveCapacity(Int(last - first) + 1)
         for index in first...last {
-            guard let place = table.place(of: index) else { break }
-            places.append(place)
+            guard let location = table.location(of: index) else { break }
+            locations.append(location)
         }
-        let skipped = Int(places[0].sequence - segments[0].sequence)
-        return (places, segments[skipped...].map(\.file))
+        let skipped = Int(locations[0].sequence - segments[0].sequence)
+        return (locations, segments[skipped...].map(\.file))
     }
 }
 
@@ -79,15 +79,15 @@ private struct ReadWindow {
 
     /// Reads one entry, or nil if the bytes at its place are not that entry.
     mutating func entry(
-        _ index: UInt64, _ place: LogPosition, _ file: any DiskFile
+        _ index: UInt64, _ location: LogLocation, _ file: any DiskFile
     ) throws(StorageError) -> LogEntry? {
-        try fill(place, LogRecordHeader.bytes, file)
-        var from = place.offset - start
+        try fill(location, LogRecordHeader.bytes, file)
+        var from = location.offset - start
         guard let head = bytes.withUnsafeBytes({ LogRecordHeader($0, at: from) }),
             head.type == .entry, head.index == index, head.length <= LogLimits.segmentBytes
         else { return nil }
-        try fill(place, head.recordBytes, file)
-        from = place.offset - start
+        try fill(location, head.recordBytes, file)
+        from = location.offset - start
         guard bytes.count - from >= head.recordBytes else { return nil }
         return bytes.withUnsafeBytes { all in
             guard let header = LogRecordHeader(all, at: from), header == head,
@@ -101,25 +101,25 @@ private struct ReadWindow {
     }
 
     private mutating func fill(
-        _ place: LogPosition, _ count: Int, _ file: any DiskFile
+        _ location: LogLocation, _ count: Int, _ file: any DiskFile
     ) throws(StorageError) {
         let isInside =
-            sequence == place.sequence && place.offset >= start
-            && place.offset + count <= start + bytes.count
+            sequence == location.sequence && location.offset >= start
+            && location.offset + count <= start + bytes.count
         guard !isInside else { return }
         let length = max(count, LogLimits.readBytes)
         if bytes.count < length { bytes = [UInt8](repeating: 0, count: length) }
         do throws(DiskError) {
-            try file.read(into: &bytes, at: UInt64(place.offset))
+            try file.read(into: &bytes, at: UInt64(location.offset))
         } catch {
-            guard error.isOfMedium else { throw .disk(error) }
+            guard error.isMediaError else { throw .disk(error) }
             // It may be only what lies behind that the medium does not give back.
             bytes = [UInt8](repeating: 0, count: count)
             try onDisk { () throws(DiskError) in
-                try file.read(into: &bytes, at: UInt64(place.offset))
+                try file.read(into: &bytes, at: UInt64(location.offset))
             }
         }
-        start = place.offset
-        sequence = place.sequence
+        start = location.offset
+        sequence = location.sequence
     }
 }

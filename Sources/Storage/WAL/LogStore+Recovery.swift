@@ -13,7 +13,7 @@ struct RecoveredState {
     var tornTail: TornTail?
     /// Segments before the others that are not needed, one of which is bad, and why.
     var retired: [LogSegment] = []
-    var damage: StorageError?
+    var corruption: StorageError?
 }
 
 extension LogStore {
@@ -22,11 +22,11 @@ extension LogStore {
     /// The caller holds the lock of the data directory. When this returns, all that was found is
     /// durable.
     ///
-    /// - Parameter settled: the index up to which the caller has no need of entries, as the database
+    /// - Parameter checkpointed: the index up to which the caller has no need of entries, as the database
     ///   has them: a bad segment without later ones is given up, with all before it.
     /// - Throws: `.corrupt` if other bytes are bad that no crash explains; nothing is changed then.
     public static func open(
-        disk: any Disk, directory: String, options: LogOptions, settled: UInt64 = 0
+        disk: any Disk, directory: String, options: LogOptions, checkpointed: UInt64 = 0
     ) throws(StorageError) -> (store: LogStore, recovered: RecoveredLog) {
         try onDisk { () throws(DiskError) in
             try disk.createDirectory(directory)
@@ -34,12 +34,12 @@ extension LogStore {
             try disk.syncDirectory(parent(of: directory))
         }
         var found = RecoveredState()
-        try recoverSegments(disk, directory, options, settled, &found)
+        try recoverSegments(disk, directory, options, checkpointed, &found)
         try onDisk { () throws(DiskError) in try disk.syncDirectory(directory) }
-        let room = LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
-        guard (found.intent?.count ?? 0) <= room else {
+        let payloadMax = LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
+        guard (found.intent?.count ?? 0) <= payloadMax else {
             throw .incompatible(
-                file: directory, found: "an intent larger than \(room), a quarter of a segment")
+                file: directory, found: "an intent larger than \(payloadMax), a quarter of a segment")
         }
         guard found.hardState.commit <= found.table.last else {
             throw .corrupt(
@@ -52,17 +52,17 @@ extension LogStore {
         #if SIMULATION
             if StorageBug.startNeedsSpace.isPlanted { _ = try store.prepareSpare() }
         #endif
-        if found.spares.isEmpty || !found.retired.isEmpty { store.housekeepingAsked = true }
-        for segment in found.segments + found.spares { segment.file.forgetCached() }
+        if found.spares.isEmpty || !found.retired.isEmpty { store.isHousekeepingRequested = true }
+        for segment in found.segments + found.spares { segment.file.dropCache() }
         let recovered = RecoveredLog(
             hardState: found.hardState, firstIndex: found.table.base + 1,
             lastIndex: found.table.last, termBeforeFirst: found.table.baseTerm,
-            checkpointIntent: found.intent, tornTail: found.tornTail, damage: found.damage)
+            checkpointIntent: found.intent, tornTail: found.tornTail, corruption: found.corruption)
         return (store, recovered)
     }
 
     private static func recoverSegments(
-        _ disk: any Disk, _ directory: String, _ options: LogOptions, _ settled: UInt64,
+        _ disk: any Disk, _ directory: String, _ options: LogOptions, _ checkpointed: UInt64,
         _ found: inout RecoveredState
     ) throws(StorageError) {
         let names = try onDisk { () throws(DiskError) in try disk.list(directory) }
@@ -82,11 +82,11 @@ extension LogStore {
             } catch {
                 if case .incompatible = error { throw error }
                 // Votes and the newest intent are at the head of the next one too.
-                guard let next, next.baseIndex <= settled else { throw error }
-                let bad = LogSegment(
-                    sequence: scan.sequence, file: scan.file, size: scan.size, isBad: true)
+                guard let next, next.baseIndex <= checkpointed else { throw error }
+                let corrupt = LogSegment(
+                    sequence: scan.sequence, file: scan.file, size: scan.size, isCorrupt: true)
                 found = RecoveredState(
-                    retired: found.retired + found.segments + [bad], damage: error)
+                    retired: found.retired + found.segments + [corrupt], corruption: error)
             }
         }
         try keepSpares(disk, directory, options, unused, after: used.last?.sequence, &found)
@@ -182,25 +182,25 @@ extension LogStore {
             }
         } else {
             try scan.checkNothingFollows(stop)
-            try settleTail(scan, stop: stop, lastFrame: lastFrame, &found)
-            if lastFrame == nil { try renewHead(&segment, salt: header.salt, found) }
+            try repairTail(scan, stop: stop, lastFrame: lastFrame, &found)
+            if lastFrame == nil { try rewriteHead(&segment, salt: header.salt, found) }
         }
-        segment.isBad = !scan.unreadable.isEmpty
+        segment.isCorrupt = !scan.unreadable.isEmpty
         found.segments.append(segment)
     }
 
     /// Writes the head of a segment that was lost with the power.
     ///
     /// The log goes on behind it, and what it repeats is nowhere else once the segments before are given back.
-    private static func renewHead(
+    private static func rewriteHead(
         _ segment: inout LogSegment, salt: UInt64, _ found: RecoveredState
     ) throws(StorageError) {
         let head = headFrame(
             of: segment, salt: salt, hardState: found.hardState, intent: found.intent)
-        let place = segment
+        let current = segment
         try onDisk { () throws(DiskError) in
-            try place.file.write(head, at: UInt64(place.end))
-            try place.file.sync()
+            try current.file.write(head, at: UInt64(current.end))
+            try current.file.sync()
         }
         segment.end += frameBytes(head.count - LogFrameHeader.bytes)
     }
@@ -211,7 +211,7 @@ extension LogStore {
     /// although the disk never got it. A torn frame's first sector is zeroed, so that it is cut
     /// once. Blocks behind that can't be read are written anew, which most disks mend; else whoever
     /// reads an entry before them would fail too. A full disk that copies on write lets both wait.
-    private static func settleTail(
+    private static func repairTail(
         _ scan: SegmentScan, stop: Int, lastFrame: Int?, _ found: inout RecoveredState
     ) throws(StorageError) {
         var scan = scan
@@ -236,7 +236,7 @@ extension LogStore {
             } catch .full {
                 // Copied on write, on a full disk. The next frame begins with that sector: it can't count before.
             }
-            try file.settle(tail, at: UInt64(from))
+            try file.rewriteAndSync(tail, at: UInt64(from))
         }
     }
 

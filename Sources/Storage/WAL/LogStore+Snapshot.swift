@@ -20,10 +20,10 @@ extension LogStore {
     /// snapshot's is raised to it, without a vote in it. The commit index is at least `index`
     /// afterwards. To be called before the log has a writer; calling it twice changes nothing.
     ///
-    /// - Throws: `corrupt` as `alignmentIsPossible`; `disk`, after which it may be called again in
+    /// - Throws: `corrupt` as `checkAlignment`; `disk`, after which it may be called again in
     ///   another process.
     public func alignAfterSnapshot(index: UInt64, term: UInt64) throws(StorageError) {
-        try alignmentIsPossible(index: index, term: term)
+        try checkAlignment(index: index, term: term)
         if self.term(of: index) != term { _ = try reset(to: index, term: term) }
         var hardState = contents.hardState
         if hardState.term < term || hardState.commit < index {
@@ -42,7 +42,7 @@ extension LogStore {
     ///
     /// - Throws: `corrupt` if the log begins after the snapshot, or if it has another entry in its
     ///   place that is known to be committed.
-    func alignmentIsPossible(index: UInt64, term: UInt64) throws(StorageError) {
+    func checkAlignment(index: UInt64, term: UInt64) throws(StorageError) {
         let found = contents
         guard found.firstIndex <= index + 1 else {
             throw .corrupt(

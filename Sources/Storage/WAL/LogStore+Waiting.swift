@@ -25,11 +25,11 @@ extension LogStore {
     package func waitForHousekeeping() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        while !housekeepingAsked && failure == nil {
+        while !isHousekeepingRequested && failure == nil {
             if isStopping { return false }
             housekeepingDue.wait(monitor)
         }
-        housekeepingAsked = false
+        isHousekeepingRequested = false
         return !isStopping
     }
 

@@ -40,8 +40,8 @@ public final class LogStore: @unchecked Sendable {
     /// Charges of calls that are not durable yet, never more than the bound plus one call.
     var queuedBytes = 0
     /// Calls in the queue that void entries, and the lowest index they leave; see `readableLast`.
-    var voidingQueued = 0
-    var voidingFloor = UInt64.max
+    var queuedTruncations = 0
+    var truncationFloor = UInt64.max
 
     // The disk's view: what is durable.
     var table: LogTable
@@ -60,13 +60,13 @@ public final class LogStore: @unchecked Sendable {
     /// The last attempt to prepare a segment, or to write a frame, found no space.
     var prepareFull = false
     var writeFull = false
-    /// Prepared space was given up for what writes into the rest of it take: see `giveUpSpace`.
-    var hasGivenUp = false
+    /// Prepared space was given up for what writes into the rest of it take: see `releaseSpare`.
+    var hasReleasedSpare = false
     var isStopping = false
     /// Whether anything that makes another try worth while happened since the last flush began.
     var isRetryDue = false
     /// Whether the housekeeper should look again; see `needsHousekeeping`.
-    var housekeepingAsked = false
+    var isHousekeepingRequested = false
 
     /// Records being written; owned by the writer, not guarded by `monitor`.
     var outgoing = LogQueue()
@@ -120,7 +120,7 @@ public final class LogStore: @unchecked Sendable {
         let spare = spares.isEmpty ? 0 : freshCapacity
         return LogSpace(
             preparedBytes: writeFull ? 0 : max(0, currentCapacity + spare - queuedBytes),
-            isFull: prepareFull || writeFull, hasGivenUp: hasGivenUp)
+            isFull: prepareFull || writeFull, hasReleasedSpare: hasReleasedSpare)
     }
 
     /// The largest payload one entry or intent may have.
@@ -165,7 +165,7 @@ public final class LogStore: @unchecked Sendable {
     func latch(_ error: DiskError) -> StorageError {
         monitor.lock()
         defer { monitor.unlock() }
-        let latched = failure ?? StorageError.disk(error).asFinal
+        let latched = failure ?? StorageError.disk(error).asPermanent
         failure = latched
         workArrived.signal()
         housekeepingDue.signal()
@@ -186,7 +186,7 @@ struct LogSegment {
     /// Where the next frame goes; a multiple of the sector.
     var end = 0
     /// Whether some of it could not be read: once it is given back, its file is not used again.
-    var isBad = false
+    var isCorrupt = false
 
     /// The number in a file's name, or nil if it is not a segment's.
     static func sequence(ofName name: String) -> UInt64? {

@@ -5,7 +5,7 @@
 internal import DequeModule
 
 /// The place of a record: which segment, and how far into it.
-struct LogPosition: Equatable {
+struct LogLocation: Equatable {
     /// Segment sequence in the upper half, byte offset in the lower: both are below 2^32.
     let packed: UInt64
 
@@ -24,7 +24,7 @@ struct LogTable {
     private(set) var base: UInt64
     private(set) var baseTerm: UInt64
     /// Places of the entries after `base`.
-    private var places: Deque<LogPosition> = []
+    private var locations: Deque<LogLocation> = []
     /// Where each term begins, ascending; the first run may begin before `base`.
     private var runs: [Run] = []
 
@@ -38,19 +38,19 @@ struct LogTable {
         self.baseTerm = baseTerm
     }
 
-    var last: UInt64 { base + UInt64(places.count) }
+    var last: UInt64 { base + UInt64(locations.count) }
     var lastTerm: UInt64 { runs.last?.term ?? baseTerm }
 
-    mutating func append(index: UInt64, term: UInt64, place: LogPosition) {
+    mutating func append(index: UInt64, term: UInt64, location: LogLocation) {
         precondition(index == last + 1, "entry \(index) after \(last)")
         precondition(term >= lastTerm, "term \(term) after \(lastTerm)")
-        places.append(place)
+        locations.append(location)
         if runs.last?.term != term { runs.append(Run(first: index, term: term)) }
     }
 
     mutating func truncate(after index: UInt64) {
         precondition(index >= base && index <= last, "cut after \(index) in \(base)...\(last)")
-        places.removeLast(Int(last - index))
+        locations.removeLast(Int(last - index))
         while let run = runs.last, run.first > index { runs.removeLast() }
     }
 
@@ -63,7 +63,7 @@ struct LogTable {
         guard index > base else { return }
         precondition(index <= last, "drop through \(index) of \(last)")
         let term = self.term(of: index)
-        places.removeFirst(Int(index - base))
+        locations.removeFirst(Int(index - base))
         base = index
         baseTerm = term ?? baseTerm
         // The run that covers `base` stays: it may go on after it.
@@ -72,9 +72,9 @@ struct LogTable {
         if base == last { runs.removeAll() }
     }
 
-    func place(of index: UInt64) -> LogPosition? {
+    func location(of index: UInt64) -> LogLocation? {
         guard index > base && index <= last else { return nil }
-        return places[Int(index - base) - 1]
+        return locations[Int(index - base) - 1]
     }
 
     func term(of index: UInt64) -> UInt64? {

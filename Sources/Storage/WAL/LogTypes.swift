@@ -103,7 +103,7 @@ public struct RecoveredLog: Equatable, Sendable {
     /// What an interrupted write had left at the end, for a line in the log.
     public var tornTail: TornTail?
     /// Why old segments of which no entry is needed were given up, for another one.
-    public var damage: StorageError?
+    public var corruption: StorageError?
 }
 
 /// A write that a crash had interrupted, and that was cut off; nothing in it had been acknowledged.
@@ -127,8 +127,8 @@ public struct LogSpace: Equatable, Sendable {
     /// Files are copied on write here, and what is written goes where prepared space was given up.
     ///
     /// So it is for what gives space back, until another segment can be prepared.
-    public var hasGivenUp: Bool
+    public var hasReleasedSpare: Bool
 
     /// Whether so many bytes of records fit into the log, which gets more space as long as there is any.
-    public func takes(_ bytes: Int) -> Bool { !isFull || bytes <= preparedBytes }
+    public func canAccept(_ bytes: Int) -> Bool { !isFull || bytes <= preparedBytes }
 }

@@ -72,13 +72,13 @@ struct SegmentScan {
     ) throws(StorageError) -> Int? {
         let begun = try frameHeader(at: offset)
         try checkReadable(offset, LogFrameHeader.bytes)
-        let place = offset + LogFrameHeader.bytes
-        guard let frame = begun, frame.salt == header?.salt, frame.bodyBytes <= size - place else {
+        let bodyOffset = offset + LogFrameHeader.bytes
+        guard let frame = begun, frame.salt == header?.salt, frame.bodyBytes <= size - bodyOffset else {
             return nil
         }
-        let span = try fill(place, frame.bodyBytes)
-        try checkReadable(place, frame.bodyBytes)
-        guard span.count == frame.bodyBytes, isWhole(frame, span) else { return nil }
+        let span = try fill(bodyOffset, frame.bodyBytes)
+        try checkReadable(bodyOffset, frame.bodyBytes)
+        guard span.count == frame.bodyBytes, isIntact(frame, span) else { return nil }
         try window.withUnsafeBufferPointer { (all) throws(StorageError) in
             let body = UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(all)[span])
             var position = 0
@@ -91,7 +91,7 @@ struct SegmentScan {
                 let payload = body[position + LogRecordHeader.bytes..<position + record.recordBytes]
                 try found.take(
                     record, UnsafeRawBufferPointer(rebasing: payload), sequence: sequence,
-                    offset: place + position, path: path)
+                    offset: bodyOffset + position, path: path)
                 position += record.recordBytes
             }
         }
@@ -99,7 +99,7 @@ struct SegmentScan {
     }
 
     /// Whether every record of a frame is whole and they are all there, known or not.
-    private func isWhole(_ frame: LogFrameHeader, _ span: Range<Int>) -> Bool {
+    private func isIntact(_ frame: LogFrameHeader, _ span: Range<Int>) -> Bool {
         window.withUnsafeBytes { all in
             let body = UnsafeRawBufferPointer(rebasing: all[span])
             var position = 0
@@ -188,7 +188,7 @@ struct SegmentScan {
             do throws(DiskError) {
                 try file.read(into: &window, at: UInt64(offset))
             } catch {
-                guard error.isOfMedium else { throw .disk(error) }
+                guard error.isMediaError else { throw .disk(error) }
                 window = try readBlocks(offset, length)
             }
             windowStart = offset
@@ -212,7 +212,7 @@ struct SegmentScan {
                 try file.read(into: &part, at: UInt64(position))
             } catch {
                 let isKnown = unreadable.contains(block)
-                guard error.isOfMedium, isKnown || unreadable.count < LogLimits.unreadableBlocksMax
+                guard error.isMediaError, isKnown || unreadable.count < LogLimits.unreadableBlocksMax
                 else { throw .disk(error) }
                 if !isKnown { unreadable.append(block) }
                 failure = error
@@ -239,8 +239,8 @@ extension RecoveredState {
             guard record.index == table.last + 1 && record.term >= table.lastTerm else {
                 throw corrupt("entry \(record.index) after \(table.last)")
             }
-            let place = LogPosition(sequence: sequence, offset: offset)
-            table.append(index: record.index, term: record.term, place: place)
+            let location = LogLocation(sequence: sequence, offset: offset)
+            table.append(index: record.index, term: record.term, location: location)
         case .hardState:
             guard payload.count == LogHardState.payloadBytes else { throw corrupt("hard state") }
             hardState = LogHardState(record, payload)

@@ -53,7 +53,7 @@ public protocol HTTPHandler: AnyObject {
     /// Takes a request whose answer goes through `stream`; false leaves it to `handle`.
     func open(_ request: HTTPRequest, _ stream: HTTPStream) -> Bool
     /// The answer to a request whose body is above `ConnectionLimits.httpBodyBytesMax`; here it has none.
-    func refusal(tooLarge request: HTTPRequest) -> HTTPResponse
+    func rejection(tooLarge request: HTTPRequest) -> HTTPResponse
     /// Whether a request may become a WebSocket connection, which `open` then gets.
     func accepts(webSocket request: HTTPRequest) -> Bool
     /// One complete message came over a WebSocket.
@@ -74,7 +74,7 @@ extension HTTPHandler {
     /// Declines: not every handler answers in parts.
     public func open(_ request: HTTPRequest, _ stream: HTTPStream) -> Bool { false }
     /// Says so to people: not every handler has a form for errors.
-    public func refusal(tooLarge request: HTTPRequest) -> HTTPResponse {
+    public func rejection(tooLarge request: HTTPRequest) -> HTTPResponse {
         HTTPResponse(
             status: 413, headers: [("content-type", "text/plain; charset=utf-8")],
             body: Array("Request Entity Too Large\n".utf8))

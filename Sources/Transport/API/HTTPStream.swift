@@ -33,7 +33,7 @@ public final class HTTPStream: @unchecked Sendable {
     public func respond(_ response: HTTPResponse) {
         guard isOpen else { return }
         precondition(!hasBegun || isWebSocket, "the answer has begun already")
-        leave()?.respond(response)
+        detach()?.respond(response)
     }
 
     /// Begins an answer in parts: status and headers.
@@ -57,12 +57,12 @@ public final class HTTPStream: @unchecked Sendable {
     public func end() {
         guard isOpen else { return }
         precondition(hasBegun || isWebSocket, "the answer has not begun")
-        leave()?.end()
+        detach()?.end()
     }
 
     /// Breaks the answer off so that the client sees that it is not complete.
     public func abort() {
-        leave()?.abort()
+        detach()?.abort()
     }
 
     /// Reads no more from a WebSocket client until `resumeReceiving`.
@@ -73,7 +73,7 @@ public final class HTTPStream: @unchecked Sendable {
 
     /// Marks the stream as over; the sink, if it was open.
     @discardableResult
-    func leave() -> (any HTTPStreamSink)? {
+    func detach() -> (any HTTPStreamSink)? {
         isOpen = false
         defer { sink = nil }
         return sink

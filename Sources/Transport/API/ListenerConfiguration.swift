@@ -87,7 +87,7 @@ public struct ListenerConfiguration: Sendable {
     /// Whether all else is served; false is gRPC only.
     public var servesHTTP = true
     /// Whether a client may speak plain text where there is TLS.
-    public var takesPlainText = false
+    public var acceptsPlainText = false
     /// Who may connect to a Unix socket, as its file's permissions; nil is up to the umask.
     public var socketMode: UInt32?
 

@@ -36,7 +36,7 @@ public final class RPCCall: @unchecked Sendable {
     /// The user that the server found to make the call; nil before that, or where there are no users.
     public var user: String?
     /// When the call's first bytes came, in nanoseconds of the event loop's monotonic clock.
-    public let began: Int64
+    public let startNanoseconds: Int64
     /// Bytes of messages that came from the client.
     public internal(set) var receivedBytes = 0
     /// Bytes of messages queued for the client.
@@ -62,7 +62,7 @@ public final class RPCCall: @unchecked Sendable {
     /// answers.
     var mayReceive: Bool { !isPaused && !isAboveHighWater && pausedInput.isEmpty }
     /// Whether the client was not given back its window when it had used enough of it.
-    var isHeldBack = false
+    var isWindowWithheld = false
     /// Whether Transport ended the call: what the handler still says is ignored.
     var isAbandoned = false
     /// Bytes of the message begun by `beginMessage` that were not sent yet.
@@ -72,7 +72,7 @@ public final class RPCCall: @unchecked Sendable {
     /// Whether the client compresses its messages: the answers are, too.
     var isGzipped = false
     /// When the message that is arriving began.
-    var messageBegan: Int64 = 0
+    var messageStartTime: Int64 = 0
     var unconsumedBytes = 0
     var partialBytes = 0
     /// What it is charged for unusually long headers.
@@ -90,7 +90,7 @@ public final class RPCCall: @unchecked Sendable {
     init(connection: HTTP2Connection, streamID: Int32) {
         self.connection = connection
         self.streamID = streamID
-        began = connection.lastReadNanoseconds
+        startNanoseconds = connection.lastReadNanoseconds
     }
 
     /// How the call ended; nil before its end is decided.
@@ -110,7 +110,7 @@ public final class RPCCall: @unchecked Sendable {
 
     /// Queues one message.
     public func send(_ message: consuming [UInt8]) {
-        guard mayBeSent() else { return }
+        guard canSend() else { return }
         precondition(partBytesLeft == 0, "\(partBytesLeft) bytes of the last message are missing")
         let length = message.count
         connection.queue(self, message, prefix: length)
@@ -118,7 +118,7 @@ public final class RPCCall: @unchecked Sendable {
 
     /// Begins one message of `length` bytes, which follow by `sendPart`.
     public func beginMessage(length: Int) {
-        guard mayBeSent() else { return }
+        guard canSend() else { return }
         precondition(partBytesLeft == 0, "\(partBytesLeft) bytes of the last message are missing")
         partBytesLeft = length
         connection.queue(self, [], prefix: length)
@@ -126,7 +126,7 @@ public final class RPCCall: @unchecked Sendable {
 
     /// Queues the next bytes of the message begun by `beginMessage`.
     public func sendPart(_ bytes: consuming [UInt8]) {
-        guard mayBeSent() else { return }
+        guard canSend() else { return }
         precondition(
             bytes.count <= partBytesLeft, "\(bytes.count) bytes, but \(partBytesLeft) are left")
         partBytesLeft -= bytes.count
@@ -138,7 +138,7 @@ public final class RPCCall: @unchecked Sendable {
     /// With a message begun in parts and not completed only a failure is possible, and the client sees a reset
     /// stream.
     public func finish(_ status: RPCStatus) {
-        guard mayBeSent() else { return }
+        guard canSend() else { return }
         precondition(partBytesLeft == 0 || status.code != .ok, "a message is incomplete")
         connection.finish(self, status)
     }
@@ -158,7 +158,7 @@ public final class RPCCall: @unchecked Sendable {
     }
 
     @inline(__always)
-    private func mayBeSent() -> Bool {
+    private func canSend() -> Bool {
         connection.loop.eventLoop.preconditionInEventLoop()
         precondition(phase != .finished || isAbandoned, "the call was finished already")
         return phase == .open

@@ -10,14 +10,14 @@ public enum CancelReason: Sendable {
     case reset
     /// The connection is gone.
     case connectionClosed
-    /// The client's deadline passed; what `overdueStatus` said was sent already.
+    /// The client's deadline passed; what `deadlineStatus` said was sent already.
     case deadline
 }
 
 /// Answers the calls of all connections of one event loop.
 ///
 /// Order of calls for one `RPCCall`: `start`, then `received` any number of times, then
-/// `halfClosed` (not for unary methods), then nothing; `cancelled` may come at any time between
+/// `halfClosed` (not for unary methods), then nothing; `canceled` may come at any time between
 /// `start` and `RPCCall.finish`, and is the last one. A method with one request message gets
 /// `start` only when that message is complete.
 public protocol RPCHandler: AnyObject {
@@ -30,7 +30,7 @@ public protocol RPCHandler: AnyObject {
     /// What a call ends with when its deadline passes after `start`; before that it is DeadlineExceeded.
     ///
     /// Some clients repeat a call that ends so while it still has time by their own clocks.
-    func overdueStatus(of call: RPCCall) -> RPCStatus
+    func deadlineStatus(of call: RPCCall) -> RPCStatus
     /// The call's final status is decided, by the handler or by Transport; for calls that were started.
     func finished(_ call: RPCCall, _ code: GRPCCode)
     /// A message of a call that may have several was queued.
@@ -38,7 +38,7 @@ public protocol RPCHandler: AnyObject {
     /// The client will send no more messages.
     func halfClosed(_ call: RPCCall)
     /// The call is gone and can no longer be answered.
-    func cancelled(_ call: RPCCall, _ reason: CancelReason)
+    func canceled(_ call: RPCCall, _ reason: CancelReason)
     /// `bufferedBytes` fell below the low-water mark after having been above the high-water mark.
     func drained(_ call: RPCCall)
     /// All callbacks of this turn of the event loop were made; what is sent now leaves in the same
@@ -48,7 +48,7 @@ public protocol RPCHandler: AnyObject {
 
 extension RPCHandler {
     /// DeadlineExceeded: not every handler does what must not be done twice.
-    public func overdueStatus(of call: RPCCall) -> RPCStatus { .deadlineExceeded }
+    public func deadlineStatus(of call: RPCCall) -> RPCStatus { .deadlineExceeded }
     /// Does nothing: not every handler counts.
     public func finished(_ call: RPCCall, _ code: GRPCCode) {}
     /// Does nothing: not every handler counts.

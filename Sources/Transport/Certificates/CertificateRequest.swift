@@ -9,7 +9,7 @@ package struct CertificateRequest {
     /// What its key may do.
     package enum Purpose {
         /// Sign the certificates of members and clients.
-        case authority
+        case ca
         /// Serve at these hosts, and connect to others.
         case member(hosts: [String])
         /// Connect to members. It names no host, so it cannot pass for a member.
@@ -31,27 +31,27 @@ package struct CertificateRequest {
 
     /// The certificate of a key, signed by a CA or else by that key.
     package func issue(
-        for key: PrivateKey, by authority: (certificate: Certificate, key: PrivateKey)? = nil
+        for key: PrivateKey, by ca: (certificate: Certificate, key: PrivateKey)? = nil
     ) throws(TransportError) -> Certificate {
         ERR_clear_error()
-        guard let made = X509_new() else { throw .tlsSetting("out of memory") }
-        let certificate = Certificate(owning: made)
-        let issuer = authority?.certificate.handle ?? made
-        let subject = X509_get_subject_name(made)
+        guard let created = X509_new() else { throw .tlsSetting("out of memory") }
+        let certificate = Certificate(owning: created)
+        let issuer = ca?.certificate.handle ?? created
+        let subject = X509_get_subject_name(created)
         let names = [("O", "martlet"), ("CN", commonName)].filter { !$0.1.isEmpty }
-        let isMade =
-            X509_set_version(made, 2) == 1
-            && ASN1_INTEGER_set_uint64(X509_get_serialNumber(made), .random(in: 1..<1 << 63)) == 1
-            && X509_gmtime_adj(X509_getm_notBefore(made), -backdatedSeconds) != nil
-            && X509_time_adj_ex(X509_getm_notAfter(made), Int32(clamping: days), 0, nil) != nil
-            && X509_set_pubkey(made, key.handle) == 1
+        let succeeded =
+            X509_set_version(created, 2) == 1
+            && ASN1_INTEGER_set_uint64(X509_get_serialNumber(created), .random(in: 1..<1 << 63)) == 1
+            && X509_gmtime_adj(X509_getm_notBefore(created), -backdatedSeconds) != nil
+            && X509_time_adj_ex(X509_getm_notAfter(created), Int32(clamping: days), 0, nil) != nil
+            && X509_set_pubkey(created, key.handle) == 1
             && names.allSatisfy {
                 X509_NAME_add_entry_by_txt(subject, $0.0, MBSTRING_UTF8, $0.1, -1, -1, 0) == 1
             }
-            && X509_set_issuer_name(made, X509_get_subject_name(issuer)) == 1
-            && extensions.allSatisfy { Self.add($0.0, $0.1, to: made, issuer: issuer) }
-            && X509_sign(made, (authority?.key ?? key).handle, EVP_sha256()) > 0
-        guard isMade else {
+            && X509_set_issuer_name(created, X509_get_subject_name(issuer)) == 1
+            && extensions.allSatisfy { Self.add($0.0, $0.1, to: created, issuer: issuer) }
+            && X509_sign(created, (ca?.key ?? key).handle, EVP_sha256()) > 0
+        guard succeeded else {
             throw .tlsSetting("cannot issue a certificate: \(OpenSSLErrors.take())")
         }
         return certificate
@@ -66,7 +66,7 @@ package struct CertificateRequest {
             (NID_key_usage, "critical,digitalSignature"),
         ]
         switch purpose {
-        case .authority:
+        case .ca:
             return identifiers + [
                 (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"),
                 (NID_key_usage, "critical,keyCertSign,cRLSign"),
@@ -91,8 +91,8 @@ package struct CertificateRequest {
         if kind == NID_authority_key_identifier, issuer == certificate { return true }
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer, certificate, nil, nil, 0)
-        guard let made = X509V3_EXT_conf_nid(nil, &context, kind, value) else { return false }
-        defer { X509_EXTENSION_free(made) }
-        return X509_add_ext(certificate, made, -1) == 1
+        guard let created = X509V3_EXT_conf_nid(nil, &context, kind, value) else { return false }
+        defer { X509_EXTENSION_free(created) }
+        return X509_add_ext(certificate, created, -1) == 1
     }
 }

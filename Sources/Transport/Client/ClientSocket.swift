@@ -36,7 +36,7 @@ public struct ClientTarget: Sendable {
     }
 
     /// Whether anything listens there.
-    package var takesConnections: Bool {
+    package var acceptsConnections: Bool {
         do throws(ClientError) {
             _ = try ClientSocket(to: ClientTarget(host: host, port: port))
             return true
@@ -90,14 +90,14 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A file or setting can't be used.
     case tls(TransportError)
     /// What it says breaks the protocol.
-    case foreign(reason: String)
+    case protocolError(reason: String)
     /// It refuses the call, or breaks it off.
     case refused(RPCStatus)
 
     /// One line for the operator.
     public var description: String {
         switch self {
-        case .connection(let reason), .foreign(let reason): reason
+        case .connection(let reason), .protocolError(let reason): reason
         case .tls(let error): "\(error)"
         case .refused(let status): status.message.isEmpty ? "\(status.code)" : status.message
         }
@@ -107,10 +107,10 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
 /// An open connection; confined to one thread.
 final class ClientSocket {
     /// How long connecting, each piece of sending, and each wait for bytes may take, in seconds.
-    private static let patienceSeconds = 5
+    private static let timeoutSeconds = 5
     /// A server from which nothing comes is asked by the system whether it is there: after so many seconds, then as
     /// often again with pauses of as many.
-    private static let silenceSeconds: Int32 = 10
+    private static let keepaliveSeconds: Int32 = 10
 
     let descriptor: Int32
     private var context: OpaquePointer?
@@ -169,9 +169,9 @@ final class ClientSocket {
     private static func dial(file path: String) throws(ClientError) -> Int32 {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
-        let room = MemoryLayout.size(ofValue: address.sun_path)
+        let capacity = MemoryLayout.size(ofValue: address.sun_path)
         let name = Array(path.utf8)
-        guard name.count < room else {
+        guard name.count < capacity else {
             throw .connection(reason: "the path \(path) is too long for a Unix socket")
         }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
@@ -191,14 +191,14 @@ final class ClientSocket {
 
     private static func open(_ family: Int32) -> Int32 {
         let descriptor = socket(family, Int32(SOCK_STREAM.rawValue) | O_CLOEXEC, 0)
-        var patience = timeval(tv_sec: patienceSeconds, tv_usec: 0)
+        var timeout = timeval(tv_sec: timeoutSeconds, tv_usec: 0)
         for name in [SO_SNDTIMEO, SO_RCVTIMEO] {
             setsockopt(
-                descriptor, SOL_SOCKET, name, &patience, socklen_t(MemoryLayout<timeval>.size))
+                descriptor, SOL_SOCKET, name, &timeout, socklen_t(MemoryLayout<timeval>.size))
         }
         let options: [(Int32, Int32, Int32)] = [
-            (SOL_SOCKET, SO_KEEPALIVE, 1), (Int32(IPPROTO_TCP), TCP_KEEPIDLE, silenceSeconds),
-            (Int32(IPPROTO_TCP), TCP_KEEPINTVL, silenceSeconds),
+            (SOL_SOCKET, SO_KEEPALIVE, 1), (Int32(IPPROTO_TCP), TCP_KEEPIDLE, keepaliveSeconds),
+            (Int32(IPPROTO_TCP), TCP_KEEPINTVL, keepaliveSeconds),
             (Int32(IPPROTO_TCP), TCP_KEEPCNT, 3), (Int32(IPPROTO_TCP), TCP_NODELAY, 1),
         ]
         for (level, name, value) in options {
@@ -212,16 +212,16 @@ final class ClientSocket {
 
     /// Asks a proxy for a connection that it only passes on (RFC 9110, CONNECT).
     private func openTunnel(to target: ClientTarget, authorization: String?) throws(ClientError) {
-        let login = authorization.map { "Proxy-Authorization: \($0)\r\n" } ?? ""
+        let authorizationHeader = authorization.map { "Proxy-Authorization: \($0)\r\n" } ?? ""
         let request = Array(
-            "CONNECT \(target.authority) HTTP/1.1\r\nHost: \(target.authority)\r\n\(login)\r\n".utf8
+            "CONNECT \(target.authority) HTTP/1.1\r\nHost: \(target.authority)\r\n\(authorizationHeader)\r\n".utf8
         )
         do {
-            let room = UnsafeMutableRawBufferPointer.allocate(
+            let buffer = UnsafeMutableRawBufferPointer.allocate(
                 byteCount: request.count, alignment: 1)
-            defer { room.deallocate() }
-            room.copyBytes(from: request)
-            try write(UnsafeRawBufferPointer(room))
+            defer { buffer.deallocate() }
+            buffer.copyBytes(from: request)
+            try write(UnsafeRawBufferPointer(buffer))
         }
         // Byte by byte, for what follows the end of the answer belongs to TLS.
         let byte = UnsafeMutableRawBufferPointer.allocate(byteCount: 1, alignment: 1)
@@ -229,13 +229,13 @@ final class ClientSocket {
         let reader = HTTPResponseReader(method: "CONNECT")
         let failure = "the proxy did not open a tunnel to \(target.authority)"
         while try read(into: byte) == 1 {
-            guard let answer = try reader.read(UnsafeRawBufferPointer(byte)) else { continue }
-            guard answer.status / 100 == 2 else {
-                throw .foreign(reason: "\(failure): HTTP status \(answer.status)")
+            guard let response = try reader.read(UnsafeRawBufferPointer(byte)) else { continue }
+            guard response.status / 100 == 2 else {
+                throw .protocolError(reason: "\(failure): HTTP status \(response.status)")
             }
             return
         }
-        throw .foreign(reason: failure)
+        throw .protocolError(reason: failure)
     }
 
     private func handshake(
@@ -255,9 +255,9 @@ final class ClientSocket {
             throw .tls(.tlsSetting("OpenSSL cannot make a connection: \(OpenSSLErrors.take())"))
         }
         self.ssl = ssl
-        let isKnown =
+        let isHostSet =
             settings.skipsVerification || !settings.checksHost || TLSContext.expect(host, of: ssl)
-        guard isKnown, SSL_set_fd(ssl, descriptor) == 1 else {
+        guard isHostSet, SSL_set_fd(ssl, descriptor) == 1 else {
             throw .tls(.tlsSetting("\(host) is not a valid name for a certificate"))
         }
         guard SSL_connect(ssl) == 1 else {
@@ -291,7 +291,7 @@ final class ClientSocket {
             throw .tlsFile(path: settings.trustedCAFile, reason: OpenSSLErrors.take())
         }
         ChainRules.apply(to: context)
-        SSL_CTX_set_verify(context, SSL_VERIFY_PEER, ChainRules.serverVerdict)
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER, ChainRules.serverVerifyCallback)
     }
 
     // MARK: bytes
@@ -304,13 +304,13 @@ final class ClientSocket {
                     send(descriptor, rest.baseAddress, rest.count, Int32(MSG_NOSIGNAL))
                 }
             if count < 0, ssl == nil, errno == EINTR { continue }
-            guard count > 0 else { throw .connection(reason: "the connection broke: \(fault())") }
+            guard count > 0 else { throw .connection(reason: "the connection broke: \(lastErrorText())") }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
     }
 
     /// Waits for bytes; returns how many came, 0 once the server has closed the connection, and nil if none came for
-    /// `patienceSeconds`.
+    /// `timeoutSeconds`.
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(ClientError) -> Int? {
         while true {
             if let ssl {
@@ -327,11 +327,11 @@ final class ClientSocket {
                 if errno == EINTR { continue }
                 if errno == EAGAIN { return nil }
             }
-            throw .connection(reason: "the connection broke: \(fault())")
+            throw .connection(reason: "the connection broke: \(lastErrorText())")
         }
     }
 
-    private func fault() -> String {
+    private func lastErrorText() -> String {
         let system = errno
         guard ssl != nil, ERR_peek_error() != 0 else { return String(cString: strerror(system)) }
         return OpenSSLErrors.take()

@@ -12,7 +12,7 @@ public final class GRPCClient {
     private static let messageBytesMax = 64 << 20
     private static let readBytes = 256 << 10
     /// After so many waits in which not even a ping was answered the server counts as gone.
-    private static let silencesMax = 3
+    private static let readTimeoutsMax = 3
 
     /// One HTTP/2 stream.
     private final class OpenCall {
@@ -42,13 +42,13 @@ public final class GRPCClient {
         scheme = target.tls == nil ? "http" : "https"
         var callbacks: OpaquePointer?
         guard nghttp2_session_callbacks_new(&callbacks) == 0 else {
-            throw .foreign(reason: "out of memory")
+            throw .protocolError(reason: "out of memory")
         }
         defer { nghttp2_session_callbacks_del(callbacks) }
         Self.install(in: callbacks)
         let owner = Unmanaged.passUnretained(self).toOpaque()
         guard nghttp2_session_client_new(&session, callbacks, owner) == 0 else {
-            throw .foreign(reason: "out of memory")
+            throw .protocolError(reason: "out of memory")
         }
         let settings = [
             nghttp2_settings_entry(
@@ -105,7 +105,7 @@ public final class GRPCClient {
             }
             return call.messages.count == 1
                 ? .success(call.messages[0])
-                : .failure(.foreign(reason: "there is not exactly one response to \(path)"))
+                : .failure(.protocolError(reason: "there is not exactly one response to \(path)"))
         }
     }
 
@@ -123,7 +123,7 @@ public final class GRPCClient {
         if !token.isEmpty { lines.append(("token", token)) }
         if let timeoutMilliseconds { lines.append(("grpc-timeout", "\(timeoutMilliseconds)m")) }
         let stream = submit(lines)
-        guard stream > 0 else { throw .foreign(reason: HTTP2Session.text(of: Int(stream))) }
+        guard stream > 0 else { throw .protocolError(reason: HTTP2Session.text(of: Int(stream))) }
         calls[stream] = call
         return call
     }
@@ -148,9 +148,9 @@ public final class GRPCClient {
         let count = try read()
         let taken = nghttp2_session_mem_recv(
             session, buffer.baseAddress?.assumingMemoryBound(to: UInt8.self), count)
-        if let fault { throw .foreign(reason: fault) }
+        if let fault { throw .protocolError(reason: fault) }
         guard taken == count else {
-            throw .foreign(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
+            throw .protocolError(reason: "this is not a gRPC server: \(HTTP2Session.text(of: taken))")
         }
         // Room that was given back has to be told before the server waits for it.
         try flush()
@@ -158,7 +158,7 @@ public final class GRPCClient {
 
     /// Reads at least one byte; a server that is silent is asked whether it is there.
     private func read() throws(ClientError) -> Int {
-        for _ in 0..<Self.silencesMax {
+        for _ in 0..<Self.readTimeoutsMax {
             if let count = try socket.read(into: buffer) {
                 guard count > 0 else {
                     throw .connection(
@@ -176,7 +176,7 @@ public final class GRPCClient {
         let fields = call.fields
         guard let text = fields["grpc-status"] else {
             let code = fields[":status"].map { "HTTP status \($0)" } ?? "the call was reset"
-            throw .foreign(reason: "there is no gRPC status in the response: \(code)")
+            throw .protocolError(reason: "there is no gRPC status in the response: \(code)")
         }
         let code = UInt8(text).flatMap(GRPCCode.init(rawValue:)) ?? .unknown
         guard code != .ok else { return }
@@ -241,7 +241,7 @@ public final class GRPCClient {
             case .needsMore: return
             case .message(let message): call.messages.append(message)
             case .tooLarge(let count): fault = "a message of \(count) bytes"
-            case .packed, .unannounced: fault = "a compressed message, which was not asked for"
+            case .compressed, .unexpectedCompression: fault = "a compressed message, which was not asked for"
             case .badFlag(let flag): fault = "a message with the flag \(flag)"
             }
         }

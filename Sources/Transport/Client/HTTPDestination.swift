@@ -13,14 +13,14 @@ struct HTTPDestination {
 
     static let redirectStatuses = [301, 302, 303, 307, 308]
     /// The only headers that are sent on to another scheme, host or port.
-    private static let harmlessHeaders = ["accept", "content-type"]
+    private static let crossOriginHeaders = ["accept", "content-type"]
 
     /// The destination that a `Location` header names.
     ///
     /// Errors never quote the location, because the path of a discovery URL is a secret.
     func redirected(to location: String) throws(ClientError) -> HTTPDestination {
         guard !location.isEmpty, location.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
-            throw refusal("an invalid location")
+            throw redirectError("an invalid location")
         }
         var reference = location.prefix { $0 != "#" }
         var isSecure = target.tls != nil
@@ -28,9 +28,9 @@ struct HTTPDestination {
         if reference.dropFirst(scheme.count).hasPrefix(":") {
             reference = reference.dropFirst(scheme.count + 1)
             guard ["http", "https"].contains(scheme), reference.hasPrefix("//") else {
-                throw refusal("a URL that is neither http nor https")
+                throw redirectError("a URL that is neither http nor https")
             }
-            guard scheme == "https" || !isSecure else { throw refusal("plain http from https") }
+            guard scheme == "https" || !isSecure else { throw redirectError("plain http from https") }
             isSecure = scheme == "https"
         }
         var next = self
@@ -49,7 +49,7 @@ struct HTTPDestination {
         var tls = ClientTLS()
         tls.trustedCAFile = target.tls?.trustedCAFile ?? ""
         next.target = ClientTarget(host: host, port: port, tls: isSecure ? tls : nil)
-        next.headers = headers.filter { Self.harmlessHeaders.contains($0.0.lowercased()) }
+        next.headers = headers.filter { Self.crossOriginHeaders.contains($0.0.lowercased()) }
         return next
     }
 
@@ -82,11 +82,11 @@ struct HTTPDestination {
         let port = rest.isEmpty ? defaultPort : rest.hasPrefix(":") ? Int(rest.dropFirst()) : nil
         guard !host.isEmpty, host.allSatisfy({ $0.isLetter || $0.isNumber || "-._:".contains($0) }),
             isBracketed == authority.contains("]"), let port, (1...65_535).contains(port)
-        else { throw refusal("an invalid host or port") }
+        else { throw redirectError("an invalid host or port") }
         return (host.lowercased(), port)
     }
 
-    private func refusal(_ what: String) -> ClientError {
+    private func redirectError(_ what: String) -> ClientError {
         .refused(RPCStatus(.failedPrecondition, "\(target.authority) redirects to \(what)"))
     }
 }

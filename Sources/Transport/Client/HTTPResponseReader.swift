@@ -15,7 +15,7 @@ final class HTTPResponseReader {
     private let bytesMax: Int
     /// Holds the parser of the current message; nil between messages.
     private var channel: EmbeddedChannel?
-    private var response: HTTPClient.Answer?
+    private var response: HTTPClient.Response?
     private var byteCount = 0
 
     /// - Parameter method: that of the request; responses to HEAD and CONNECT have no body.
@@ -30,33 +30,33 @@ final class HTTPResponseReader {
     var hasBegun: Bool { byteCount > 0 }
 
     /// Takes the next bytes; returns the final response once it is complete.
-    func read(_ bytes: UnsafeRawBufferPointer) throws(ClientError) -> HTTPClient.Answer? {
+    func read(_ bytes: UnsafeRawBufferPointer) throws(ClientError) -> HTTPClient.Response? {
         byteCount += bytes.count
         guard byteCount <= bytesMax else {
-            throw .foreign(reason: "the HTTP response is larger than \(bytesMax >> 20) MiB")
+            throw .protocolError(reason: "the HTTP response is larger than \(bytesMax >> 20) MiB")
         }
         var rest = bytes[...]
         while !rest.isEmpty {
             // A head is fed line by line, so that an interim response ends where a piece ends.
             let lineEnd = response == nil ? rest.firstIndex(of: UInt8(ascii: "\n")) : nil
-            let piece = rest[..<(lineEnd.map { $0 + 1 } ?? rest.endIndex)]
-            rest = rest[piece.endIndex...]
-            let buffer = ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: piece))
+            let chunk = rest[..<(lineEnd.map { $0 + 1 } ?? rest.endIndex)]
+            rest = rest[chunk.endIndex...]
+            let buffer = ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: chunk))
             if let complete = try parse({ $0.fireChannelRead(buffer) }) { return complete }
         }
         return nil
     }
 
     /// Takes the end of the connection, which completes a response that has no length.
-    func end() throws(ClientError) -> HTTPClient.Answer {
+    func end() throws(ClientError) -> HTTPClient.Response {
         guard let complete = try parse({ $0.fireChannelInactive() }) else { throw Self.truncated }
         return complete
     }
 
-    private static let truncated = ClientError.foreign(
+    private static let truncated = ClientError.protocolError(
         reason: "the server closed the connection before its HTTP response was complete")
 
-    private func parse(_ feed: (ChannelPipeline) -> Void) throws(ClientError) -> HTTPClient.Answer?
+    private func parse(_ feed: (ChannelPipeline) -> Void) throws(ClientError) -> HTTPClient.Response?
     {
         let channel = channel ?? openChannel()
         feed(channel.pipeline)
@@ -68,7 +68,7 @@ final class HTTPResponseReader {
                     closeChannel()
                     return nil
                 case .head(let head):
-                    response = HTTPClient.Answer(
+                    response = HTTPClient.Response(
                         status: Int(head.status.code), body: [],
                         headers: head.headers.map { ($0.name.lowercased(), $0.value) })
                 case .body(let bytes): response?.body += bytes.readableBytesView
@@ -81,7 +81,7 @@ final class HTTPResponseReader {
         } catch HTTPParserError.invalidEOFState {
             throw Self.truncated
         } catch {
-            throw .foreign(reason: "the response is not valid HTTP/1.1: \(error)")
+            throw .protocolError(reason: "the response is not valid HTTP/1.1: \(error)")
         }
     }
 

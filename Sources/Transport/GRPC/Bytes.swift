@@ -48,14 +48,14 @@ extension UnsafeRawBufferPointer {
 
     /// Whether a header may have this value (RFC 9113 section 8.2.1).
     var isFieldValue: Bool {
-        var place = 0
-        while count - place >= 8 {
+        var offset = 0
+        while count - offset >= 8 {
             // The top bit of each byte that is below 14, which few are: a look at eight of them at once.
-            let bytes = loadUnaligned(fromByteOffset: place, as: UInt64.self)
+            let bytes = loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             let low = (bytes &- 0x0E0E_0E0E_0E0E_0E0E) & ~bytes & 0x8080_8080_8080_8080
             if low != 0 { break }
-            place += 8
+            offset += 8
         }
-        return self[place...].allSatisfy { $0 != 0 && $0 != 10 && $0 != 13 }
+        return self[offset...].allSatisfy { $0 != 0 && $0 != 10 && $0 != 13 }
     }
 }

@@ -6,11 +6,11 @@ internal import CZlib
 
 package enum Gzip {
     /// What compressed bytes are.
-    package enum Unpacked: Equatable {
+    package enum DecompressResult: Equatable {
         case message([UInt8])
         /// More than allowed: the size that the bytes claim, or up to where they were read.
         case tooLarge(Int)
-        case damaged(String)
+        case corrupt(String)
     }
 
     /// The bytes of a header and a trailer, which tells the size at its end.
@@ -19,58 +19,58 @@ package enum Gzip {
     private static let windowBits = MAX_WBITS + 16
 
     /// The message compressed; nil if that does not make it smaller, or takes too long for an event loop.
-    static func pack(_ message: [UInt8]) -> [UInt8]? {
-        guard message.count > frameBytes, message.count <= Limits.packedMessageBytesMax else {
+    static func compress(_ message: [UInt8]) -> [UInt8]? {
+        guard message.count > frameBytes, message.count <= Limits.compressibleBytesMax else {
             return nil
         }
         var stream = z_stream()
-        let made = deflateInit2_(
+        let initStatus = deflateInit2_(
             &stream, Z_BEST_SPEED, Z_DEFLATED, windowBits, MAX_MEM_LEVEL - 1, Z_DEFAULT_STRATEGY,
             ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
-        guard made == Z_OK else { return nil }
+        guard initStatus == Z_OK else { return nil }
         defer { deflateEnd(&stream) }
-        let packed = [UInt8](unsafeUninitializedCapacity: message.count) { room, count in
+        let compressed = [UInt8](unsafeUninitializedCapacity: message.count) { buffer, count in
             message.withUnsafeBufferPointer { message in
                 stream.next_in = UnsafeMutablePointer(mutating: message.baseAddress)
                 stream.avail_in = UInt32(message.count)
-                stream.next_out = room.baseAddress
+                stream.next_out = buffer.baseAddress
                 stream.avail_out = UInt32(message.count)
-                let isWhole = deflate(&stream, Z_FINISH) == Z_STREAM_END
-                count = isWhole ? message.count - Int(stream.avail_out) : 0
+                let isComplete = deflate(&stream, Z_FINISH) == Z_STREAM_END
+                count = isComplete ? message.count - Int(stream.avail_out) : 0
             }
         }
-        return packed.isEmpty ? nil : packed
+        return compressed.isEmpty ? nil : compressed
     }
 
     /// The message in compressed bytes, of which no more than `bytesMax` is unpacked.
-    package static func unpack(_ bytes: [UInt8], bytesMax: Int) -> Unpacked {
+    package static func decompress(_ bytes: [UInt8], bytesMax: Int) -> DecompressResult {
         guard !bytes.isEmpty else { return .message([]) }
-        guard bytes.count >= frameBytes else { return .damaged("unexpected EOF") }
+        guard bytes.count >= frameBytes else { return .corrupt("unexpected EOF") }
         let claimed = bytes.suffix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
         guard claimed <= bytesMax else { return .tooLarge(claimed) }
         var stream = z_stream()
-        let made = inflateInit2_(
+        let initStatus = inflateInit2_(
             &stream, windowBits, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
-        guard made == Z_OK else { return .damaged("no memory") }
+        guard initStatus == Z_OK else { return .corrupt("no memory") }
         defer { inflateEnd(&stream) }
         return bytes.withUnsafeBufferPointer { bytes in
             stream.next_in = UnsafeMutablePointer(mutating: bytes.baseAddress)
             stream.avail_in = UInt32(bytes.count)
-            return unpack(&stream, expected: claimed, bytesMax: bytesMax)
+            return decompress(&stream, expected: claimed, bytesMax: bytesMax)
         }
     }
 
-    private static func unpack(
+    private static func decompress(
         _ stream: inout z_stream, expected: Int, bytesMax: Int
-    ) -> Unpacked {
+    ) -> DecompressResult {
         var message: [UInt8] = []
         message.reserveCapacity(expected)
-        var part = [UInt8](repeating: 0, count: Limits.unpackedPartBytes)
+        var part = [UInt8](repeating: 0, count: Limits.decompressChunkBytes)
         while true {
-            let (code, count) = part.withUnsafeMutableBufferPointer { room in
-                stream.next_out = room.baseAddress
-                stream.avail_out = UInt32(room.count)
-                return (inflate(&stream, Z_NO_FLUSH), room.count - Int(stream.avail_out))
+            let (code, count) = part.withUnsafeMutableBufferPointer { buffer in
+                stream.next_out = buffer.baseAddress
+                stream.avail_out = UInt32(buffer.count)
+                return (inflate(&stream, Z_NO_FLUSH), buffer.count - Int(stream.avail_out))
             }
             message.append(contentsOf: part[..<count])
             guard message.count <= bytesMax else { return .tooLarge(bytesMax + 1) }
@@ -79,10 +79,10 @@ package enum Gzip {
             case Z_STREAM_END where stream.avail_in == 0: return .message(message)
             // One compressed file may follow another.
             case Z_STREAM_END: inflateReset(&stream)
-            case Z_BUF_ERROR: return .damaged("unexpected EOF")
+            case Z_BUF_ERROR: return .corrupt("unexpected EOF")
             default:
                 let reason = stream.msg.map { String(cString: $0) } ?? "invalid data"
-                return .damaged("gzip: \(reason)")
+                return .corrupt("gzip: \(reason)")
             }
         }
     }

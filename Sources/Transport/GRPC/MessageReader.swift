@@ -9,10 +9,10 @@ package struct MessageReader {
         case needsMore
         case message([UInt8])
         /// A whole message that is compressed.
-        case packed([UInt8])
+        case compressed([UInt8])
         case tooLarge(Int)
         /// A compressed message where the client has named no encoding.
-        case unannounced
+        case unexpectedCompression
         case badFlag(UInt8)
     }
 
@@ -31,9 +31,9 @@ package struct MessageReader {
 
     /// Takes bytes from the front of `bytes` until a message is complete or they are used up.
     ///
-    /// - Parameter takesPacked: whether messages may be compressed.
+    /// - Parameter allowsCompressed: whether messages may be compressed.
     package mutating func next(
-        _ bytes: inout UnsafeRawBufferPointer, bytesMax: Int, takesPacked: Bool = false
+        _ bytes: inout UnsafeRawBufferPointer, bytesMax: Int, allowsCompressed: Bool = false
     ) -> Outcome {
         while prefixCount < 5 {
             guard let byte = bytes.first else { return .needsMore }
@@ -44,7 +44,7 @@ package struct MessageReader {
             let flag = UInt8(truncatingIfNeeded: prefix >> 32)
             length = Int(prefix & 0xFFFF_FFFF)
             guard flag <= 1 else { return .badFlag(flag) }
-            guard flag == 0 || takesPacked else { return .unannounced }
+            guard flag == 0 || allowsCompressed else { return .unexpectedCompression }
             guard length <= bytesMax else { return .tooLarge(length) }
         }
         let taken = min(length - partial.count, bytes.count)
@@ -62,11 +62,11 @@ package struct MessageReader {
     }
 
     private mutating func complete(_ message: [UInt8]) -> Outcome {
-        let isPacked = prefix >> 32 == 1
+        let isCompressed = prefix >> 32 == 1
         prefix = 0
         prefixCount = 0
         length = 0
         partial = []
-        return isPacked ? .packed(message) : .message(message)
+        return isCompressed ? .compressed(message) : .message(message)
     }
 }

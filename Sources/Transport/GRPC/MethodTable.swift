@@ -19,7 +19,7 @@ package final class MethodTable: Sendable {
     static let empty = MethodTable([])
 
     let kinds: [RPCKind]
-    let areEndless: [Bool]
+    let areLongLived: [Bool]
     /// The service names, for the text that tells an unknown service from an unknown method.
     let services: Set<String>
     private let slots: [Slot]
@@ -35,13 +35,13 @@ package final class MethodTable: Sendable {
         for (index, method) in methods.enumerated() {
             precondition(seen.insert(method.path).inserted, "\(method.path) is registered twice")
             let path = Array(method.path.utf8)
-            var place = path.withUnsafeBytes { Self.hash($0) } & (capacity - 1)
-            while slots[place].index >= 0 { place = (place + 1) & (capacity - 1) }
-            slots[place] = Slot(offset: paths.count, count: path.count, index: index)
+            var position = path.withUnsafeBytes { Self.hash($0) } & (capacity - 1)
+            while slots[position].index >= 0 { position = (position + 1) & (capacity - 1) }
+            slots[position] = Slot(offset: paths.count, count: path.count, index: index)
             paths += path
         }
         self.kinds = methods.map(\.kind)
-        self.areEndless = methods.map(\.isEndless)
+        self.areLongLived = methods.map(\.isLongLived)
         self.services = Set(
             methods.compactMap { method in
                 method.path.lastIndex(of: "/").map { String(method.path[..<$0].dropFirst()) }
@@ -53,14 +53,14 @@ package final class MethodTable: Sendable {
 
     /// The index of the method with this path.
     func find(_ path: UnsafeRawBufferPointer) -> Int? {
-        var place = Self.hash(path) & mask
+        var position = Self.hash(path) & mask
         return paths.withUnsafeBytes { paths in
-            while slots[place].index >= 0 {
-                let slot = slots[place]
+            while slots[position].index >= 0 {
+                let slot = slots[position]
                 let known = UnsafeRawBufferPointer(
                     rebasing: paths[slot.offset..<slot.offset + slot.count])
                 if equalBytes(known, path) { return slot.index }
-                place = (place + 1) & mask
+                position = (position + 1) & mask
             }
             return nil
         }

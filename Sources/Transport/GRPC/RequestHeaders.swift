@@ -15,7 +15,7 @@ struct RequestHeaders {
     }
 
     /// What a proper call of a known method does not have.
-    final class Rare {
+    final class Extras {
         /// The HTTP method when it is not POST.
         var method = ""
         /// The `:path` when it names no method.
@@ -36,13 +36,13 @@ struct RequestHeaders {
     /// Whether the client's messages may be compressed, which it then wants of the answers, too.
     var isGzipped = false
     var metadata = CallMetadata()
-    private(set) var rareOrNil: Rare?
+    private(set) var extrasOrNil: Extras?
     private var pseudo = PseudoHeaders()
     private var hasRegular = false
-    private var isBroken = false
+    private var isInvalid = false
 
     /// Whether the block is no HTTP/2 request (RFC 9113 section 8.2 and 8.3).
-    var isMalformed: Bool { isBroken || !pseudo.isSuperset(of: .required) }
+    var isMalformed: Bool { isInvalid || !pseudo.isSuperset(of: .required) }
 
     private struct PseudoHeaders: OptionSet {
         let rawValue: UInt8
@@ -54,12 +54,12 @@ struct RequestHeaders {
     }
 
     /// What is unusual about the request; made when it is asked for.
-    var rare: Rare {
+    var extras: Extras {
         mutating get {
-            if let rareOrNil { return rareOrNil }
-            let made = Rare()
-            rareOrNil = made
-            return made
+            if let extrasOrNil { return extrasOrNil }
+            let created = Extras()
+            extrasOrNil = created
+            return created
         }
     }
 
@@ -67,54 +67,54 @@ struct RequestHeaders {
         _ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, methods: MethodTable
     ) {
         byteCount += name.count + value.count + 32
-        if !value.isFieldValue { isBroken = true }
+        if !value.isFieldValue { isInvalid = true }
         if name.first == UInt8(ascii: ":") {
             addPseudo(name, value, methods: methods)
             return
         }
         hasRegular = true
         switch name.count {
-        case 2 where name.equals("te"): isBroken = isBroken || !value.equals("trailers")
+        case 2 where name.equals("te"): isInvalid = isInvalid || !value.equals("trailers")
         case 7 where name.equals("upgrade"), 10 where name.equals("connection"),
             10 where name.equals("keep-alive"), 16 where name.equals("proxy-connection"),
             17 where name.equals("transfer-encoding"):
-            isBroken = true
+            isInvalid = true
         case 5 where name.equals("token"): metadata.token = value.text
         case 9 where name.equals("hasleader"): metadata.hasLeader = value.equals("true")
         case 12 where name.equals("content-type"): addContentType(value)
         case 12 where name.equals("grpc-timeout"):
             timeoutNanoseconds = Timeout.parse(value)
-            if timeoutNanoseconds == nil { rare.malformedTimeout = value.text }
+            if timeoutNanoseconds == nil { extras.malformedTimeout = value.text }
         case 13 where name.equals("grpc-encoding"):
             isGzipped = value.equals("gzip")
             if !isGzipped && !value.equals("identity") && !value.isEmpty {
-                rare.unsupportedEncoding = value.text
+                extras.unsupportedEncoding = value.text
             }
         case 13 where name.equals("authorization"): metadata.authorization = value.text
         case 18 where name.equals("client-api-version"):
             metadata.clientAPIVersion = value.validText
             metadata.hasMalformedClientAPIVersion = metadata.clientAPIVersion == nil
-        default: isBroken = isBroken || !name.isFieldName
+        default: isInvalid = isInvalid || !name.isFieldName
         }
-        if methodIndex == nil { rare.all.append((name.text, value.text)) }
+        if methodIndex == nil { extras.all.append((name.text, value.text)) }
     }
 
     private mutating func addPseudo(
         _ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, methods: MethodTable
     ) {
         guard let kind = pseudoHeader(name), !hasRegular, pseudo.insert(kind).inserted else {
-            isBroken = true
+            isInvalid = true
             return
         }
         if kind == .path {
-            isBroken = isBroken || value.isEmpty
+            isInvalid = isInvalid || value.isEmpty
             methodIndex = methods.find(value)
-            if methodIndex == nil { rare.path = value.text }
+            if methodIndex == nil { extras.path = value.text }
         } else if kind == .method {
             isPost = value.equals("POST")
-            if !isPost { rare.method = value.text }
+            if !isPost { extras.method = value.text }
         } else if kind == .authority, methodIndex == nil {
-            rare.all.append(("host", value.text))
+            extras.all.append(("host", value.text))
         }
     }
 
@@ -130,7 +130,7 @@ struct RequestHeaders {
             contentType = .grpc
             return
         }
-        rare.contentType = value.text
+        extras.contentType = value.text
         guard value.begins(with: "application/grpc") else {
             contentType = .other
             return

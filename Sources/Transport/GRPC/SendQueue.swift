@@ -18,7 +18,7 @@ struct SendQueue {
     private var offset = 0
     private var waiting = Deque<Chunk>()
     /// Whether more chunks have waited than there is to be room for later.
-    private var isRoomy = false
+    private var isOversized = false
 
     /// The written bytes that are still in memory, because their chunk is freed only as a whole.
     var retainedBytes: Int { offset }
@@ -31,7 +31,7 @@ struct SendQueue {
             current = chunk
         } else {
             waiting.append(chunk)
-            if waiting.count > 64 { isRoomy = true }
+            if waiting.count > 64 { isOversized = true }
         }
     }
 
@@ -66,7 +66,7 @@ struct SendQueue {
         current = nil
         offset = 0
         waiting = []
-        isRoomy = false
+        isOversized = false
     }
 
     private mutating func writePrefix(
@@ -91,8 +91,8 @@ struct SendQueue {
     private mutating func advance() {
         offset = 0
         current = waiting.popFirst()
-        guard isRoomy, waiting.isEmpty else { return }
+        guard isOversized, waiting.isEmpty else { return }
         waiting = []
-        isRoomy = false
+        isOversized = false
     }
 }

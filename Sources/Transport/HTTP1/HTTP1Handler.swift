@@ -1,6 +1,6 @@
 // HTTP1Handler.swift: HTTP/1.1 requests and answers of one connection.
 // Belongs here: collecting a bounded request, their order, keep-alive, idle ones. Never here: parsing (NIOHTTP1),
-// how an answer is written down (HTTP1Answer.swift).
+// how an answer is written down (HTTP1Response.swift).
 // A request is looked at once the answer to the one before is written: so answers never nest, and a client that does
 // not read has one of them at most. While any waits behind it, nothing more is parsed (RequestIntake.swift), or read.
 
@@ -15,7 +15,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     typealias OutboundOut = ByteBuffer
 
     /// What the parser says.
-    private enum Arrival {
+    private enum ParserEvent {
         case part(HTTPServerRequestPart)
         case fault(HTTPParserError)
     }
@@ -27,7 +27,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     private let upgrade: HTTPUpgrade
     private var context: ChannelHandlerContext?
     private var state = HTTP1State.idle {
-        didSet { loop.unansweredCalls += state.unansweredCalls - oldValue.unansweredCalls }
+        didSet { loop.pendingResponses += state.pendingResponses - oldValue.pendingResponses }
     }
     private var isDraining = false
     /// The client sends no more, and reads what it is answered.
@@ -45,10 +45,10 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         }
     }
     /// Whether the connection goes on behind its answer.
-    private var isKept = true
+    private var keepsAlive = true
     private var isHead = false
     /// Whether its client knows answers in chunks.
-    private var takesChunks = true
+    private var supportsChunked = true
     /// The answer to a request for a WebSocket.
     private var handshake: HTTPHeaders?
     /// It asks for another protocol.
@@ -56,7 +56,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     /// NIO's parser takes nothing as HTTP that follows it, whatever the answer.
     private var isLastRequest = false
     /// The last request has come to its end: what follows has no meaning, and is not read.
-    private var isInputOver = false
+    private var isInputDone = false
     /// It was refused while it arrived: the rest is read, and ignored, before the connection is closed.
     ///
     /// Closing a socket with unread input resets the connection, and the client may lose the answer.
@@ -69,8 +69,8 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     /// The answer that the handler gives in parts, while it does.
     private var stream: HTTPStream?
     /// The answer is given, and the channel has not written it to its end.
-    private var isUnwritten = false {
-        didSet { loop.unansweredCalls += (isUnwritten ? 1 : 0) - (oldValue ? 1 : 0) }
+    private var isWritePending = false {
+        didSet { loop.pendingResponses += (isWritePending ? 1 : 0) - (oldValue ? 1 : 0) }
     }
     /// The bytes of it that no other promise accounts for.
     private var unwrittenBytes = 0
@@ -80,7 +80,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
 
     private let intake: RequestIntake
     /// What was parsed behind the request that is being answered: of the next one at most.
-    private var behind = CircularBuffer<Arrival>(initialCapacity: 0)
+    private var queued = CircularBuffer<ParserEvent>(initialCapacity: 0)
     private var isReadWanted = false
     private let timer: IdleTimer
 
@@ -101,29 +101,29 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        timer.run { [weak self] in self?.timedOut() }
-        timer.wait(nanoseconds: limits.httpIdleTimeoutNanoseconds)
+        timer.start { [weak self] in self?.timedOut() }
+        timer.arm(nanoseconds: limits.httpIdleTimeoutNanoseconds)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        gone()
+        tearDown()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        gone()
+        tearDown()
         context.fireChannelInactive()
     }
 
-    private func gone() {
+    private func tearDown() {
         timer.stop()
         context = nil
         state = .closing
         dropRequest()
-        behind.removeAll()
+        queued.removeAll()
         guard let stream else { return }
         self.stream = nil
         guard stream.isOpen else { return }
-        stream.leave()
+        stream.detach()
         loop.http.closed(stream)
     }
 
@@ -131,17 +131,17 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         if event is DrainEvent {
             isDraining = true
             if let stream { loop.http.stopping(stream) }
-            closeIfOver(context.channel)
+            closeIfDone(context.channel)
             return
         }
         // The parser has had its say about a request without an end.
-        if event as? ChannelEvent == .inputClosed { closeIfOver(context.channel) }
+        if event as? ChannelEvent == .inputClosed { closeIfDone(context.channel) }
         context.fireUserInboundEventTriggered(event)
     }
 
     /// Closes a connection that has no more calls, or may have none, once it has nothing to say.
-    private func closeIfOver(_ channel: any Channel) {
-        guard isDraining || isHalfClosed && behind.isEmpty && intake.isEmpty, !isUnwritten,
+    private func closeIfDone(_ channel: any Channel) {
+        guard isDraining || isHalfClosed && queued.isEmpty && intake.isEmpty, !isWritePending,
             case .idle = state
         else { return }
         // A request that waits is not begun any more.
@@ -152,14 +152,14 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     /// The client sends no more: what it has sent is answered, but nothing waits for it that may have no end.
     ///
     /// It may be gone altogether, and only a write that fails would tell.
-    func clientEnded() {
+    func clientHalfClosed() {
         isHalfClosed = true
         if let stream { loop.http.halfClosed(stream) }
     }
 
     func read(context: ChannelHandlerContext) {
-        isReadWanted = !behind.isEmpty || !intake.isEmpty
-        if !isReadWanted, !isInputOver, !isHalfClosed { context.read() }
+        isReadWanted = !queued.isEmpty || !intake.isEmpty
+        if !isReadWanted, !isInputDone, !isHalfClosed { context.read() }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -171,11 +171,11 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
             context.close(promise: nil)
             return
         }
-        take(.fault(fault))
+        receive(.fault(fault))
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        take(.part(unwrapInboundIn(data)))
+        receive(.part(unwrapInboundIn(data)))
     }
 
     // MARK: requests
@@ -183,35 +183,35 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     /// Whether what comes belongs to the next request, or to none.
     private var isReady: Bool {
         switch state {
-        case .idle: !isUnwritten
+        case .idle: !isWritePending
         case .receiving, .upgrading, .closing: true
         case .handling, .streaming: false
         }
     }
 
     /// Whether a request that comes now is looked at now.
-    var takesMore: Bool { isReady && behind.isEmpty && context != nil }
+    var acceptsInput: Bool { isReady && queued.isEmpty && context != nil }
 
     /// Whether nothing that comes has a meaning any more.
-    var ignoresMore: Bool {
+    var discardsInput: Bool {
         if case .closing = state { !awaitsEnd } else { false }
     }
 
     /// How much of what comes belongs to the request that is arriving, if its client has said so.
-    var awaitedBytes: Int? {
+    var remainingBodyBytes: Int? {
         guard let length = request?.header("content-length"), let count = Int(length),
             count > heldBytes
         else { return nil }
         return count - heldBytes
     }
 
-    private func take(_ arrival: Arrival) {
-        guard isReady, behind.isEmpty else { return behind.append(arrival) }
-        look(at: arrival)
+    private func receive(_ parsed: ParserEvent) {
+        guard isReady, queued.isEmpty else { return queued.append(parsed) }
+        process(event: parsed)
     }
 
-    private func look(at arrival: Arrival) {
-        switch arrival {
+    private func process(event parsed: ParserEvent) {
+        switch parsed {
         case .part(.head(let head)): begin(head)
         case .part(.body(let buffer)):
             loop.counters.received(bytes: buffer.readableBytes, messageBytes: 0)
@@ -222,38 +222,38 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     }
 
     /// Looks at the next request that came behind the last, in a task of its own, for the channel is still at work.
-    private func goOn() {
+    private func processQueued() {
         loop.eventLoop.execute { [self] in
-            while isReady, let next = behind.popFirst() {
-                look(at: next)
+            while isReady, let next = queued.popFirst() {
+                process(event: next)
                 if case .part(.end) = next { break }
             }
-            guard behind.isEmpty, let context else { return }
-            closeIfOver(context.channel)
-            intake.goOn()
-            readOn()
+            guard queued.isEmpty, let context else { return }
+            closeIfDone(context.channel)
+            intake.resume()
+            resumeReading()
         }
     }
 
     /// Reads from the connection again, if nothing waits any more.
-    func readOn() {
+    func resumeReading() {
         if isReadWanted, let context { read(context: context) }
     }
 
     private func begin(_ head: HTTPRequestHead) {
         guard case .idle = state, let context else { return }
         let request = HTTPRequest(head, peer: peer)
-        isLastRequest = request.asksForOtherProtocol
-        isKept = head.isKeepAlive && !isLastRequest
+        isLastRequest = request.requestsUpgrade
+        keepsAlive = head.isKeepAlive && !isLastRequest
         isHead = head.method == .HEAD
-        takesChunks = head.version == .http1_1
+        supportsChunked = head.version == .http1_1
         let size = request.headers.reduce(head.uri.utf8.count) { size, field in
             size + field.0.utf8.count + field.1.utf8.count + 32
         }
         guard size <= limits.headerListBytesMax else { return refuse(HTTPResponse(status: 431)) }
-        if takesChunks, request.header("expect")?.lowercased() == "100-continue" {
-            let goOn = ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n")
-            context.writeAndFlush(wrapOutboundOut(goOn), promise: nil)
+        if supportsChunked, request.header("expect")?.lowercased() == "100-continue" {
+            let continueResponse = ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n")
+            context.writeAndFlush(wrapOutboundOut(continueResponse), promise: nil)
         }
         if isLastRequest { handshake = upgrade.headers(for: head, on: context.channel) }
         self.request = request
@@ -264,7 +264,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         guard case .receiving = state else { return }
         let count = heldBytes + buffer.readableBytes
         if count > limits.httpBodyBytesMax, let request {
-            return refuse(loop.http.refusal(tooLarge: request))
+            return refuse(loop.http.rejection(tooLarge: request))
         }
         guard loop.admitsPartial(bytes: buffer.readableBytes),
             loop.admitsIncomplete(bytes: count, from: peer)
@@ -295,7 +295,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
 
     private func writeLast(_ response: HTTPResponse) {
         dropRequest()
-        isKept = false
+        keepsAlive = false
         write(response)
     }
 
@@ -305,15 +305,15 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     }
 
     private func endRequest() {
-        isInputOver = isLastRequest
+        isInputDone = isLastRequest
         if awaitsEnd {
             awaitsEnd = false
-            if !isUnwritten { context?.channel.closeInNextTask() }
+            if !isWritePending { context?.channel.closeInNextTask() }
         }
         guard case .receiving = state, let request else { return }
         dropRequest()
         if let handshake { return makeWebSocket(request, handshake) }
-        timer.rest()
+        timer.disarm()
         handle(request)
     }
 
@@ -322,17 +322,17 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         let stream = HTTPStream(sink: self, isWebSocket: false)
         self.stream = stream
         if loop.http.open(request, stream) {
-            if isHalfClosed { clientEnded() }
+            if isHalfClosed { clientHalfClosed() }
             return
         }
         self.stream = nil
-        stream.leave()
+        stream.detach()
         let eventLoop = loop.eventLoop
         loop.http.handle(request) { response in
             if eventLoop.inEventLoop {
-                self.answer(response)
+                self.completeRequest(response)
             } else {
-                eventLoop.execute { self.answer(response) }
+                eventLoop.execute { self.completeRequest(response) }
             }
         }
     }
@@ -357,17 +357,17 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
 
     // MARK: answers
 
-    private func answer(_ response: HTTPResponse) {
+    private func completeRequest(_ response: HTTPResponse) {
         guard case .handling = state else { return }
         write(response)
     }
 
     /// Writes an answer in whole, as one piece.
     private func write(_ response: HTTPResponse) {
-        let isLast = !isKept || isDraining
+        let isLast = !keepsAlive || isDraining
         var response = response
         // Without it clients of HTTP/1.0 wait for the end of the connection.
-        if !takesChunks, !isLast { response.headers.append(("connection", "keep-alive")) }
+        if !supportsChunked, !isLast { response.headers.append(("connection", "keep-alive")) }
         let count = isHead ? 0 : response.body.count
         var bytes = ByteBuffer(
             headOf: response, .length(response.body.count), isLast: isLast, bodyBytes: count)
@@ -386,45 +386,45 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         state = isLast ? .closing : .idle
         let channel = context.channel
         let written = loop.eventLoop.makePromise(of: Void.self)
-        isUnwritten = true
-        written.futureResult.whenComplete { [self] _ in wasWritten(channel, isLast: isLast) }
+        isWritePending = true
+        written.futureResult.whenComplete { [self] _ in writeCompleted(channel, isLast: isLast) }
         context.writeAndFlush(wrapOutboundOut(bytes), promise: written)
-        guard isUnwritten else { return }
+        guard isWritePending else { return }
         unwrittenBytes = byteCount
         if byteCount > 0 { account.add(byteCount) }
-        timer.wait(nanoseconds: limits.httpIdleTimeoutNanoseconds)
+        timer.arm(nanoseconds: limits.httpIdleTimeoutNanoseconds)
     }
 
-    private func wasWritten(_ channel: any Channel, isLast: Bool) {
-        isUnwritten = false
+    private func writeCompleted(_ channel: any Channel, isLast: Bool) {
+        isWritePending = false
         if unwrittenBytes > 0 { _ = account.remove(unwrittenBytes) }
         unwrittenBytes = 0
         guard context != nil else { return }
         if isLast {
             if dropsHeaders {
-                timer.wait(nanoseconds: Limits.headersRestNanoseconds)
+                timer.arm(nanoseconds: Limits.headerDiscardNanoseconds)
             } else if !awaitsEnd {
                 channel.closeInNextTask()
             }
             return
         }
-        timer.wait(nanoseconds: limits.httpIdleTimeoutNanoseconds)
-        if !behind.isEmpty {
-            goOn()
+        timer.arm(nanoseconds: limits.httpIdleTimeoutNanoseconds)
+        if !queued.isEmpty {
+            processQueued()
         } else if intake.isEmpty {
-            closeIfOver(channel)
+            closeIfDone(channel)
         } else {
-            intake.goOn()
+            intake.resume()
         }
     }
 
     // MARK: time
 
     private func timedOut() {
-        if isUnwritten {
+        if isWritePending {
             // A long answer may take long to read.
             if account.bufferedBytes > 0, !account.isSlow(at: loop.nowNanoseconds) {
-                return timer.wait(nanoseconds: limits.httpIdleTimeoutNanoseconds)
+                return timer.arm(nanoseconds: limits.httpIdleTimeoutNanoseconds)
             }
             report(timeoutOf: "HTTP/1.1 response not read")
         } else if case .receiving = state {
@@ -443,16 +443,16 @@ extension HTTP1Handler: HTTPStreamSink {
 
     func respond(_ response: HTTPResponse) {
         stream = nil
-        answer(response)
+        completeRequest(response)
     }
 
     func begin(_ response: HTTPResponse) {
         guard let context, case .handling = state else { return }
         // Without chunks the end of the connection is the end of the answer.
-        if !takesChunks || isDraining { isKept = false }
+        if !supportsChunked || isDraining { keepsAlive = false }
         state = .streaming
         let head = ByteBuffer(
-            headOf: response, takesChunks ? .chunks : .close, isLast: !isKept)
+            headOf: response, supportsChunked ? .chunks : .close, isLast: !keepsAlive)
         context.write(wrapOutboundOut(head), promise: nil)
         flushLater()
     }
@@ -467,7 +467,7 @@ extension HTTP1Handler: HTTPStreamSink {
             guard account.remove(count), let stream, stream.isOpen else { return }
             loop.http.drained(stream)
         }
-        let part = takesChunks ? ByteBuffer(chunk: bytes) : ByteBuffer(bytes: bytes)
+        let part = supportsChunked ? ByteBuffer(chunk: bytes) : ByteBuffer(bytes: bytes)
         context.write(wrapOutboundOut(part), promise: written)
         flushLater()
     }
@@ -485,8 +485,8 @@ extension HTTP1Handler: HTTPStreamSink {
     func end() {
         stream = nil
         guard case .streaming = state else { return }
-        let end = takesChunks ? ByteBuffer(staticString: "0\r\n\r\n") : ByteBuffer()
-        write(end: end, isLast: !isKept || isDraining)
+        let end = supportsChunked ? ByteBuffer(staticString: "0\r\n\r\n") : ByteBuffer()
+        write(end: end, isLast: !keepsAlive || isDraining)
     }
 
     func abort() {

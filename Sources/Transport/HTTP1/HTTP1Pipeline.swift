@@ -66,7 +66,7 @@ struct HTTPUpgrade {
 
     /// Exchanges the handlers, once the client has the answer; NIO's would hold a frame without bounds.
     func finish(
-        _ request: HTTPRequest, from former: HTTP1Handler, on channel: any Channel
+        _ request: HTTPRequest, from previous: HTTP1Handler, on channel: any Channel
     ) throws {
         let handler = WebSocketHandler(
             request: request, limits: pipeline.limits, account: pipeline.account(channel))
@@ -75,7 +75,7 @@ struct HTTPUpgrade {
         // It says in frames of its own that nothing more comes.
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
         let handlers = channel.pipeline.syncOperations
-        handlers.removeHandler(former, promise: nil)
+        handlers.removeHandler(previous, promise: nil)
         try handlers.addHandler(WebSocketFrameEncoder())
         try handlers.addHandler(ByteToMessageHandler(decoder))
         try handlers.addHandler(handler)

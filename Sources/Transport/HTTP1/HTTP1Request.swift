@@ -14,7 +14,7 @@ extension HTTPRequest {
     /// Whether the client wants to go on with another protocol, as NIO's parser judges it.
     ///
     /// To the parser `Proxy-Connection` is the same as `Connection`.
-    var asksForOtherProtocol: Bool {
+    var requestsUpgrade: Bool {
         if method == "CONNECT" { return true }
         guard header("upgrade") != nil else { return false }
         return headers.contains { name, value in

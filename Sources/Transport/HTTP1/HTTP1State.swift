@@ -15,7 +15,7 @@ enum HTTP1State {
     case closing
 
     /// Calls that wait for their answer, or for the rest of it.
-    var unansweredCalls: Int {
+    var pendingResponses: Int {
         switch self {
         case .handling, .streaming: 1
         case .idle, .receiving, .upgrading, .closing: 0

@@ -11,43 +11,43 @@ final class IdleTimer {
     private var timer: Scheduled<Void>?
     /// When that fires; `max` while none runs.
     private var due = Int64.max
-    private var ended: (() -> Void)?
+    private var onTimeout: (() -> Void)?
 
     init(loop: LoopContext) {
         self.loop = loop
     }
 
-    /// Calls `ended` each time that a wait has lasted too long, until `stop`.
-    func run(_ ended: @escaping () -> Void) { self.ended = ended }
+    /// Calls `onTimeout` each time that a wait has lasted too long, until `stop`.
+    func start(_ onTimeout: @escaping () -> Void) { self.onTimeout = onTimeout }
 
     /// Begins a wait, in the place of the one before.
-    func wait(nanoseconds: Int64) {
+    func arm(nanoseconds: Int64) {
         deadline = loop.nowNanoseconds + nanoseconds
-        guard deadline < due, ended != nil else { return }
+        guard deadline < due, onTimeout != nil else { return }
         timer?.cancel()
-        look(at: deadline)
+        scheduleCheck(at: deadline)
     }
 
     /// Ends the wait.
-    func rest() { deadline = .max }
+    func disarm() { deadline = .max }
 
     func stop() {
-        ended = nil
+        onTimeout = nil
         timer?.cancel()
     }
 
-    private func look(at time: Int64) {
+    private func scheduleCheck(at time: Int64) {
         due = time
         timer = loop.eventLoop.assumeIsolated().scheduleTask(
             deadline: .uptimeNanoseconds(UInt64(time))
-        ) { [weak self] in self?.look() }
+        ) { [weak self] in self?.checkDeadline() }
     }
 
-    private func look() {
+    private func checkDeadline() {
         due = .max
         guard deadline != .max else { return }
-        guard loop.nowNanoseconds >= deadline else { return look(at: deadline) }
+        guard loop.nowNanoseconds >= deadline else { return scheduleCheck(at: deadline) }
         deadline = .max
-        ended?()
+        onTimeout?()
     }
 }

@@ -24,7 +24,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
     }
     /// Parts that the parser may have before the other connections have their turn.
     private var partsLeft = 0
-    private var isPassing = false
+    private var isFeeding = false
     private var isScheduled = false
     /// The client sends no more, which the parser learns behind the rest.
     private var isHalfClosed = false
@@ -68,7 +68,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
         guard isEmpty else { return hold(bytes) }
         waiting = bytes
         partsLeft = Limits.requestPartsPerTurn
-        pass()
+        feedParser()
         let rest = waiting
         waiting = ByteBuffer()
         if rest.readableBytes > 0 { hold(rest) }
@@ -79,7 +79,7 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
             return context.fireUserInboundEventTriggered(event)
         }
         isHalfClosed = true
-        reader?.clientEnded()
+        reader?.clientHalfClosed()
         if isEmpty { context.fireUserInboundEventTriggered(event) }
     }
 
@@ -100,34 +100,34 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     /// Gives the parser one request after the other, as long as each is answered at once and the turn lasts.
-    private func pass() {
-        isPassing = true
+    private func feedParser() {
+        isFeeding = true
         while partsLeft > 0, let part = nextPart() {
             partsLeft -= 1
             context?.fireChannelRead(wrapInboundOut(part))
         }
-        isPassing = false
-        if partsLeft == 0 { goOn() }
+        isFeeding = false
+        if partsLeft == 0 { resume() }
     }
 
     /// What has come of one request, if that can be looked at now.
     private func nextPart() -> ByteBuffer? {
-        guard !isEmpty, let reader, reader.takesMore else { return nil }
-        guard !reader.ignoresMore else {
+        guard !isEmpty, let reader, reader.acceptsInput else { return nil }
+        guard !reader.discardsInput else {
             waiting = ByteBuffer()
             return nil
         }
-        let count = reader.awaitedBytes ?? waiting.withUnsafeReadableBytes { $0.endOfEmptyLine }
+        let count = reader.remainingBodyBytes ?? waiting.withUnsafeReadableBytes { $0.endOfEmptyLine }
         return waiting.readSlice(length: min(count, waiting.readableBytes))
     }
 
     /// Has what waits go on, once an answer is written or the turn is over.
-    func goOn() {
-        guard !isEmpty, !isPassing, !isScheduled else { return }
+    func resume() {
+        guard !isEmpty, !isFeeding, !isScheduled else { return }
         isScheduled = true
         let eventLoop = loop.eventLoop.assumeIsolated()
         guard partsLeft == 0 else { return eventLoop.execute { self.takeTurn() } }
-        eventLoop.executeBehindInput {
+        eventLoop.executeAfterPendingIO {
             self.partsLeft = Limits.requestPartsPerTurn
             self.takeTurn()
         }
@@ -135,11 +135,11 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
 
     private func takeTurn() {
         isScheduled = false
-        pass()
+        feedParser()
         heldBytes = waiting.readableBytes
         guard isEmpty else { return }
         waiting = ByteBuffer()
-        reader?.readOn()
+        reader?.resumeReading()
         if isHalfClosed { context?.fireUserInboundEventTriggered(ChannelEvent.inputClosed) }
     }
 }
@@ -150,16 +150,16 @@ extension UnsafeRawBufferPointer {
     /// Without an empty line it is all there is.
     fileprivate var endOfEmptyLine: Int {
         let (cr, lf) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
-        var place = 3
-        while place < count {
+        var offset = 3
+        while offset < count {
             // The next place where `\r\n\r\n` could end, as the letter here tells.
-            switch self[place] {
+            switch self[offset] {
             case lf:
-                let isEnd = self[place - 1] == cr && self[place - 2] == lf && self[place - 3] == cr
-                if isEnd { return place + 1 }
-                place += 2
-            case cr: place += 1
-            default: place += 4
+                let isEnd = self[offset - 1] == cr && self[offset - 2] == lf && self[offset - 3] == cr
+                if isEnd { return offset + 1 }
+                offset += 2
+            case cr: offset += 1
+            default: offset += 4
             }
         }
         return count

@@ -21,7 +21,7 @@ final class WebSocketDecoder: ByteToMessageDecoder {
         context: ChannelHandlerContext, buffer: inout ByteBuffer
     ) throws -> DecodingState {
         let state = try frames.decode(context: context, buffer: &buffer)
-        if state == .needMoreData { handler.waits(frameBytes: buffer.readableBytes) }
+        if state == .needMoreData { handler.notePartialFrame(frameBytes: buffer.readableBytes) }
         return state
     }
 }

@@ -65,14 +65,14 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         read(context: context)
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { gone() }
+    func handlerRemoved(context: ChannelHandlerContext) { tearDown() }
 
     func channelInactive(context: ChannelHandlerContext) {
-        gone()
+        tearDown()
         context.fireChannelInactive()
     }
 
-    private func gone() {
+    private func tearDown() {
         context = nil
         partial = nil
         heldBytes = 0
@@ -81,7 +81,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
         guard let stream else { return }
         self.stream = nil
         guard stream.isOpen else { return }
-        stream.leave()
+        stream.detach()
         loop.http.closed(stream)
     }
 
@@ -156,7 +156,7 @@ final class WebSocketHandler: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// The decoder holds so many bytes of a frame, and needs more of it.
-    func waits(frameBytes: Int) {
+    func notePartialFrame(frameBytes: Int) {
         guard let context else { return }
         self.frameBytes = frameBytes
         startTimer()

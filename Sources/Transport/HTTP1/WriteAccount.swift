@@ -5,7 +5,7 @@ internal import Calls
 import NIOCore
 
 /// The unread answers of one connection over HTTP/1.1, or of a WebSocket; confined to its event loop.
-final class WriteAccount: AnswerHolder {
+final class WriteAccount: ResponseHolder {
     let peer: PeerInfo
     let loop: LoopContext
     private let channel: any Channel
@@ -26,7 +26,7 @@ final class WriteAccount: AnswerHolder {
     }
     private var progress = ClientProgress()
     private var isAboveHighWater = false
-    private var pace = ReadingPace()
+    private var readRate = ClientReadRate()
 
     init(loop: LoopContext, channel: any Channel, peer: PeerInfo) {
         self.loop = loop
@@ -38,7 +38,7 @@ final class WriteAccount: AnswerHolder {
     func add(_ count: Int) {
         if bufferedBytes == 0 { loop.register(self) }
         bufferedBytes += count
-        pace.gave(count)
+        readRate.noteWritten(count)
         progress.movedBytes += count
         if bufferedBytes > ClientMemory.smallBytesMax { loop.watchClients() }
         if bufferedBytes >= Limits.callWaterMarks.high { isAboveHighWater = true }
@@ -50,7 +50,7 @@ final class WriteAccount: AnswerHolder {
         bufferedBytes -= count
         if bufferedBytes == 0 {
             if incomingBytes <= ClientMemory.smallBytesMax { loop.unregister(self) }
-            pace.tookAll()
+            readRate.noteDrained()
         }
         guard isAboveHighWater, bufferedBytes < Limits.callWaterMarks.low else { return false }
         isAboveHighWater = false
@@ -59,8 +59,8 @@ final class WriteAccount: AnswerHolder {
 
     func isSlow(at now: Int64) -> Bool {
         guard bufferedBytes > 0 else { return false }
-        pace.look(held: channel.unwrittenBytes, at: now)
-        return pace.isSlow(at: now)
+        readRate.sample(held: channel.unwrittenBytes, at: now)
+        return readRate.isSlow(at: now)
     }
 
     var heldBytes: Int { bufferedBytes + incomingBytes }
@@ -74,5 +74,5 @@ final class WriteAccount: AnswerHolder {
     }
 
     /// Closes the connection: an answer that has begun can't be taken back.
-    func dropAnswers(until bytes: Int) { channel.close(promise: nil) }
+    func dropResponses(until bytes: Int) { channel.close(promise: nil) }
 }

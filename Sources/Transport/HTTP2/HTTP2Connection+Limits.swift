@@ -38,18 +38,18 @@ extension HTTP2Connection {
             }
         }
         for call in expired where call.phase == .open {
-            let status = call.isStarted ? loop.rpc.overdueStatus(of: call) : .deadlineExceeded
+            let status = call.isStarted ? loop.rpc.deadlineStatus(of: call) : .deadlineExceeded
             abandon(call, status, .deadline)
         }
         for call in late where call.phase == .open {
             let text = "the request did not arrive in time"
-            giveUp(call, RPCStatus(.deadlineExceeded, text), httpStatus: 408)
+            rejectIncomplete(call, RPCStatus(.deadlineExceeded, text), httpStatus: 408)
         }
         return next
     }
 
     /// Has the calls looked at when what is missing of a request is late.
-    func expectRest() {
+    func armRequestTimeout() {
         loop.arm(UInt64(lastReadNanoseconds + limits.requestTimeoutNanoseconds))
     }
 
@@ -58,16 +58,16 @@ extension HTTP2Connection {
         let isStream = call.kind == .bidi
         guard isStream ? !call.reader.isBetweenMessages : !call.isRemoteClosed else { return .max }
         // A client that is held back cannot send the rest.
-        let since = call.mayReceive ? UInt64(isStream ? call.messageBegan : call.began) : now
+        let since = call.mayReceive ? UInt64(isStream ? call.messageStartTime : call.startNanoseconds) : now
         return since + UInt64(limits.requestTimeoutNanoseconds)
     }
 
     /// Answers a request that is incomplete.
-    func giveUp(_ call: RPCCall, _ status: RPCStatus, httpStatus: Int) {
+    func rejectIncomplete(_ call: RPCCall, _ status: RPCStatus, httpStatus: Int) {
         if call.http == nil {
             abandon(call, status)
         } else {
-            answerHTTP(call, HTTPResponse(status: httpStatus))
+            respondHTTP(call, HTTPResponse(status: httpStatus))
         }
     }
 
@@ -77,34 +77,34 @@ extension HTTP2Connection {
         let now = lastReadNanoseconds
         // While answers flow, Go clients measure the bandwidth by a ping each round trip, which on one
         // machine is thousands a second: the answers bound their number.
-        if pingPolicy.isForgiven {
-            pingPolicy.forgive(at: now)
+        if pingPolicy.hasSentSincePing {
+            pingPolicy.resetStrikes(at: now)
             if payload == Limits.goBandwidthPing, heldPing == nil {
                 let isFlowing = bufferedBytes > Limits.pingHoldBytesMax || missingPartBytes > 0
                 heldPing = (payload: payload, arrival: now, measuresFlow: isFlowing)
                 loop.holdPing(of: self)
             } else {
-                answerPing(payload)
+                acknowledgePing(payload)
             }
             return
         }
         guard admitPing() else { return }
-        answerPing(payload)
+        acknowledgePing(payload)
         // etcd serves TLS by a stack that does not count the time between pings.
         let isAllowed =
             peer.isTLS
             || pingPolicy.allows(at: now, hasOpenStreams: !calls.isEmpty, limits: limits)
-        if !isAllowed { expel("pings more often than allowed", "too_many_pings") }
+        if !isAllowed { disconnect("pings more often than allowed", "too_many_pings") }
     }
 
     /// Our own ping was answered.
-    func pingAnswered() {
-        if admitPing() { drainPingAnswered() }
+    func pingAckReceived() {
+        if admitPing() { drainPingAckReceived() }
     }
 
     private func admitPing() -> Bool {
         let isAdmitted = pings.admit(at: lastReadNanoseconds, max: limits.pingsPerSecondMax)
-        if !isAdmitted { expel("too many pings in a second", "too_many_pings") }
+        if !isAdmitted { disconnect("too many pings in a second", "too_many_pings") }
         return isAdmitted
     }
 
@@ -121,39 +121,39 @@ extension HTTP2Connection {
 
     /// Queues the answer that was held back; false if there is none.
     @discardableResult
-    func answerHeldPing() -> Bool {
+    func acknowledgeHeldPing() -> Bool {
         guard let ping = heldPing else { return false }
         heldPing = nil
-        answerPing(ping.payload)
+        acknowledgePing(ping.payload)
         return true
     }
 
-    private func answerPing(_ payload: UInt64) {
-        guard let session, session.answerPing(payload) != 0 else { return }
-        expel("too many ping acknowledgments are unread", "too_many_pings")
+    private func acknowledgePing(_ payload: UInt64) {
+        guard let session, session.acknowledgePing(payload) != 0 else { return }
+        disconnect("too many ping acknowledgments are unread", "too_many_pings")
     }
 
     func settingsReceived() {
         if !settings.admit(at: lastReadNanoseconds, max: limits.settingsPerSecondMax) {
-            expel("too many settings in a second", "too_many_settings")
+            disconnect("too many settings in a second", "too_many_settings")
         }
     }
 
     /// - Parameter call: whose stream it ends; nil if we had closed that already.
     func resetReceived(_ call: RPCCall?) {
         // A client that stops, or has had enough of an answer, ends thousands of calls together.
-        guard let call, lastReadNanoseconds - call.began < Limits.resetCountedNanoseconds else {
+        guard let call, lastReadNanoseconds - call.startNanoseconds < Limits.resetCountedNanoseconds else {
             return
         }
         // Go's clients end each single keep-alive of a lease so, once they have its answer. What was answered
         // cost its client as much as any call; floods reset what they do not wait for.
         if call.sentBytes > 0, call.bufferedBytes == 0 { return }
         if !resets.admit(at: lastReadNanoseconds, max: limits.resetsPerSecondMax) {
-            expel("too many resets in a second", "too_many_resets")
+            disconnect("too many resets in a second", "too_many_resets")
         }
     }
 
-    private func expel(_ reason: String, _ debugText: StaticString) {
+    private func disconnect(_ reason: String, _ debugText: StaticString) {
         guard !closesAfterFlush else { return }
         loop.reportFailure(.enhanceYourCalm(peer: peer.address, reason: reason))
         session?.goAway(NGHTTP2_ENHANCE_YOUR_CALM, debugText: debugText)
@@ -172,10 +172,10 @@ extension HTTP2Connection {
     }
 
     private func keepaliveDue() {
-        guard let session, !isTorn else { return }
-        let silence = loop.nowNanoseconds - lastReadNanoseconds
-        guard silence >= limits.keepaliveTimeNanoseconds else {
-            scheduleKeepalive(after: limits.keepaliveTimeNanoseconds - silence)
+        guard let session, !isTornDown else { return }
+        let idleTime = loop.nowNanoseconds - lastReadNanoseconds
+        guard idleTime >= limits.keepaliveTimeNanoseconds else {
+            scheduleKeepalive(after: limits.keepaliveTimeNanoseconds - idleTime)
             return
         }
         session.ping()
@@ -183,17 +183,17 @@ extension HTTP2Connection {
         guard limits.keepaliveTimeoutNanoseconds > 0 else {
             return scheduleKeepalive(after: limits.keepaliveTimeNanoseconds)
         }
-        let pinged = loop.nowNanoseconds
+        let pingTime = loop.nowNanoseconds
         keepaliveTask = loop.eventLoop.scheduleTask(
             in: .nanoseconds(limits.keepaliveTimeoutNanoseconds)
         ) {
-            self.keepaliveAnswerDue(pinged)
+            self.keepaliveAckDue(pingTime)
         }
     }
 
-    private func keepaliveAnswerDue(_ pinged: Int64) {
-        guard !isTorn else { return }
-        guard lastReadNanoseconds < pinged else {
+    private func keepaliveAckDue(_ pingTime: Int64) {
+        guard !isTornDown else { return }
+        guard lastReadNanoseconds < pingTime else {
             scheduleKeepalive(after: limits.keepaliveTimeNanoseconds)
             return
         }
@@ -210,11 +210,11 @@ extension HTTP2Connection {
     func drain() {
         guard let session, !isDraining, !closesAfterFlush else { return }
         isDraining = true
-        drainBegan = loop.nowNanoseconds
+        drainStartTime = loop.nowNanoseconds
         for call in calls where call.phase == .open {
             if let stream = call.http?.stream {
                 loop.http.stopping(stream)
-            } else if isEndless(call) {
+            } else if isLongLived(call) {
                 abandon(call, Self.stopped)
             }
         }
@@ -226,8 +226,8 @@ extension HTTP2Connection {
     }
 
     /// Whether the call may wait for ever.
-    func isEndless(_ call: RPCCall) -> Bool {
-        call.methodIndex >= 0 && methods.areEndless[call.methodIndex]
+    func isLongLived(_ call: RPCCall) -> Bool {
+        call.methodIndex >= 0 && methods.areLongLived[call.methodIndex]
     }
 
     /// What a server of etcd says that stops.
@@ -235,17 +235,17 @@ extension HTTP2Connection {
 
     /// Whether it has calls that will end by themselves, its client may make more, or answers are not written yet.
     var isBusy: Bool {
-        if calls.contains(where: { $0.isRemoteClosed && !isEndless($0) }) { return true }
+        if calls.contains(where: { $0.isRemoteClosed && !isLongLived($0) }) { return true }
         // Calls may be on their way, made before the client knew: cut off, it could not tell what became of them.
         if isDraining, !hasSentFinalGoAway,
-            loop.nowNanoseconds - drainBegan < Limits.noticeNanoseconds
+            loop.nowNanoseconds - drainStartTime < Limits.goAwayAckNanoseconds
         {
             return true
         }
         return (context?.channel.unwrittenBytes ?? 0) > 0
     }
 
-    func drainPingAnswered() {
+    func drainPingAckReceived() {
         guard isDraining, !hasSentFinalGoAway, let session else { return }
         hasSentFinalGoAway = true
         session.goAway(NGHTTP2_NO_ERROR, debugText: "graceful_stop")

@@ -44,7 +44,7 @@ extension HTTP2Connection {
             return true
         }
         var hasCanceled = false
-        for call in calls where loop.memory.isShort {
+        for call in calls where loop.memory.isUnderPressure {
             // The server decides how fast paused input is taken, so only a stream that has nearly stopped is slow.
             let input =
                 call.pausedInput.isEmpty
@@ -52,9 +52,9 @@ extension HTTP2Connection {
             let bytes = call.bufferedBytes + call.output.retainedBytes + input
             guard bytes > 0, call.progress.isSlow(holding: bytes, at: now) else { continue }
             if call.bufferedBytes > 0 {
-                dropAnswers(of: call)
+                dropResponses(of: call)
             } else {
-                giveUp(call, Self.overloaded, httpStatus: 503)
+                rejectIncomplete(call, Self.overloaded, httpStatus: 503)
             }
             hasCanceled = true
         }
@@ -65,22 +65,22 @@ extension HTTP2Connection {
     ///
     /// GOAWAY tells its client that a call on its way had no effect.
     func closeIdle() {
-        (isDraining, drainBegan) = (true, loop.nowNanoseconds)
-        drainPingAnswered()
+        (isDraining, drainStartTime) = (true, loop.nowNanoseconds)
+        drainPingAckReceived()
     }
 
     /// Whether there is memory for a call that may last forever.
-    var admitsEndlessCall: Bool {
-        calls.count <= Limits.includedCalls || loop.memory.admits(lasting: 0, isModest: true)
+    var admitsLongLivedCall: Bool {
+        calls.count <= Limits.guaranteedCalls || loop.memory.admits(longLived: 0, isLightlyLoaded: true)
     }
 
     func refuseForMemory(_ call: RPCCall) {
         call.phase = .finished
         session?.reset(call.streamID, NGHTTP2_REFUSED_STREAM)
-        loop.memory.memory.note(.streamRefused, client: peer.address)
+        loop.memory.memory.record(.streamRefused, client: peer.address)
     }
 
-    private func dropAnswers(of call: RPCCall) {
+    private func dropResponses(of call: RPCCall) {
         end(call, .reset)
         // Go's clients resume a watch after Internal, which is what this becomes, but never after ResourceExhausted.
         session?.reset(
@@ -90,15 +90,15 @@ extension HTTP2Connection {
 
     func isSlow(at now: Int64) -> Bool {
         guard bufferedBytes > 0, let context else { return false }
-        readingPace.look(held: context.channel.unwrittenBytes, at: now)
-        return readingPace.isSlow(at: now)
+        readRate.sample(held: context.channel.unwrittenBytes, at: now)
+        return readRate.isSlow(at: now)
     }
 
     /// Ends the calls with the most unread bytes, until the loop holds no more than `bytes`.
-    func dropAnswers(until bytes: Int) {
+    func dropResponses(until bytes: Int) {
         for call in calls.sorted(by: { $0.bufferedBytes > $1.bufferedBytes }) {
             guard loop.bufferedBytes > bytes, call.bufferedBytes > 0 else { return }
-            dropAnswers(of: call)
+            dropResponses(of: call)
         }
     }
 
@@ -106,7 +106,7 @@ extension HTTP2Connection {
     func refuseIncomplete(until bytes: Int) {
         for call in calls.sorted(by: { $0.partialBytes > $1.partialBytes }) {
             guard loop.partialBytes > bytes, call.partialBytes > 0 else { return }
-            giveUp(call, Self.overloaded, httpStatus: 503)
+            rejectIncomplete(call, Self.overloaded, httpStatus: 503)
         }
     }
 }

@@ -48,8 +48,8 @@ extension HTTP2Connection {
         call.pausedInput = PausedInput()
         guard chargeInput(of: call) else { return }
         guard !call.isRemoteClosed else { return requestEnded(call) }
-        call.messageBegan = loop.nowNanoseconds
-        if !call.reader.isBetweenMessages { expectRest() }
+        call.messageStartTime = loop.nowNanoseconds
+        if !call.reader.isBetweenMessages { armRequestTimeout() }
         grantWindow(call)
     }
 }

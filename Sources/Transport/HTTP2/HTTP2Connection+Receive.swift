@@ -52,7 +52,7 @@ extension HTTP2Connection {
                 guard let call = findCall(header.stream_id) else { return }
                 call.isRemoteClosed = endsStream
                 headersComplete(call)
-                if !endsStream { expectRest() }
+                if !endsStream { armRequestTimeout() }
             } else if endsStream, let call = findCall(header.stream_id) {
                 requestEnded(call)
             }
@@ -60,7 +60,7 @@ extension HTTP2Connection {
             if endsStream, let call = findCall(header.stream_id) { requestEnded(call) }
         case NGHTTP2_PING.rawValue:
             if header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) != 0 {
-                pingAnswered()
+                pingAckReceived()
             } else {
                 pingReceived(unsafeBitCast(frame.pointee.ping.opaque_data, to: UInt64.self))
             }
@@ -118,13 +118,13 @@ extension HTTP2Connection {
     /// Gives back to the client's window what the call took, unless the client is held back.
     func grantWindow(_ call: RPCCall) {
         guard call.mayReceive else {
-            call.isHeldBack = true
+            call.isWindowWithheld = true
             return
         }
-        if call.isHeldBack {
-            call.isHeldBack = false
+        if call.isWindowWithheld {
+            call.isWindowWithheld = false
             // What is missing of a message could not come before.
-            call.messageBegan = loop.nowNanoseconds
+            call.messageStartTime = loop.nowNanoseconds
         }
         let count = call.unconsumedBytes
         call.unconsumedBytes = 0
@@ -142,10 +142,10 @@ extension HTTP2Connection {
         if headers.byteCount > Limits.callBytes {
             guard
                 loop.memory.admits(
-                    lasting: headers.byteCount, isModest: calls.count < Limits.fewCalls)
+                    longLived: headers.byteCount, isLightlyLoaded: calls.count < Limits.fewCalls)
             else { return refuseForMemory(call) }
             call.headerBytes = headers.byteCount
-            loop.memory.chargeLasting(call.headerBytes)
+            loop.memory.chargeLongLived(call.headerBytes)
         }
         let isGRPC = headers.contentType == .grpc || headers.contentType == .badGRPC
         guard servesRPC, isGRPC || headers.methodIndex != nil || !servesHTTP else {
@@ -157,25 +157,25 @@ extension HTTP2Connection {
             refuse(
                 call, .methodNotAllowed,
                 RPCStatus(
-                    .internal, "the :method of a gRPC request is \(headers.rare.method), not POST"))
+                    .internal, "the :method of a gRPC request is \(headers.extras.method), not POST"))
             return
         }
         guard headers.contentType == .grpc else {
-            let text = "invalid gRPC request content-type \"\(headers.rare.contentType)\""
+            let text = "invalid gRPC request content-type \"\(headers.extras.contentType)\""
             refuse(call, .unsupportedMediaType, RPCStatus(.invalidArgument, text))
             return
         }
-        if let text = headers.rareOrNil?.malformedTimeout {
+        if let text = headers.extrasOrNil?.malformedTimeout {
             refuse(call, .badRequest, RPCStatus(.internal, "malformed grpc-timeout: \"\(text)\""))
             return
         }
         guard let methodIndex = headers.methodIndex else {
-            let status = UnknownMethod.status(path: headers.rare.path, services: methods.services)
+            let status = UnknownMethod.status(path: headers.extras.path, services: methods.services)
             finish(call, status)
             return
         }
-        if methods.areEndless[methodIndex], !admitsEndlessCall { return refuseForMemory(call) }
-        if let encoding = headers.rareOrNil?.unsupportedEncoding {
+        if methods.areLongLived[methodIndex], !admitsLongLivedCall { return refuseForMemory(call) }
+        if let encoding = headers.extrasOrNil?.unsupportedEncoding {
             let text = "grpc: Decompressor is not installed for grpc-encoding \"\(encoding)\""
             finish(call, RPCStatus(.unimplemented, text))
             return
@@ -192,7 +192,7 @@ extension HTTP2Connection {
 
     /// Hands the call to the handler, unless the client has too many unread answers already.
     private func start(_ call: RPCCall) {
-        guard !isDraining || !isEndless(call) else { return finish(call, Self.stopped) }
+        guard !isDraining || !isLongLived(call) else { return finish(call, Self.stopped) }
         guard bufferedBytes <= limits.outputBytesMax else {
             finish(
                 call,
@@ -208,11 +208,11 @@ extension HTTP2Connection {
     }
 
     private func messagesReceived(_ call: RPCCall, _ bytes: UnsafeRawBufferPointer) {
-        if call.reader.isBetweenMessages { call.messageBegan = lastReadNanoseconds }
+        if call.reader.isBetweenMessages { call.messageStartTime = lastReadNanoseconds }
         let rest = call.pausedInput.isEmpty ? deliverMessages(bytes, to: call) : bytes
         guard call.phase == .open else { return }
         guard rest.isEmpty else { return keepPaused(rest, of: call) }
-        if call.kind == .bidi, !call.reader.isBetweenMessages { expectRest() }
+        if call.kind == .bidi, !call.reader.isBetweenMessages { armRequestTimeout() }
         guard chargeInput(of: call), call.partialBytes > 0 else { return }
         let held = calls.count >= Limits.fewCalls ? partialBytes : call.partialBytes
         if !loop.admitsIncomplete(bytes: held, from: peer) { abandon(call, Self.overloaded) }
@@ -225,16 +225,16 @@ extension HTTP2Connection {
         var rest = bytes
         reading: while call.phase == .open, !call.isPaused || call.kind != .bidi {
             let next = call.reader.next(
-                &rest, bytesMax: limits.receiveMessageBytesMax, takesPacked: call.isGzipped)
+                &rest, bytesMax: limits.receiveMessageBytesMax, allowsCompressed: call.isGzipped)
             switch next {
             case .needsMore: break reading
             case .message(let message): messageReceived(call, message)
-            case .packed(let bytes): packedReceived(call, bytes)
+            case .compressed(let bytes): compressedReceived(call, bytes)
             case .tooLarge(let count):
                 let max = limits.receiveMessageBytesMax
                 let text = "grpc: received message larger than max (\(count) vs. \(max))"
                 abandon(call, RPCStatus(.resourceExhausted, text))
-            case .unannounced:
+            case .unexpectedCompression:
                 let text = "grpc: compressed flag set with identity or empty encoding"
                 abandon(call, RPCStatus(.internal, text))
             case .badFlag(let flag):
@@ -257,14 +257,14 @@ extension HTTP2Connection {
         return false
     }
 
-    private func packedReceived(_ call: RPCCall, _ bytes: [UInt8]) {
+    private func compressedReceived(_ call: RPCCall, _ bytes: [UInt8]) {
         let max = limits.receiveMessageBytesMax
-        switch Gzip.unpack(bytes, bytesMax: max) {
+        switch Gzip.decompress(bytes, bytesMax: max) {
         case .message(let message): messageReceived(call, message)
         case .tooLarge(let count):
             let text = "grpc: received message after decompression larger than max"
             abandon(call, RPCStatus(.resourceExhausted, "\(text) (\(count) vs. \(max))"))
-        case .damaged(let reason):
+        case .corrupt(let reason):
             let text = "grpc: failed to decompress the received message: \(reason)"
             abandon(call, RPCStatus(.internal, text))
         }
@@ -278,7 +278,7 @@ extension HTTP2Connection {
     private func messageReceived(_ call: RPCCall, _ message: [UInt8]) {
         messageBytesReceived += message.count
         call.receivedBytes += message.count
-        call.messageBegan = lastReadNanoseconds
+        call.messageStartTime = lastReadNanoseconds
         if call.kind == .bidi {
             loop.touchRPC()
             loop.rpc.received(call, message)
@@ -344,7 +344,7 @@ extension HTTP2Connection {
         finish(call, status)
         if isKnown {
             loop.touchRPC()
-            loop.rpc.cancelled(call, reason)
+            loop.rpc.canceled(call, reason)
         }
     }
 }

@@ -17,8 +17,8 @@ extension HTTP2Connection {
             call.sentBytes += prefix
             if call.kind != .unary { loop.rpc.sent(call) }
         }
-        if call.isGzipped, prefix == bytes.count, let packed = Gzip.pack(bytes) {
-            call.output.append(packed, prefix: packed.count, isCompressed: true)
+        if call.isGzipped, prefix == bytes.count, let compressed = Gzip.compress(bytes) {
+            call.output.append(compressed, prefix: compressed.count, isCompressed: true)
         } else {
             call.output.append(bytes, prefix: prefix)
         }
@@ -182,7 +182,7 @@ extension HTTP2Connection {
             retainedBytes += call.output.retainedBytes - retained
         }
         pingPolicy.sent(bytes: count)
-        if heldPing != nil, pingPolicy.sentBytes >= clientWindowBytes { answerHeldPing() }
+        if heldPing != nil, pingPolicy.sentBytes >= clientWindowBytes { acknowledgeHeldPing() }
         bufferedBytes -= count
         call.progress.movedBytes += count
         if call.isAboveHighWater && call.output.byteCount < Limits.callWaterMarks.low {
@@ -195,10 +195,10 @@ extension HTTP2Connection {
 
     func frameSent(_ frame: UnsafePointer<nghttp2_frame>) {
         let header = frame.pointee.hd
-        let isAnswer =
+        let isResponse =
             header.type == UInt8(NGHTTP2_HEADERS.rawValue)
             || header.type == UInt8(NGHTTP2_DATA.rawValue)
-        guard isAnswer else { return }
+        guard isResponse else { return }
         pingPolicy.sent()
         // An answer before the end of the request: tell the client to stop sending.
         if header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0,
@@ -218,10 +218,10 @@ extension HTTP2Connection {
         if context.channel.isWritable || closesAfterFlush {
             // Ahead of much data, so that the client can measure how fast that comes.
             if waiting > Limits.pingHoldBytesMax, heldPing?.measuresFlow == false {
-                answerHeldPing()
+                acknowledgeHeldPing()
             }
             let hasMore = fill(from: session)
-            if isTorn { return }
+            if isTornDown { return }
             if loop.output.readableBytes > 0 {
                 loop.counters.sent(
                     bytes: loop.output.readableBytes, messageBytes: messageBytesSent)
@@ -236,13 +236,13 @@ extension HTTP2Connection {
         }
         if uncheckedBytes > Limits.uncheckedBytesMax { chargeChannel() }
         if bufferedBytes > 0 {
-            readingPace.gave(waiting - bufferedBytes)
-            readingPace.look(held: context.channel.unwrittenBytes, at: loop.nowNanoseconds)
+            readRate.noteWritten(waiting - bufferedBytes)
+            readRate.sample(held: context.channel.unwrittenBytes, at: loop.nowNanoseconds)
         } else {
-            readingPace.tookAll()
+            readRate.noteDrained()
         }
         reportDrained()
-        if !isTorn, closesAfterFlush || session.isDone { closeWhenWritten(context) }
+        if !isTornDown, closesAfterFlush || session.isDone { closeWhenWritten(context) }
     }
 
     /// Closes the channel once it has written what it was given, or could not for too long.
@@ -254,10 +254,10 @@ extension HTTP2Connection {
         let written = loop.eventLoop.makePromise(of: Void.self)
         written.futureResult.whenComplete { _ in channel.closeInNextTask() }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: written)
-        guard !isTorn else { return }
+        guard !isTornDown else { return }
         keepaliveTask?.cancel()
         keepaliveTask = loop.eventLoop.scheduleTask(
-            in: .nanoseconds(Limits.lastBytesNanoseconds)
+            in: .nanoseconds(Limits.finalWriteNanoseconds)
         ) {
             channel.close(promise: nil)
         }
@@ -269,7 +269,7 @@ extension HTTP2Connection {
         isInSession = true
         defer {
             isInSession = false
-            if isTorn { freeSession() }
+            if isTornDown { freeSession() }
         }
         while loop.output.readableBytes < Limits.outputBytesPerTurn {
             var bytes: UnsafePointer<UInt8>?
@@ -285,7 +285,7 @@ extension HTTP2Connection {
                 if count == 0, loop.output.readableBytes >= Limits.outputBytesPerTurn {
                     return true
                 }
-                if count == 0, hasSentAll, answerHeldPing() { continue }
+                if count == 0, hasSentAll, acknowledgeHeldPing() { continue }
                 return false
             }
             loop.output.writeBytes(UnsafeRawBufferPointer(start: bytes, count: count))

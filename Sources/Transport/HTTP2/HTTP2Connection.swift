@@ -12,7 +12,7 @@ internal import Calls
 import NIOCore
 
 // Guarded by the connection's event loop.
-final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Sendable {
+final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = Never
     typealias OutboundOut = ByteBuffer
@@ -44,7 +44,7 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
     var readWanted = false
     /// Whether nghttp2 is running: its session must not be freed then.
     var isInSession = false
-    var isTorn = false
+    var isTornDown = false
 
     // Sending.
     var isDirty = false
@@ -61,7 +61,7 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
     var messageBytesSent = 0
     /// What is missing of messages that were begun in parts.
     var missingPartBytes = 0
-    var readingPace = ReadingPace()
+    var readRate = ClientReadRate()
     var lending = BufferLending()
     /// What the channel held when it was last asked, and the bytes that it was given since.
     var channelBytes = 0 {
@@ -86,7 +86,7 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
     var lastReadNanoseconds: Int64 = 0
     var keepaliveTask: Scheduled<Void>?
     var isDraining = false
-    var drainBegan: Int64 = 0
+    var drainStartTime: Int64 = 0
     var hasSentFinalGoAway = false
 
     init(
@@ -144,7 +144,7 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
         isInSession = true
         let taken = buffer.withUnsafeReadableBytes { session.receive($0) }
         isInSession = false
-        if isTorn {
+        if isTornDown {
             freeSession()
             return
         }
@@ -192,8 +192,8 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
 
     /// Ends all calls and frees the session.
     private func tearDown() {
-        guard !isTorn else { return }
-        isTorn = true
+        guard !isTornDown else { return }
+        isTornDown = true
         keepaliveTask?.cancel()
         keepaliveTask = nil
         loop.unregister(self)
@@ -222,16 +222,16 @@ final class HTTP2Connection: ChannelDuplexHandler, AnswerHolder, @unchecked Send
         discardOutput(of: call)
         call.partBytesLeft = 0
         dropPartial(call)
-        if call.headerBytes > 0 { loop.memory.chargeLasting(-call.headerBytes) }
+        if call.headerBytes > 0 { loop.memory.chargeLongLived(-call.headerBytes) }
         call.headerBytes = 0
         if wasOpen && call.isStarted {
             loop.touchRPC()
-            loop.rpc.cancelled(call, reason)
+            loop.rpc.canceled(call, reason)
             loop.rpc.finished(call, .cancelled)
         }
         if let stream = call.http?.stream {
             call.http?.stream = nil
-            stream.leave()
+            stream.detach()
             if wasOpen { loop.http.closed(stream) }
         }
         call.context = nil

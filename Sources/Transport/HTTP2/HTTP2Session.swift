@@ -24,7 +24,7 @@ struct HTTP2Session {
         nghttp2_option_set_no_auto_window_update(options, 1)
         // Some answers to pings are held back (HTTP2Connection+Limits.swift).
         nghttp2_option_set_no_auto_ping_ack(options, 1)
-        nghttp2_option_set_max_outbound_ack(options, Limits.acknowledgementsMax)
+        nghttp2_option_set_max_outbound_ack(options, Limits.acknowledgmentsMax)
         nghttp2_option_set_max_settings(options, Limits.settingsPerFrameMax)
         nghttp2_option_set_max_reserved_remote_streams(options, 0)
         nghttp2_option_set_max_continuations(options, Limits.continuationsMax)
@@ -53,11 +53,11 @@ struct HTTP2Session {
                     settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue),
                     value: limits.advertisedStreamsMax))
         }
-        let settled = nghttp2_submit_settings(
+        let settingsStatus = nghttp2_submit_settings(
             pointer, UInt8(NGHTTP2_FLAG_NONE.rawValue), settings, settings.count)
-        let widened = nghttp2_session_set_local_window_size(
+        let windowStatus = nghttp2_session_set_local_window_size(
             pointer, UInt8(NGHTTP2_FLAG_NONE.rawValue), 0, Limits.connectionWindowBytes)
-        precondition(settled == 0 && widened == 0, "nghttp2 refused its first settings")
+        precondition(settingsStatus == 0 && windowStatus == 0, "nghttp2 refused its first settings")
     }
 
     /// Frees the session; nothing may use it afterwards.
@@ -99,7 +99,7 @@ struct HTTP2Session {
     }
 
     /// Queues the answer to a PING; not 0 if too many wait already, or there is no memory.
-    func answerPing(_ payload: UInt64) -> Int32 {
+    func acknowledgePing(_ payload: UInt64) -> Int32 {
         withUnsafeBytes(of: payload) { bytes in
             nghttp2_submit_ping(
                 pointer, UInt8(NGHTTP2_FLAG_ACK.rawValue),

@@ -29,13 +29,13 @@ final class HTTPExchange {
 extension HTTP2Connection {
     func beginHTTP(_ call: RPCCall) {
         call.http = HTTPExchange(
-            method: headers.isPost ? "POST" : headers.rare.method, target: headers.rare.path,
-            headers: headers.rare.all)
+            method: headers.isPost ? "POST" : headers.extras.method, target: headers.extras.path,
+            headers: headers.extras.all)
         // Headers are kept until the request is complete, and count like its body.
         call.partialBytes = headers.byteCount
         partialBytes += headers.byteCount
         guard partialBytes <= limits.partialBytesMax else {
-            answerHTTP(call, HTTPResponse(status: 503))
+            respondHTTP(call, HTTPResponse(status: 503))
             return
         }
         if call.isRemoteClosed { handleHTTP(call) }
@@ -44,18 +44,18 @@ extension HTTP2Connection {
     func bodyReceived(_ call: RPCCall, _ bytes: UnsafeRawBufferPointer) {
         guard let exchange = call.http else { return }
         if exchange.body.count + bytes.count > limits.httpBodyBytesMax {
-            let refusal = loop.http.refusal(tooLarge: exchange.request(from: peer))
-            return answerHTTP(call, refusal)
+            let rejection = loop.http.rejection(tooLarge: exchange.request(from: peer))
+            return respondHTTP(call, rejection)
         }
         if partialBytes + bytes.count > limits.partialBytesMax {
-            return answerHTTP(call, HTTPResponse(status: 413))
+            return respondHTTP(call, HTTPResponse(status: 413))
         }
         guard
             loop.admitsIncomplete(
                 bytes: calls.count < Limits.fewCalls
                     ? exchange.body.count + bytes.count : partialBytes, from: peer)
         else {
-            return answerHTTP(call, HTTPResponse(status: 503))
+            return respondHTTP(call, HTTPResponse(status: 503))
         }
         exchange.body.append(contentsOf: bytes)
         call.partialBytes += bytes.count
@@ -66,7 +66,7 @@ extension HTTP2Connection {
         guard let exchange = call.http else { return }
         guard bufferedBytes <= limits.outputBytesMax,
             loop.bufferedBytes <= loop.limits.burstBytesMax
-        else { return answerHTTP(call, HTTPResponse(status: 503)) }
+        else { return respondHTTP(call, HTTPResponse(status: 503)) }
         partialBytes -= call.partialBytes
         call.partialBytes = 0
         let request = exchange.request(body: exchange.body, from: peer)
@@ -76,18 +76,18 @@ extension HTTP2Connection {
         exchange.stream = stream
         if loop.http.open(request, stream) { return }
         exchange.stream = nil
-        stream.leave()
+        stream.detach()
         let eventLoop = loop.eventLoop
         loop.http.handle(request) { response in
             if eventLoop.inEventLoop {
-                call.connection.answerHTTP(call, response)
+                call.connection.respondHTTP(call, response)
             } else {
-                eventLoop.execute { call.connection.answerHTTP(call, response) }
+                eventLoop.execute { call.connection.respondHTTP(call, response) }
             }
         }
     }
 
-    func answerHTTP(_ call: RPCCall, _ response: HTTPResponse) {
+    func respondHTTP(_ call: RPCCall, _ response: HTTPResponse) {
         guard call.phase == .open, session != nil else { return }
         partialBytes -= call.partialBytes
         call.http?.body = []
@@ -178,7 +178,7 @@ extension HTTP2Connection {
 extension RPCCall: HTTPStreamSink {
     func respond(_ response: HTTPResponse) {
         http?.stream = nil
-        connection.answerHTTP(self, response)
+        connection.respondHTTP(self, response)
     }
 
     func begin(_ response: HTTPResponse) { connection.beginHTTP(self, response) }

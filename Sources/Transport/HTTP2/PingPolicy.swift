@@ -21,10 +21,10 @@ struct PingPolicy {
     }
 
     /// Whether something was sent since the last ping.
-    var isForgiven: Bool { hasSent }
+    var hasSentSincePing: Bool { hasSent }
 
     /// Takes a ping that what was sent before allows.
-    mutating func forgive(at now: Int64) {
+    mutating func resetStrikes(at now: Int64) {
         hasSent = false
         sentBytes = 0
         strikes = 0
@@ -33,8 +33,8 @@ struct PingPolicy {
 
     /// Judges a ping; false when it is the strike that ends the connection.
     mutating func allows(at now: Int64, hasOpenStreams: Bool, limits: ConnectionLimits) -> Bool {
-        if isForgiven {
-            forgive(at: now)
+        if hasSentSincePing {
+            resetStrikes(at: now)
             return true
         }
         defer { lastPing = now }

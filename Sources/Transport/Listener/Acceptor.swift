@@ -29,7 +29,7 @@ struct Acceptor: Sendable {
         channel.closeFuture.whenComplete { [children, allowance] _ in
             loop.countConnection(-1, bytes: bytes)
             children.remove(channel)
-            allowance.giveBack()
+            allowance.release()
             counters.connectionsOpen.wrappingSubtract(1, ordering: .relaxed)
         }
         return channel.eventLoop.makeCompletedFuture {
@@ -41,7 +41,7 @@ struct Acceptor: Sendable {
     private func admit(_ channel: any Channel, _ address: String) -> Bool {
         guard allowance.take(for: address) else { return false }
         guard children.insert(channel) else {
-            allowance.giveBack()
+            allowance.release()
             registry.report(
                 .connectionRefused(peer: address, limit: configuration.limits.connectionsMax))
             return false
@@ -52,7 +52,7 @@ struct Acceptor: Sendable {
     private func configure(
         _ pipeline: ChannelPipeline.SynchronousOperations, _ loop: LoopContext, address: String
     ) throws {
-        let isTLS = tls != nil && !configuration.takesPlainText
+        let isTLS = tls != nil && !configuration.acceptsPlainText
         if let tls, isTLS { try pipeline.addHandler(handler(of: tls, loop, address)) }
         let detector = ProtocolDetector(
             loop: loop, peer: PeerInfo(address: address, isTLS: isTLS),

@@ -8,7 +8,7 @@ import NIOCore
 /// Whether the channel of one connection keeps what it is given.
 struct BufferLending {
     /// Whether the channel kept a buffer, and has not been seen empty since.
-    private var isKept = false
+    private var isRetained = false
 
     /// What to write of the buffer: itself, or a copy where a channel that still holds bytes would keep it for few.
     ///
@@ -17,14 +17,14 @@ struct BufferLending {
         of buffer: ByteBuffer, for context: ChannelHandlerContext
     ) -> ByteBuffer {
         // Asking the channel costs more than a look at a flag, so most writes don't.
-        if isKept { isKept = context.channel.unwrittenBytes > 0 }
-        guard isKept, buffer.readableBytes < buffer.capacity / 2 else { return buffer }
+        if isRetained { isRetained = context.channel.unwrittenBytes > 0 }
+        guard isRetained, buffer.readableBytes < buffer.capacity / 2 else { return buffer }
         return ByteBufferAllocator().buffer(buffer: buffer)
     }
 
     /// Looks, after the write, whether the channel kept the buffer.
     mutating func wrote(_ buffer: inout ByteBuffer) {
-        let isBack = buffer.modifyIfUniquelyOwned { _ in true } ?? false
-        if !isBack { isKept = true }
+        let isReturned = buffer.modifyIfUniquelyOwned { _ in true } ?? false
+        if !isReturned { isRetained = true }
     }
 }

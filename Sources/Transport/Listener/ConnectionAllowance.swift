@@ -68,7 +68,7 @@ public final class ConnectionAllowance: Sendable {
     }
 
     /// Gives back the place of a closed connection.
-    func giveBack() {
+    func release() {
         state.withLock { $0.open -= 1 }
     }
 

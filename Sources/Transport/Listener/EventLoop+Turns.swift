@@ -8,7 +8,7 @@ extension NIOIsolatedEventLoop {
     ///
     /// NIO does all tasks that there are, and those that they add, before it looks at them again. Only a task that is
     /// due later lets it; and it is made so behind what this turn has added, which could take until then.
-    package func executeBehindInput(_ task: @escaping () -> Void) {
+    package func executeAfterPendingIO(_ task: @escaping () -> Void) {
         execute { scheduleTask(in: .nanoseconds(Limits.turnPauseNanoseconds), task) }
     }
 }

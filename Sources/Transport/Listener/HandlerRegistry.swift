@@ -45,15 +45,15 @@ public final class HandlerRegistry: Sendable {
 
     /// Waits, after `Listener.drain`, for the last answers and for the clients to hang up, but not for long;
     /// must not be called on an event loop.
-    public func awaitLastCalls() {
-        let began = NIODeadline.now()
-        var lastBusy = began
+    public func awaitDrain() {
+        let startTime = NIODeadline.now()
+        var lastBusy = startTime
         while counts.connectionsOpen > 0 {
             let isBusy = isBusy(after: .microseconds(500))
             let now = NIODeadline.now()
             if isBusy { lastBusy = now }
-            guard now - began < .nanoseconds(Limits.lastCallsNanoseconds),
-                now - lastBusy < .nanoseconds(Limits.farewellNanoseconds)
+            guard now - startTime < .nanoseconds(Limits.drainTimeoutNanoseconds),
+                now - lastBusy < .nanoseconds(Limits.disconnectGraceNanoseconds)
             else { return }
         }
     }

@@ -94,7 +94,7 @@ public final class Listener: Sendable {
     /// Stops accepting, ends calls that may wait for ever, lets the others finish, and closes each connection
     /// after its last one.
     public func drain() {
-        socketFile?.noteAccess()
+        socketFile?.saveAccess()
         // First no more are accepted, then those there are get the event.
         channel.close(promise: nil)
         channel.closeFuture.whenComplete { [children] _ in
@@ -109,7 +109,7 @@ public final class Listener: Sendable {
     /// Closes the socket and all connections, and returns when they are closed; not on an event
     /// loop.
     public func close() {
-        socketFile?.noteAccess()
+        socketFile?.saveAccess()
         channel.close(promise: nil)
         wait(channel.closeFuture)
         socketFile?.remove()

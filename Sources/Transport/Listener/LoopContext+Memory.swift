@@ -8,7 +8,7 @@ internal import NIOCore
 extension LoopContext {
     /// Whether there is memory for another connection, if necessary in place of the one that was idle longest.
     func admitsConnection(bytes: Int, from address: String) -> Bool {
-        if connectionCount < Limits.includedConnections || memory.admits(connection: bytes) {
+        if connectionCount < Limits.guaranteedConnections || memory.admits(connection: bytes) {
             return true
         }
         let idle = connections.lazy.filter {
@@ -19,17 +19,17 @@ extension LoopContext {
         guard let idle, nowNanoseconds - idle.lastReadNanoseconds >= Limits.idleNanoseconds,
             memory.admitsLarge(bytes)
         else {
-            memory.memory.note(.connectionRefused, client: address)
+            memory.memory.record(.connectionRefused, client: address)
             return false
         }
-        memory.memory.note(.idleConnection, client: idle.peer.address)
+        memory.memory.record(.idleConnection, client: idle.peer.address)
         idle.closeIdle()
         return true
     }
 
     func countConnection(_ count: Int, bytes: Int) {
         connectionCount += count
-        memory.chargeLasting(count * bytes)
+        memory.chargeLongLived(count * bytes)
     }
 
     /// Whether a request, of which so many bytes have arrived and are charged, may go on.
@@ -43,7 +43,7 @@ extension LoopContext {
     }
 
     private func admits(_ hasMemory: Bool, from peer: PeerInfo) -> Bool {
-        if !hasMemory { memory.memory.note(.requestRefused, client: peer.address) }
+        if !hasMemory { memory.memory.record(.requestRefused, client: peer.address) }
         return hasMemory
     }
 
@@ -53,7 +53,7 @@ extension LoopContext {
         isWatchingClients = true
         eventLoop.scheduleTask(in: .nanoseconds(Limits.progressCheckNanoseconds)) {
             self.isWatchingClients = false
-            if self.memory.isShort { self.cancelSlowClients() }
+            if self.memory.isUnderPressure { self.cancelSlowClients() }
             if self.bufferedBytes + self.partialBytes + self.channelBytes > 0 {
                 self.watchClients()
             }
@@ -62,10 +62,10 @@ extension LoopContext {
 
     private func cancelSlowClients() {
         let now = nowNanoseconds
-        let holders = answerHolders.filter { $0.heldBytes > ClientMemory.smallBytesMax }
-        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where memory.isShort {
+        let holders = responseHolders.filter { $0.heldBytes > ClientMemory.smallBytesMax }
+        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where memory.isUnderPressure {
             guard holder.cancelIfSlow(at: now) else { continue }
-            memory.memory.note(.slowClient, client: holder.peer.address)
+            memory.memory.record(.slowClient, client: holder.peer.address)
         }
     }
 }

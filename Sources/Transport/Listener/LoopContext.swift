@@ -26,10 +26,10 @@ package final class LoopContext: @unchecked Sendable {
     let tlsBuffers = TLSBuffers()
     private(set) var connections: [HTTP2Connection] = []
     /// Of the connections over HTTP/1.1 and WebSockets, those whose clients have answers to read.
-    private(set) var accounts: [ObjectIdentifier: any AnswerHolder] = [:]
+    private(set) var accounts: [ObjectIdentifier: any ResponseHolder] = [:]
     /// Calls, unsent bytes of answers, and bytes of incomplete requests of all connections.
     var callCount = 0 {
-        didSet { memory.chargeLasting((callCount - oldValue) * Limits.callBytes) }
+        didSet { memory.chargeLongLived((callCount - oldValue) * Limits.callBytes) }
     }
     var bufferedBytes = 0 {
         didSet { memory.charge(bufferedBytes - oldValue) }
@@ -50,13 +50,13 @@ package final class LoopContext: @unchecked Sendable {
         didSet { memory.charge(pipelinedBytes - oldValue) }
     }
     /// Answers over HTTP/1.1 that are not given or not written to their end.
-    var unansweredCalls = 0
+    var pendingResponses = 0
     private var dirty: [HTTP2Connection] = []
     private var flushing: [HTTP2Connection] = []
     /// Connections that held back the answer to a ping when they were last looked at, or have since.
     private(set) var pinged: [HTTP2Connection] = []
     private var isTurnScheduled = false
-    private var turnBegan: Int64 = 0
+    private var turnStartTime: Int64 = 0
     private var isEndingTurn = false
     private var isRPCTouched = false
     private var armedDeadline = UInt64.max
@@ -92,7 +92,7 @@ package final class LoopContext: @unchecked Sendable {
     var nowNanoseconds: Int64 { Int64(eventLoop.now.uptimeNanoseconds) }
 
     /// Whether answers are still to be given or written.
-    var isBusy: Bool { unansweredCalls > 0 || connections.contains { $0.isBusy } }
+    var isBusy: Bool { pendingResponses > 0 || connections.contains { $0.isBusy } }
 
     func register(_ connection: HTTP2Connection) {
         connection.slot = connections.count
@@ -148,12 +148,12 @@ package final class LoopContext: @unchecked Sendable {
         let hasFew = connection.calls.count < Limits.fewCalls
         // A few calls are always admitted, so that an open connection can renew its leases.
         guard
-            connection.calls.count < Limits.includedCalls
+            connection.calls.count < Limits.guaranteedCalls
                 || (hasFew
-                    ? memory.admits(request: Limits.callBytes, isModest: true)
-                    : memory.admits(lasting: Limits.callBytes, isModest: false))
+                    ? memory.admits(request: Limits.callBytes, isLightlyLoaded: true)
+                    : memory.admits(longLived: Limits.callBytes, isLightlyLoaded: false))
         else {
-            memory.memory.note(.streamRefused, client: connection.peer.address)
+            memory.memory.record(.streamRefused, client: connection.peer.address)
             return false
         }
         guard callCount >= limits.callsMax else { return true }
@@ -164,10 +164,10 @@ package final class LoopContext: @unchecked Sendable {
     private func reportCalls() {
         let now = nowNanoseconds
         guard now >= nextCallsReport,
-            let most = connections.max(by: { $0.calls.count < $1.calls.count })
+            let busiest = connections.max(by: { $0.calls.count < $1.calls.count })
         else { return }
         nextCallsReport = now + Limits.shortageReportNanoseconds
-        report(.callsRefused(peer: most.peer.address, calls: most.calls.count))
+        report(.callsRefused(peer: busiest.peer.address, calls: busiest.calls.count))
     }
 
     /// Has `endOfTurn` called at the end of this turn.
@@ -181,7 +181,7 @@ package final class LoopContext: @unchecked Sendable {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true
         // What the end of a turn schedules runs before any socket is looked at, and belongs to that turn.
-        if !isEndingTurn { turnBegan = nowNanoseconds }
+        if !isEndingTurn { turnStartTime = nowNanoseconds }
         eventLoop.execute { self.endTurn() }
     }
 
@@ -196,50 +196,50 @@ package final class LoopContext: @unchecked Sendable {
         swap(&dirty, &flushing)
         for connection in flushing { connection.flush() }
         flushing.removeAll(keepingCapacity: true)
-        relieve()
+        shedLoad()
         if bufferedBytes + partialBytes + channelBytes > 0 { watchClients() }
     }
 
     /// Takes from the connections that hold most, once all together hold more than they may: no client can
     /// keep the others out by what it does not read, or does not send.
-    private func relieve() {
+    private func shedLoad() {
         // Down to where there is some room, so that the next calls are not refused.
         if bufferedBytes > limits.outputBytesMax {
             // As of the turn's beginning: while the loop is at work, no client can take anything.
-            dropAnswers(
-                of: answerHolders.filter { $0.isSlow(at: turnBegan) },
+            dropResponses(
+                of: responseHolders.filter { $0.isSlow(at: turnStartTime) },
                 until: limits.outputBytesMax / 4 * 3)
         }
         // Calls are refused only above this, so clients that read just enough keep nobody out either.
         if bufferedBytes > limits.burstBytesMax {
-            dropAnswers(of: answerHolders, until: limits.burstBytesMax / 4 * 3)
+            dropResponses(of: responseHolders, until: limits.burstBytesMax / 4 * 3)
         }
         if partialBytes > limits.partialBytesMax {
-            let wanted = limits.partialBytesMax / 4 * 3
+            let targetBytes = limits.partialBytesMax / 4 * 3
             for connection in connections.sorted(by: { $0.partialBytes > $1.partialBytes })
-            where partialBytes > wanted {
+            where partialBytes > targetBytes {
                 reportOverload(
                     connection, "\(connection.partialBytes) bytes of requests are incomplete")
-                memory.memory.note(.requestRefused, client: connection.peer.address)
-                connection.refuseIncomplete(until: wanted)
+                memory.memory.record(.requestRefused, client: connection.peer.address)
+                connection.refuseIncomplete(until: targetBytes)
             }
         }
     }
 
-    var answerHolders: [any AnswerHolder] {
-        (connections as [any AnswerHolder]) + accounts.values
+    var responseHolders: [any ResponseHolder] {
+        (connections as [any ResponseHolder]) + accounts.values
     }
 
-    private func dropAnswers(of holders: [any AnswerHolder], until wanted: Int) {
+    private func dropResponses(of holders: [any ResponseHolder], until targetBytes: Int) {
         for holder in holders.sorted(by: { $0.bufferedBytes > $1.bufferedBytes })
-        where bufferedBytes > wanted && holder.bufferedBytes > 0 {
+        where bufferedBytes > targetBytes && holder.bufferedBytes > 0 {
             reportOverload(holder, "\(holder.bufferedBytes) bytes of responses are unread")
-            memory.memory.note(.slowClient, client: holder.peer.address)
-            holder.dropAnswers(until: wanted)
+            memory.memory.record(.slowClient, client: holder.peer.address)
+            holder.dropResponses(until: targetBytes)
         }
     }
 
-    private func reportOverload(_ connection: any AnswerHolder, _ reason: String) {
+    private func reportOverload(_ connection: any ResponseHolder, _ reason: String) {
         guard overloadReports.admit(at: nowNanoseconds, max: 1) else { return }
         report(.overloaded(peer: connection.peer.address, reason: reason))
     }
@@ -253,28 +253,28 @@ package final class LoopContext: @unchecked Sendable {
         guard !connection.isPinged else { return }
         connection.isPinged = true
         pinged.append(connection)
-        if pinged.count == 1 { answerPings(after: Limits.pingHoldNanoseconds) }
+        if pinged.count == 1 { acknowledgePings(after: Limits.pingHoldNanoseconds) }
     }
 
-    private func answerPings(after nanoseconds: Int64) {
-        eventLoop.scheduleTask(in: .nanoseconds(nanoseconds)) { self.answerPings() }
+    private func acknowledgePings(after nanoseconds: Int64) {
+        eventLoop.scheduleTask(in: .nanoseconds(nanoseconds)) { self.acknowledgePings() }
     }
 
-    private func answerPings() {
+    private func acknowledgePings() {
         let step = Limits.pingHoldNanoseconds / 2
         let now = nowNanoseconds
-        let looked = pinged
+        let pending = pinged
         pinged = []
-        for connection in looked {
+        for connection in pending {
             // What has waited for less than a step may wait for one more.
             if let ping = connection.heldPing, now - ping.arrival < step {
                 pinged.append(connection)
                 continue
             }
             connection.isPinged = false
-            if connection.answerHeldPing() { markDirty(connection) }
+            if connection.acknowledgeHeldPing() { markDirty(connection) }
         }
-        if !pinged.isEmpty { answerPings(after: step) }
+        if !pinged.isEmpty { acknowledgePings(after: step) }
     }
 
     /// Wakes the loop when a deadline passes.

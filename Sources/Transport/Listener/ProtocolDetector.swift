@@ -10,7 +10,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    private enum Verdict {
+    private enum Detection {
         case http1
         case http2
         case tls
@@ -92,10 +92,10 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
         } else {
             received = buffer
         }
-        install(judge(), context)
+        install(detect(), context)
     }
 
-    private func judge() -> Verdict {
+    private func detect() -> Detection {
         guard let received else { return .undecided }
         return received.withUnsafeReadableBytes { bytes in
             if bytes.first == 0x16, !peer.isTLS { return .tls }
@@ -108,10 +108,10 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
         }
     }
 
-    private func install(_ verdict: Verdict, _ context: ChannelHandlerContext) {
+    private func install(_ detection: Detection, _ context: ChannelHandlerContext) {
         let pipeline = context.pipeline.syncOperations
         do {
-            switch verdict {
+            switch detection {
             case .undecided: return
             case .tls:
                 guard let makeTLS else {

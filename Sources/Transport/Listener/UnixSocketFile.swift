@@ -44,7 +44,7 @@ struct UnixSocketFile: Sendable {
     }
 
     /// Notes who may connect; to be called before the socket is closed, for its file goes then.
-    func noteAccess() {
+    func saveAccess() {
         var info = stat()
         guard lstat(path, &info) == 0, info.st_mode & S_IFMT == S_IFSOCK else { return }
         let access = Access(mode: info.st_mode & 0o777, owner: info.st_uid, group: info.st_gid)

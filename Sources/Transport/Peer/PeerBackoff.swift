@@ -7,17 +7,17 @@ struct PeerBackoff {
     private let minNanoseconds: Int64
     private let maxNanoseconds: Int64
     /// The longest wait after a failure that lasts.
-    private let lastingMaxNanoseconds: Int64
+    private let persistentMaxNanoseconds: Int64
     private var step: Int64 = 0
     private var seed: UInt64
 
     init(
-        minNanoseconds: Int64, maxNanoseconds: Int64, lastingMaxNanoseconds: Int64, seed: UInt64
+        minNanoseconds: Int64, maxNanoseconds: Int64, persistentMaxNanoseconds: Int64, seed: UInt64
     ) {
         precondition(0 < minNanoseconds && minNanoseconds <= maxNanoseconds, "\(minNanoseconds)")
         self.minNanoseconds = minNanoseconds
         self.maxNanoseconds = maxNanoseconds
-        self.lastingMaxNanoseconds = max(maxNanoseconds, lastingMaxNanoseconds)
+        self.persistentMaxNanoseconds = max(maxNanoseconds, persistentMaxNanoseconds)
         self.seed = seed
     }
 
@@ -28,17 +28,17 @@ struct PeerBackoff {
 
     /// The wait before the next attempt.
     ///
-    /// - Parameter isLasting: whether the last one failed for a reason that lasts.
-    mutating func next(isLasting: Bool = false) -> Int64 {
-        let longest = isLasting ? lastingMaxNanoseconds : maxNanoseconds
+    /// - Parameter isPersistent: whether the last one failed for a reason that lasts.
+    mutating func next(isPersistent: Bool = false) -> Int64 {
+        let longest = isPersistent ? persistentMaxNanoseconds : maxNanoseconds
         let wait = min(step, longest)
         step = min(longest, max(minNanoseconds, wait * 2))
         guard wait > 0 else { return 0 }
-        return wait - Int64(draw() % UInt64(wait / 2 + 1))
+        return wait - Int64(nextRandom() % UInt64(wait / 2 + 1))
     }
 
     // SplitMix64 (Steele, Lea, Flood 2014).
-    private mutating func draw() -> UInt64 {
+    private mutating func nextRandom() -> UInt64 {
         seed &+= 0x9E37_79B9_7F4A_7C15
         var mixed = seed
         mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9

@@ -5,7 +5,7 @@ public import Calls
 public import NIOCore
 
 /// What is known of the other side once its hello or answer is believed.
-struct PeerIntroduction {
+struct PeerHandshakeInfo {
     var channel: PeerChannel
     var member: UInt64
     var version: UInt16
@@ -36,9 +36,9 @@ public final class PeerConnection: Sendable {
 
     private let outbox: PeerOutbox
     private let session: PeerSession
-    private let owned: NIOLoopBoundBox<AnyObject?>
+    private let stateBox: NIOLoopBoundBox<AnyObject?>
 
-    init(_ other: PeerIntroduction, address: String, session: PeerSession) {
+    init(_ other: PeerHandshakeInfo, address: String, session: PeerSession) {
         channel = other.channel
         member = other.member
         version = other.version
@@ -49,13 +49,13 @@ public final class PeerConnection: Sendable {
         self.session = session
         eventLoop = session.eventLoop
         outbox = session.outbox
-        owned = .makeEmptyBox(valueType: AnyObject.self, eventLoop: session.eventLoop)
+        stateBox = .makeEmptyBox(valueType: AnyObject.self, eventLoop: session.eventLoop)
     }
 
     /// The handler's own state of the connection; only on its event loop.
     public var state: AnyObject? {
-        get { owned.value }
-        set { owned.value = newValue }
+        get { stateBox.value }
+        set { stateBox.value = newValue }
     }
 
     /// Queues frames, all or none, in order; false when the queue is full or the connection over.

@@ -1,6 +1,6 @@
 // PeerDialer.swift: connects to another member once.
 // Belongs here: TCP, and one answer for every attempt. Never here: trying again (PeerLink.swift), DNS
-// (PeerNames.swift).
+// (PeerResolver.swift).
 
 public import Calls
 import NIOCore
@@ -53,7 +53,7 @@ struct PeerDial: Sendable {
                 addresses.completeWith(
                     Result { [try SocketAddress(unixDomainSocketPath: url.host)] })
             } else {
-                settings.names.find(
+                settings.resolver.resolve(
                     url.address ?? url.host, limits: settings.limits, for: addresses)
             }
         }
@@ -78,7 +78,7 @@ struct PeerDial: Sendable {
         connected.whenComplete { result in
             switch result {
             case .failure(let error): fail(error)
-            case .success(let channel): greet(on: channel, settings)
+            case .success(let channel): startHandshake(on: channel, settings)
             }
         }
     }
@@ -93,30 +93,30 @@ struct PeerDial: Sendable {
 
     /// Handlers are added when the connection stands: of a name with two addresses NIO tries both,
     /// and only one attempt may be heard of.
-    private func greet(on channel: any Channel, _ settings: PeerSettings) {
-        let greeter = PeerDialingGreeter(self, settings: settings)
+    private func startHandshake(on channel: any Channel, _ settings: PeerSettings) {
+        let negotiator = PeerDialingNegotiator(self, settings: settings)
         guard channel.isActive else {
-            greeter.failed("the other side closed it at once")
+            negotiator.failed("the other side closed it at once")
             return
         }
         PeerSockets.limitRetransmissionBackoff(on: channel)
         do {
             let handshake = try PeerSockets.install(
-                greeter, on: channel, settings: settings, address: url.description,
+                negotiator, on: channel, settings: settings, address: url.description,
                 role: url.isTLS ? .dialing(host: url.certifiedHost) : nil, remoteIP: nil)
             // TLS may have failed before the handshake was there to hear of it.
             if !channel.isActive { handshake.end() }
         } catch {
-            greeter.failed("\(error)")
+            negotiator.failed("\(error)")
             channel.close(promise: nil)
         }
     }
 
     private func text(of error: any Error) -> String {
         switch error {
-        case PeerNameFault.unknown:
+        case PeerResolverError.unknown:
             "\(url.host) has no address: is the name right, and does DNS know it?"
-        case PeerNameFault.silent:
+        case PeerResolverError.timedOut:
             "DNS does not respond for \(url.host): are its name servers up?"
         case ChannelError.connectTimeout: "connection timed out: is the host up and the port open?"
         case let error as NIOConnectionError:
@@ -133,20 +133,20 @@ private struct KnownAddresses: Resolver, Sendable {
     let addresses: [SocketAddress]
 
     func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        answer(port) { if case .v4 = $0 { true } else { false } }
+        resolve(port) { if case .v4 = $0 { true } else { false } }
     }
 
     func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        answer(port) { if case .v6 = $0 { true } else { false } }
+        resolve(port) { if case .v6 = $0 { true } else { false } }
     }
 
     func cancelQueries() {}
 
-    private func answer(
-        _ port: Int, _ isAsked: (SocketAddress) -> Bool
+    private func resolve(
+        _ port: Int, _ isIncluded: (SocketAddress) -> Bool
     ) -> EventLoopFuture<[SocketAddress]> {
-        var found = addresses.filter(isAsked)
-        for place in found.indices { found[place].port = port }
+        var found = addresses.filter(isIncluded)
+        for index in found.indices { found[index].port = port }
         return loop.makeSucceededFuture(found)
     }
 }

@@ -74,7 +74,7 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
     /// TLS or the hello failed.
     case handshake(url: String, reason: String)
     /// One side does not believe the other's certificate, or ended the connection once it had seen it.
-    case distrusted(url: String, reason: String)
+    case untrusted(url: String, reason: String)
     /// The member refused.
     case refusedByPeer(url: String, PeerRefusal, String)
     /// What the member says about itself is not what was expected.
@@ -85,9 +85,9 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whether it lasts until somebody changes a certificate, a setting or the program.
     ///
     /// Each attempt costs both sides a handshake.
-    var isLasting: Bool {
+    var isPersistent: Bool {
         switch self {
-        case .distrusted: true
+        case .untrusted: true
         case .refusedByPeer(_, let refusal, _), .refusedByUs(_, let refusal, _):
             switch refusal {
             case .wrongCluster, .removedMember, .versionMismatch, .malformed, .notAllowed: true
@@ -99,11 +99,11 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     /// Whether the host is up, and the member may start at any moment.
-    var isBeforeStart: Bool {
+    var isPeerStarting: Bool {
         switch self {
         case .unreachable(_, let reason): reason == String(cString: strerror(ECONNREFUSED))
         case .refusedByPeer(_, let refusal, _): refusal == .busy
-        case .handshake, .distrusted, .refusedByUs, .noCertificate: false
+        case .handshake, .untrusted, .refusedByUs, .noCertificate: false
         }
     }
 
@@ -111,7 +111,7 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
     public var description: String {
         switch self {
         case .unreachable(let url, let reason): "cannot connect to \(url): \(reason)"
-        case .handshake(let url, let reason), .distrusted(let url, let reason):
+        case .handshake(let url, let reason), .untrusted(let url, let reason):
             "connection to \(url) failed: \(reason)"
         case .refusedByPeer(let url, let code, let text): "\(url) refused (\(code)): \(text)"
         case .refusedByUs(let url, let code, let text): "\(url) is not used (\(code)): \(text)"

@@ -43,19 +43,19 @@ struct PeerFrameDecoder {
         if partial.readableBytes == 0 {
             guard input.readableBytes > 0 else { return nil }
             let length = try frameLength(of: input)
-            if let length, input.readableBytes >= PeerWire.frameHeadBytes + length {
+            if let length, input.readableBytes >= PeerWire.frameHeaderBytes + length {
                 return try check(&input, length: length)
             }
-            partial.clear(minimumCapacity: PeerWire.frameHeadBytes + (length ?? 0))
+            partial.clear(minimumCapacity: PeerWire.frameHeaderBytes + (length ?? 0))
         }
-        fill(to: PeerWire.frameHeadBytes)
+        fill(to: PeerWire.frameHeaderBytes)
         if let length = try frameLength(of: partial) {
-            partial.reserveCapacity(PeerWire.frameHeadBytes + length)
-            fill(to: PeerWire.frameHeadBytes + length)
-            if partial.readableBytes == PeerWire.frameHeadBytes + length {
-                var whole = ByteBuffer()
-                swap(&whole, &partial)
-                return try check(&whole, length: length)
+            partial.reserveCapacity(PeerWire.frameHeaderBytes + length)
+            fill(to: PeerWire.frameHeaderBytes + length)
+            if partial.readableBytes == PeerWire.frameHeaderBytes + length {
+                var frame = ByteBuffer()
+                swap(&frame, &partial)
+                return try check(&frame, length: length)
             }
         }
         // What was read is let go as soon as nothing of it is needed.
@@ -66,8 +66,8 @@ struct PeerFrameDecoder {
     /// Moves input to the partial frame until that has `count` bytes.
     private mutating func fill(to count: Int) {
         let missing = min(count - partial.readableBytes, input.readableBytes)
-        guard missing > 0, var piece = input.readSlice(length: missing) else { return }
-        partial.writeBuffer(&piece)
+        guard missing > 0, var chunk = input.readSlice(length: missing) else { return }
+        partial.writeBuffer(&chunk)
     }
 
     /// The length of kind and payload once the frame's head has come.
@@ -82,7 +82,7 @@ struct PeerFrameDecoder {
             if length == 0x5452_414D { throw .secondHello }
             throw .tooLong(bytes: Int(length), max: frameBytesMax)
         }
-        return buffer.readableBytes >= PeerWire.frameHeadBytes ? Int(length) : nil
+        return buffer.readableBytes >= PeerWire.frameHeaderBytes ? Int(length) : nil
     }
 
     private func check(
@@ -103,7 +103,7 @@ struct PeerFrameDecoder {
 enum PeerFrameEncoder {
     /// Bytes of a frame on the wire.
     static func count(_ frame: PeerOutgoing) -> Int {
-        PeerWire.frameHeadBytes + 1 + frame.payload.count
+        PeerWire.frameHeaderBytes + 1 + frame.payload.count
     }
 
     /// Writes a frame; the one copy of its payload on this side.

@@ -52,13 +52,13 @@ public struct PeerSettings: Sendable {
     /// Where frames and news of connections go.
     public var handler: any PeerHandler
     /// Where connections lead that speak as a client; nil refuses them.
-    public var callers: PeerCallers?
+    public var clientRelay: PeerClientRelay?
     /// The bounds.
     public var limits: PeerLimits
     /// Where reports for the log go; called on event loops.
     public var report: @Sendable (PeerEvent) -> Void
     /// Where the names in URLs are looked up.
-    var names = PeerNames.shared
+    var resolver = PeerResolver.shared
 
     /// Describes what all connections have in common.
     public init(

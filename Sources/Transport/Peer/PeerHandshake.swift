@@ -1,28 +1,28 @@
 // PeerHandshake.swift: the first bytes of a connection, on either side, as a channel handler.
 // Belongs here: waiting for TLS and for the hello, the time limit, handing over to PeerSession.
-// Never here: who may connect (PeerAcceptingGreeter.swift, PeerDialingGreeter.swift).
+// Never here: who may connect (PeerAcceptingNegotiator.swift, PeerDialingNegotiator.swift).
 // A connection ends in exactly one of two ways here: the greeter's `opened`, or its `failed`.
 
 import NIOCore
 
 /// What an accepted and a dialed connection do differently; called on the connection's loop.
-protocol PeerGreeter: AnyObject {
+protocol PeerNegotiator: AnyObject {
     /// Whether this side asked for the connection.
     var isDialed: Bool { get }
     /// Where the other side's calls lead, if it may speak as a client.
-    var callers: PeerCallers? { get }
+    var clientRelay: PeerClientRelay? { get }
     /// What is said first; nil waits for the other side.
     func opening() -> ByteBuffer?
     /// What TLS has against the other side; nil is nothing.
     func secured(_ event: TLSHandshakeEvent) -> String?
     /// Judges the other side's hello or answer.
     func received(
-        _ body: ByteBuffer, make: (PeerIntroduction) -> PeerConnection
-    ) throws(PeerFault) -> PeerGreeting
+        _ body: ByteBuffer, make: (PeerHandshakeInfo) -> PeerConnection
+    ) throws(PeerFault) -> PeerHandshakeOutcome
     /// What to send to one whose hello cannot be read; nil is nothing.
     func reply(to fault: PeerFault) -> ByteBuffer?
     /// The hello is over, whatever came of it.
-    func greeted()
+    func handshakeEnded()
     func opened(_ connection: PeerConnection)
     func closed(_ connection: PeerConnection)
     /// No connection came about.
@@ -30,7 +30,7 @@ protocol PeerGreeter: AnyObject {
 }
 
 /// The verdict on a hello or an answer.
-enum PeerGreeting {
+enum PeerHandshakeOutcome {
     case open(PeerConnection, reply: ByteBuffer?)
     /// The greeter has already told whom it concerns.
     case close(reply: ByteBuffer?)
@@ -41,24 +41,24 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private let greeter: any PeerGreeter
+    private let negotiator: any PeerNegotiator
     private let settings: PeerSettings
     private let address: String
-    private let trouble: PeerCloseReason
+    private let closeReason: PeerCloseReason
     private var waitsForTLS: Bool
     private var received = ByteBuffer()
     private var timeout: Scheduled<Void>?
     private var isStarted = false
-    private var isOver = false
+    private var isFinished = false
 
     init(
-        greeter: any PeerGreeter, settings: PeerSettings, address: String, isTLS: Bool,
-        trouble: PeerCloseReason
+        negotiator: any PeerNegotiator, settings: PeerSettings, address: String, isTLS: Bool,
+        closeReason: PeerCloseReason
     ) {
-        self.greeter = greeter
+        self.negotiator = negotiator
         self.settings = settings
         self.address = address
-        self.trouble = trouble
+        self.closeReason = closeReason
         waitsForTLS = isTLS
     }
 
@@ -78,14 +78,14 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         let limit = settings.limits.handshakeNanoseconds
         timeout = context.eventLoop.scheduleTask(in: .nanoseconds(limit)) {
             let phase = self.waitsForTLS ? "TLS" : "the hello"
-            self.trouble.note("\(phase) was not finished within \(limit / 1_000_000) ms")
+            self.closeReason.note("\(phase) was not finished within \(limit / 1_000_000) ms")
             channel.close(promise: nil)
         }
         if !waitsForTLS { sendOpening(context) }
     }
 
     private func sendOpening(_ context: ChannelHandlerContext) {
-        guard let opening = greeter.opening() else { return }
+        guard let opening = negotiator.opening() else { return }
         context.writeAndFlush(wrapOutboundOut(opening), promise: nil)
     }
 
@@ -96,12 +96,12 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         }
         waitsForTLS = false
         // A client's first bytes tell the rest.
-        if event.applicationProtocol == "h2", event.inspection.fault == nil, greeter.callers != nil
+        if event.applicationProtocol == "h2", event.inspection.fault == nil, negotiator.clientRelay != nil
         {
             return
         }
-        if let fault = greeter.secured(event) {
-            greeter.failed(fault)
+        if let fault = negotiator.secured(event) {
+            negotiator.failed(fault)
             finish()
             context.close(promise: nil)
         } else {
@@ -111,37 +111,37 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        guard !isOver else { return }
+        guard !isFinished else { return }
         received.writeBuffer(&bytes)
-        if let callers = greeter.callers, PeerCallers.isCall(received) {
-            return connect(context, to: callers)
+        if let clientRelay = negotiator.clientRelay, PeerClientRelay.isHTTP2Preface(received) {
+            return connect(context, to: clientRelay)
         }
         do throws(PeerFault) {
             guard let body = try PeerWire.openEnvelope(&received) else { return }
             var session: PeerSession?
-            let greeting = try greeter.received(body) { other in
-                let made = PeerSession(
+            let outcome = try negotiator.received(body) { other in
+                let newSession = PeerSession(
                     channel: context.channel, kind: other.channel, settings: settings,
-                    greeter: greeter, trouble: trouble)
-                session = made
-                return PeerConnection(other, address: address, session: made)
+                    negotiator: negotiator, closeReason: closeReason)
+                session = newSession
+                return PeerConnection(other, address: address, session: newSession)
             }
-            switch greeting {
+            switch outcome {
             case .open(let connection, let reply):
                 guard let session else { preconditionFailure("a connection without a session") }
-                handOver(context, to: session, connection, reply)
+                startSession(context, to: session, connection, reply)
             case .close(let reply):
                 finish()
                 close(context, reply)
             }
         } catch {
-            greeter.failed("\(error)")
+            negotiator.failed("\(error)")
             finish()
-            close(context, greeter.reply(to: error))
+            close(context, negotiator.reply(to: error))
         }
     }
 
-    private func handOver(
+    private func startSession(
         _ context: ChannelHandlerContext, to session: PeerSession, _ connection: PeerConnection,
         _ reply: ByteBuffer?
     ) {
@@ -152,7 +152,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
             try pipeline.addHandler(session, position: .after(self))
         } catch {
             // The pipeline is gone; the session sees that its channel is closed.
-            trouble.note("\(error)")
+            closeReason.note("\(error)")
         }
         session.open(connection, rest: received)
         received = ByteBuffer()
@@ -160,10 +160,10 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     }
 
     /// Leads a client to where it is served.
-    private func connect(_ context: ChannelHandlerContext, to callers: PeerCallers) {
+    private func connect(_ context: ChannelHandlerContext, to clientRelay: PeerClientRelay) {
         finish()
-        greeter.greeted()
-        callers.connect(context.channel, first: received)
+        negotiator.handshakeEnded()
+        clientRelay.connect(context.channel, first: received)
         received = ByteBuffer()
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }
@@ -175,20 +175,20 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
 
     /// The channel is closed.
     func end() {
-        guard !isOver else { return }
-        greeter.failed(trouble.text ?? closedText)
+        guard !isFinished else { return }
+        negotiator.failed(closeReason.text ?? closedText)
         finish()
     }
 
     private var closedText: String {
-        greeter.isDialed
+        negotiator.isDialed
             ? "the other side closed it during the handshake; check its log, and that the URL's "
                 + "scheme matches its --listen-peer-urls"
             : "the other side closed it before its hello was complete"
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        trouble.note(SystemErrorText.of(error))
+        closeReason.note(SystemErrorText.of(error))
         context.close(promise: nil)
     }
 
@@ -198,7 +198,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     }
 
     private func finish() {
-        isOver = true
+        isFinished = true
         timeout?.cancel()
         timeout = nil
     }

@@ -26,7 +26,7 @@ extension PeerHello {
         }
         if rest.readableBytes >= 9 {
             let flags = try PeerWire.read(&rest, as: UInt8.self)
-            (history.isUnreached, history.isURLUnconfirmed) = (flags & 1 != 0, flags & 2 != 0)
+            (history.hasNoInboundPeer, history.isURLUnconfirmed) = (flags & 1 != 0, flags & 2 != 0)
             history.migration = try PeerWire.read(&rest)
         }
     }
@@ -44,7 +44,7 @@ extension PeerHello {
         body.writeInteger(history.incarnation, endianness: .little)
         body.writeInteger(history.lastTerm, endianness: .little)
         body.writeInteger(history.lastIndex, endianness: .little)
-        let flags: UInt8 = (history.isUnreached ? 1 : 0) | (history.isURLUnconfirmed ? 2 : 0)
+        let flags: UInt8 = (history.hasNoInboundPeer ? 1 : 0) | (history.isURLUnconfirmed ? 2 : 0)
         if flags != 0 || history.migration != 0 {
             body.writeInteger(flags)
             body.writeInteger(history.migration, endianness: .little)
@@ -54,7 +54,7 @@ extension PeerHello {
 }
 
 /// What the acceptor says to a hello.
-struct PeerAnswer: Equatable {
+struct PeerHelloResponse: Equatable {
     /// Nil is welcome.
     var refusal: PeerRefusal?
     var version: UInt16

@@ -12,13 +12,13 @@ public struct PeerLimits: Sendable {
     /// A later answer serves the next attempt.
     public var lookupNanoseconds: Int64 = 5_000_000_000
     /// How long it waits for a new answer where an earlier one can be used.
-    public var lookupAgainNanoseconds: Int64 = 2_000_000_000
+    public var lookupRefreshNanoseconds: Int64 = 2_000_000_000
     /// A side that has sent nothing for this long sends a ping.
     public var pingNanoseconds: Int64 = 2_000_000_000
     /// A connection on which nothing came for this many ping times in a row is closed.
     ///
     /// Counted in pings and not in time: a member that was itself held up blames nobody.
-    public var silentPingsMax = 3
+    public var missedPingsMax = 3
     /// The greatest frame of a channel: a log batch, a forwarded request, snapshot pages, an answer
     /// to a new member.
     public var frameBytesMax = PerChannel(
@@ -27,11 +27,11 @@ public struct PeerLimits: Sendable {
     public var queueBytesMax = PerChannel(
         log: 64 << 20, forward: 32 << 20, snapshot: 4 << 20, bootstrap: 4 << 20)
     /// Accepted connections that have not said hello yet, per listener; beyond, the oldest is closed.
-    public var greetingMax = 64
+    public var pendingHandshakesMax = 64
     /// Snapshot connections, and bootstrap connections, accepted at once per listener.
     public var transfersMax = 8
     /// Connections of clients at the peer port, where it takes any.
-    public var callersMax = 32
+    public var relayedClientsMax = 32
     /// Accepted connections of all channels per listener.
     public var acceptedMax = 256
     /// The first wait of a link between attempts that fail; each next one is twice as long.
@@ -43,10 +43,10 @@ public struct PeerLimits: Sendable {
     /// A member that starts with an empty disk learns of its cluster only from those that dial it.
     public var startingBackoffMaxNanoseconds: Int64 = 200_000_000
     /// The same where the last one failed for a reason that lasts, as a certificate does.
-    public var lastingBackoffMaxNanoseconds: Int64 = 10_000_000_000
+    public var persistentBackoffMaxNanoseconds: Int64 = 10_000_000_000
     /// A connection that lasted this long was a good one: when it is lost, the next attempt is made
     /// at once.
-    public var steadyNanoseconds: Int64 = 1_000_000_000
+    public var stableNanoseconds: Int64 = 1_000_000_000
     /// The interval in which failed handshakes of one remote address are counted.
     public var failureReportNanoseconds: Int64 = 30_000_000_000
     /// As many of them are reported in an interval; the rest is counted in the next report.

@@ -25,7 +25,7 @@ public final class PeerLink: Sendable {
         var failure: PeerError?
         var connection: PeerConnection?
         var openedNanoseconds: Int64 = 0
-        let failures: PeerFailures
+        let failures: PeerFailureThrottle
     }
 
     /// The member at the other end.
@@ -55,8 +55,8 @@ public final class PeerLink: Sendable {
                 backoff: PeerBackoff(
                     minNanoseconds: limits.backoffMinNanoseconds,
                     maxNanoseconds: limits.backoffMaxNanoseconds,
-                    lastingMaxNanoseconds: limits.lastingBackoffMaxNanoseconds, seed: seed),
-                failures: PeerFailures(intervalNanoseconds: limits.linkReportNanoseconds)),
+                    persistentMaxNanoseconds: limits.persistentBackoffMaxNanoseconds, seed: seed),
+                failures: PeerFailureThrottle(intervalNanoseconds: limits.linkReportNanoseconds)),
             eventLoop: loop)
     }
 
@@ -169,9 +169,9 @@ public final class PeerLink: Sendable {
                 .dialFailed(member: member, channel: channel, error, count: count))
         }
         let limits = settings.limits
-        let isUrgent = channel == .log && error.isBeforeStart
+        let isUrgent = channel == .log && error.isPeerStarting
         let shortest = max(limits.backoffMinNanoseconds, limits.startingBackoffMaxNanoseconds)
-        wait(isLasting: error.isLasting, atMost: isUrgent ? shortest : .max)
+        wait(isPersistent: error.isPersistent, atMost: isUrgent ? shortest : .max)
     }
 
     private func closed(_ connection: PeerConnection) {
@@ -179,12 +179,12 @@ public final class PeerLink: Sendable {
         guard !state.value.isStopped else { return }
         // Two processes with one member's id would else take turns without a pause.
         let lasted = now - state.value.openedNanoseconds
-        if lasted >= settings.limits.steadyNanoseconds { state.value.backoff.reset() }
+        if lasted >= settings.limits.stableNanoseconds { state.value.backoff.reset() }
         wait()
     }
 
-    private func wait(isLasting: Bool = false, atMost limit: Int64 = .max) {
-        let delay = min(limit, state.value.backoff.next(isLasting: isLasting))
+    private func wait(isPersistent: Bool = false, atMost limit: Int64 = .max) {
+        let delay = min(limit, state.value.backoff.next(isPersistent: isPersistent))
         state.value.retry = loop.scheduleTask(in: .nanoseconds(delay)) {
             self.state.value.retry = nil
             self.dial()

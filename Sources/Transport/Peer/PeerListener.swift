@@ -1,6 +1,6 @@
 // PeerListener.swift: the socket to which other members connect.
 // Belongs here: bind, limits at the door, the pipeline of an accepted connection, close.
-// Never here: the hello (PeerAcceptingGreeter.swift).
+// Never here: the hello (PeerAcceptingNegotiator.swift).
 
 public import NIOCore
 import NIOPosix
@@ -36,9 +36,9 @@ public final class PeerListener: Sendable {
                 "the peer URL to listen on is https: set a peer certificate, key and trusted CA")
         }
         let limits = settings.limits
-        let children = ConnectionSet(max: limits.acceptedMax + limits.greetingMax)
+        let children = ConnectionSet(max: limits.acceptedMax + limits.pendingHandshakesMax)
         let registry = PeerRegistry(limits: limits)
-        let door = PeerAcceptor(
+        let acceptor = PeerAcceptor(
             settings: settings, isTLS: isTLS, children: children, registry: registry)
         let allowance = ConnectionAllowance { [report = settings.report] in
             report(.acceptFailed($0))
@@ -52,7 +52,7 @@ public final class PeerListener: Sendable {
             }
             .childChannelOption(.writeBufferWaterMark, value: PeerSockets.waterMark)
             .childChannelOption(.recvAllocator, value: PeerSockets.readAllocator)
-            .childChannelInitializer { door.accept($0) }
+            .childChannelInitializer { acceptor.accept($0) }
         let address = isUnix ? host : "\(host):\(port)"
         let socketFile: UnixSocketFile? = isUnix ? try UnixSocketFile(host) : nil
         do {
@@ -90,7 +90,7 @@ public final class PeerListener: Sendable {
     /// Closes the socket and all accepted connections; the future succeeds when they are closed.
     @discardableResult
     public func close() -> EventLoopFuture<Void> {
-        socketFile?.noteAccess()
+        socketFile?.saveAccess()
         channel.close(promise: nil)
         return channel.closeFuture.flatMap { [channel, children, registry, socketFile] in
             socketFile?.remove()
@@ -116,17 +116,17 @@ private struct PeerAcceptor: Sendable {
         let host = remoteIP ?? "unknown"
         let address = channel.remoteAddress?.text ?? "unknown"
         guard children.insert(channel) else { return refuse(channel, host, address) }
-        let greeter = PeerAcceptingGreeter(
+        let negotiator = PeerAcceptingNegotiator(
             settings: settings, registry: registry, address: address, host: host)
-        greeter.begin(on: channel)
+        negotiator.begin(on: channel)
         channel.closeFuture.assumeIsolated().whenComplete { [children] _ in
             children.remove(channel)
-            greeter.greeted()
+            negotiator.handshakeEnded()
         }
         return channel.eventLoop.makeCompletedFuture {
             PeerSockets.limitRetransmissionBackoff(on: channel)
             _ = try PeerSockets.install(
-                greeter, on: channel, settings: settings, address: address,
+                negotiator, on: channel, settings: settings, address: address,
                 role: isTLS ? .accepting : nil, remoteIP: remoteIP)
         }
     }

@@ -19,7 +19,7 @@ final class PeerOutbox: Sendable {
         var frames: [PeerOutgoing] = []
         var bytes = 0
         var isOpen = true
-        var isWakeUnderWay = false
+        var isWakePending = false
         /// Frames were refused and the handler has not been told of room since.
         var wasFull = false
     }
@@ -44,8 +44,8 @@ final class PeerOutbox: Sendable {
             }
             state.bytes += count
             if state.frames.isEmpty { state.frames = frames } else { state.frames += frames }
-            guard !state.isWakeUnderWay else { return .queued }
-            state.isWakeUnderWay = true
+            guard !state.isWakePending else { return .queued }
+            state.isWakePending = true
             return .wake
         }
     }
@@ -53,7 +53,7 @@ final class PeerOutbox: Sendable {
     /// Everything put in since the last call; the loop calls it when it wakes.
     func take() -> [PeerOutgoing] {
         state.withLock { state in
-            state.isWakeUnderWay = false
+            state.isWakePending = false
             var frames: [PeerOutgoing] = []
             swap(&frames, &state.frames)
             return frames
@@ -61,7 +61,7 @@ final class PeerOutbox: Sendable {
     }
 
     /// Frees the room of frames given to the socket; true when the handler must hear of it.
-    func gone(bytes: Int) -> Bool {
+    func release(bytes: Int) -> Bool {
         state.withLock { state in
             state.bytes -= bytes
             precondition(state.bytes >= 0, "outbox holds \(state.bytes) bytes")

@@ -10,24 +10,24 @@ import Synchronization
 final class PeerRegistry: Sendable {
     private struct State {
         /// Connections that have not said hello, the oldest first, and what closes each.
-        var greeting: [(number: Int, close: @Sendable () -> Void)] = []
+        var pendingHandshakes: [(number: Int, close: @Sendable () -> Void)] = []
         var lastNumber = 0
         var connections: [PeerConnection] = []
     }
 
     /// Connections that broke before they stood, by remote address.
-    let failures: PeerFailures
+    let failures: PeerFailureThrottle
     /// Members that were refused, by who they are: each keeps trying.
-    let refusals: PeerFailures
+    let refusals: PeerFailureThrottle
     private let limits: PeerLimits
     private let state = Mutex(State())
 
     init(limits: PeerLimits) {
         self.limits = limits
-        failures = PeerFailures(
+        failures = PeerFailureThrottle(
             intervalNanoseconds: limits.failureReportNanoseconds,
             reportsMax: limits.failureReportsMax)
-        refusals = PeerFailures(intervalNanoseconds: limits.failureReportNanoseconds)
+        refusals = PeerFailureThrottle(intervalNanoseconds: limits.failureReportNanoseconds)
     }
 
     /// The monotonic clock of the event loops.
@@ -36,22 +36,22 @@ final class PeerRegistry: Sendable {
     /// Counts a connection that has not said hello, and returns its number.
     ///
     /// When there are too many the oldest is closed: members say hello at once, so it is the least likely to be one.
-    func beginGreeting(close: @escaping @Sendable () -> Void) -> Int {
+    func beginHandshake(close: @escaping @Sendable () -> Void) -> Int {
         var oldest: (@Sendable () -> Void)?
         let number = state.withLock { state in
-            if state.greeting.count >= limits.greetingMax {
-                oldest = state.greeting.removeFirst().close
+            if state.pendingHandshakes.count >= limits.pendingHandshakesMax {
+                oldest = state.pendingHandshakes.removeFirst().close
             }
             state.lastNumber += 1
-            state.greeting.append((state.lastNumber, close))
+            state.pendingHandshakes.append((state.lastNumber, close))
             return state.lastNumber
         }
         oldest?()
         return number
     }
 
-    func endGreeting(_ number: Int) {
-        state.withLock { state in state.greeting.removeAll { $0.number == number } }
+    func endHandshake(_ number: Int) {
+        state.withLock { state in state.pendingHandshakes.removeAll { $0.number == number } }
     }
 
     /// Takes a connection, in place of an older one of the same member and channel where there may
@@ -60,11 +60,11 @@ final class PeerRegistry: Sendable {
         let channel = connection.channel
         var older: PeerConnection?
         let isAdmitted = state.withLock { state in
-            if channel.isReplaced {
-                let place = state.connections.firstIndex {
+            if channel.replacesOlder {
+                let index = state.connections.firstIndex {
                     $0.channel == channel && $0.member == connection.member
                 }
-                if let place { older = state.connections.remove(at: place) }
+                if let index { older = state.connections.remove(at: index) }
             } else {
                 let count = state.connections.count { $0.channel == channel }
                 guard count < limits.transfersMax else { return false }
@@ -93,5 +93,5 @@ final class PeerRegistry: Sendable {
 
 extension PeerChannel {
     /// Whether a newer connection of the same member takes the place of the older one.
-    fileprivate var isReplaced: Bool { self == .log || self == .forward }
+    fileprivate var replacesOlder: Bool { self == .log || self == .forward }
 }

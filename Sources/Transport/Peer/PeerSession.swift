@@ -21,8 +21,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     private let nioChannel: any Channel
     private let settings: PeerSettings
     /// Nil after the end: whoever dialed may be keeping the connection, and the greeter keeps them.
-    private var greeter: (any PeerGreeter)?
-    private let trouble: PeerCloseReason
+    private var negotiator: (any PeerNegotiator)?
+    private let closeReason: PeerCloseReason
     private var decoder: PeerFrameDecoder
     /// Nil before the hello and after the end.
     private var connection: PeerConnection?
@@ -35,7 +35,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     private var isWriting = false
     private var hasSent = false
     private var hasReceived = false
-    private var silentPings = 0
+    private var missedPings = 0
     /// When a ping was last sent, or found needless.
     private var lastPing = NIODeadline.uptimeNanoseconds(0)
     private var timer: RepeatedTask?
@@ -45,7 +45,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
 
     init(
         channel: any Channel, kind: PeerChannel, settings: PeerSettings,
-        greeter: any PeerGreeter, trouble: PeerCloseReason
+        negotiator: any PeerNegotiator, closeReason: PeerCloseReason
     ) {
         nioChannel = channel
         eventLoop = channel.eventLoop
@@ -53,8 +53,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         frameBytesMax = settings.limits.frameBytesMax[kind]
         decoder = PeerFrameDecoder(frameBytesMax: frameBytesMax)
         self.settings = settings
-        self.greeter = greeter
-        self.trouble = trouble
+        self.negotiator = negotiator
+        self.closeReason = closeReason
     }
 
     /// Begins with what was read behind the hello.
@@ -73,7 +73,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
             self.tick()
         }
         isOpening = true
-        greeter?.opened(connection)
+        negotiator?.opened(connection)
         settings.report(
             .connected(
                 member: connection.member, channel: connection.channel,
@@ -119,7 +119,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         isDelivering = true
         defer { isDelivering = false }
         do throws(PeerFault) {
-            while let connection, !isPaused, trouble.text == nil, let frame = try decoder.next() {
+            while let connection, !isPaused, closeReason.text == nil, let frame = try decoder.next() {
                 guard frame.kind != PeerWire.pingKind else { continue }
                 settings.handler.peerReceived(
                     connection, kind: frame.kind, payload: frame.payload)
@@ -138,7 +138,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     func resume() {
         guard connection != nil, isPaused else { return }
         isPaused = false
-        silentPings = 0
+        missedPings = 0
         deliver()
         if !isPaused { setAutoRead(true) }
     }
@@ -161,8 +161,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     func flush() {
         wake()
         // Twice as often as by ticks: those of the other side fall anywhere between.
-        let silence = (eventLoop.now - lastPing).nanoseconds
-        if silence >= settings.limits.pingNanoseconds / 2 { ping() }
+        let sincePing = (eventLoop.now - lastPing).nanoseconds
+        if sincePing >= settings.limits.pingNanoseconds / 2 { ping() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -189,7 +189,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
             hasSent = true
             bytesLeft -= count
             context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
-            if outbox.gone(bytes: count) { isDrained = true }
+            if outbox.release(bytes: count) { isDrained = true }
         }
         if sending.isEmpty {
             // A queue keeps its room: that of a member that had stalled is not needed again.
@@ -209,13 +209,13 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     private func tick() {
         guard context != nil else { return }
         if hasReceived || isPaused {
-            silentPings = 0
+            missedPings = 0
         } else {
-            silentPings += 1
+            missedPings += 1
         }
         hasReceived = false
-        guard silentPings < settings.limits.silentPingsMax else {
-            let milliseconds = settings.limits.pingNanoseconds * Int64(silentPings) / 1_000_000
+        guard missedPings < settings.limits.missedPingsMax else {
+            let milliseconds = settings.limits.pingNanoseconds * Int64(missedPings) / 1_000_000
             close(
                 reason: "nothing received for \(milliseconds) ms: its host or the network is down")
             return
@@ -229,7 +229,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         defer { hasSent = false }
         // A socket that takes nothing has enough to say already.
         guard !hasSent, connection != nil, let context, context.channel.isWritable else { return }
-        var frame = context.channel.allocator.buffer(capacity: PeerWire.frameHeadBytes + 1)
+        var frame = context.channel.allocator.buffer(capacity: PeerWire.frameHeaderBytes + 1)
         PeerFrameEncoder.write((PeerWire.pingKind, []), to: &frame)
         context.writeAndFlush(wrapOutboundOut(frame), promise: nil)
     }
@@ -242,7 +242,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     /// the end before it has returned.
     func close(reason: String) {
         guard connection != nil else { return }
-        trouble.note(reason)
+        closeReason.note(reason)
         outbox.close()
         eventLoop.execute { self.nioChannel.close(promise: nil) }
     }
@@ -256,7 +256,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     func reset(reason: String) {
         guard connection != nil else { return }
         wake()
-        trouble.note(reason)
+        closeReason.note(reason)
         outbox.close()
         eventLoop.execute {
             guard let socket = self.nioChannel as? any SocketOptionProvider else {
@@ -274,16 +274,16 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         timer = nil
         outbox.close()
         sending = []
-        greeter?.closed(connection)
-        greeter = nil
+        negotiator?.closed(connection)
+        negotiator = nil
         settings.handler.peerClosed(connection)
-        let usual =
+        let defaultReason =
             decoder.isInsideFrame
             ? "the other side closed it in the middle of a frame" : "the other side closed it"
         settings.report(
             .lost(
                 member: connection.member, channel: connection.channel,
-                address: connection.address, reason: trouble.text ?? usual))
+                address: connection.address, reason: closeReason.text ?? defaultReason))
         decoder = PeerFrameDecoder(frameBytesMax: frameBytesMax)
     }
 }

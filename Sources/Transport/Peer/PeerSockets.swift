@@ -25,20 +25,20 @@ enum PeerSockets {
 
     /// Adds TLS, where there is a role in it, and the handshake; on the channel's loop.
     static func install(
-        _ greeter: any PeerGreeter, on channel: any Channel, settings: PeerSettings,
+        _ negotiator: any PeerNegotiator, on channel: any Channel, settings: PeerSettings,
         address: String, role: TLSRole?, remoteIP: String?
     ) throws -> PeerHandshake {
         let pipeline = channel.pipeline.syncOperations
-        let trouble = PeerCloseReason()
+        let closeReason = PeerCloseReason()
         if let role, let tls = settings.tls {
             try pipeline.addHandler(
                 tls.handler(
                     role, address: address, remoteIP: remoteIP, loop: channel.eventLoop,
-                    limits: settings.limits, report: { trouble.note(text(of: $0)) }))
+                    limits: settings.limits, report: { closeReason.note(text(of: $0)) }))
         }
         let handshake = PeerHandshake(
-            greeter: greeter, settings: settings, address: address, isTLS: role != nil,
-            trouble: trouble)
+            negotiator: negotiator, settings: settings, address: address, isTLS: role != nil,
+            closeReason: closeReason)
         try pipeline.addHandler(handshake)
         return handshake
     }

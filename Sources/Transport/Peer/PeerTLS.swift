@@ -138,7 +138,7 @@ public final class PeerTLS: Sendable {
         self.configuration = configuration
         acceptingSource = try TLSContextSource(
             configuration.accepting,
-            purpose: configuration.isShared ? .peerAcceptingCalls : .peerAccepting,
+            purpose: configuration.isShared ? .peerAcceptingClients : .peerAccepting,
             report: reportReload)
         dialingSource = try TLSContextSource(
             configuration.dialing, purpose: .peerDialing, report: reportReload)

@@ -25,8 +25,8 @@ public struct PeerURL: Equatable, Sendable, CustomStringConvertible {
     /// The URL as people write it.
     public var description: String {
         guard !isUnix else { return "\(isTLS ? "unixs" : "unix")://\(host)" }
-        let place = host.contains(":") ? "[\(host)]" : host
-        return "\(isTLS ? "https" : "http")://\(place):\(port)"
+        let hostText = host.contains(":") ? "[\(host)]" : host
+        return "\(isTLS ? "https" : "http")://\(hostText):\(port)"
     }
 
     /// The host that the certificate there has to be for; a Unix socket's file is named as in etcd, HOST:PORT.

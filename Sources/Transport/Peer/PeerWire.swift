@@ -1,6 +1,6 @@
 // PeerWire.swift: the bytes between members, and helpers to write and read them.
-// Belongs here: layouts, checksums. Never here: what the answers are (PeerAcceptingGreeter.swift,
-// PeerDialingGreeter.swift), what frames mean (the caller).
+// Belongs here: layouts, checksums. Never here: what the answers are (PeerAcceptingNegotiator.swift,
+// PeerDialingNegotiator.swift), what frames mean (the caller).
 //
 // All numbers are little-endian. A checksum is CRC-32C.
 //
@@ -47,11 +47,11 @@ import NIOCore
 enum PeerWire {
     static let magic: StaticString = "MARTPEER"
     static let applicationProtocol: StaticString = "martlet-peer/1"
-    static let envelopeHeadBytes = 14
+    static let envelopeHeaderBytes = 14
     static let helloBodyBytesMax = 4_096
     /// A name or URL; longer ones are cut off, so that a hello always fits.
     static let textBytesMax = 1_024
-    static let frameHeadBytes = 8
+    static let frameHeaderBytes = 8
     static let pingKind: UInt8 = 0
 
     /// The CRC-32C of bytes of a buffer.
@@ -71,7 +71,7 @@ enum PeerWire {
     static func envelope(_ body: ByteBuffer) -> ByteBuffer {
         precondition(body.readableBytes <= helloBodyBytesMax, "hello of \(body.readableBytes)")
         var buffer = ByteBuffer()
-        buffer.reserveCapacity(envelopeHeadBytes + body.readableBytes)
+        buffer.reserveCapacity(envelopeHeaderBytes + body.readableBytes)
         buffer.writeStaticString(magic)
         buffer.writeInteger(UInt16(body.readableBytes), endianness: .little)
         buffer.writeInteger(
@@ -100,12 +100,12 @@ enum PeerWire {
             throw .tooLong(bytes: Int(length), max: helloBodyBytesMax)
         }
         guard
-            let body = buffer.getSlice(at: start + envelopeHeadBytes, length: Int(length))
+            let body = buffer.getSlice(at: start + envelopeHeaderBytes, length: Int(length))
         else { return nil }
         guard checksum(body, at: body.readerIndex, count: body.readableBytes) == sum else {
             throw .checksum
         }
-        buffer.moveReaderIndex(forwardBy: envelopeHeadBytes + Int(length))
+        buffer.moveReaderIndex(forwardBy: envelopeHeaderBytes + Int(length))
         return body
     }
 

@@ -22,8 +22,8 @@ enum ByteBufferBIO {
         BIO_meth_set_read(method) { bio, bytes, count in
             guard let bytes, count > 0 else { return 0 }
             BIO_clear_flags(bio, retryFlags)
-            let room = UnsafeMutableRawBufferPointer(start: bytes, count: Int(count))
-            let read = ByteBufferBIO.with(bio) { $0.readRecord(into: room) }
+            let buffer = UnsafeMutableRawBufferPointer(start: bytes, count: Int(count))
+            let read = ByteBufferBIO.with(bio) { $0.readRecord(into: buffer) }
             guard read == 0 else { return Int32(read) }
             BIO_set_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY)
             return -1

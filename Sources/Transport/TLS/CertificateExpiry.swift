@@ -25,8 +25,8 @@ public enum CertificateExpiry {
         guard let left = seconds({ ASN1_TIME_diff($0, $1, nil, end) }),
             let lifetime = seconds({ ASN1_TIME_diff($0, $1, start, end) })
         else { return nil }
-        let isOver = left <= 0
-        guard isOver || left < min(noticeSeconds, lifetime / 4) else { return nil }
+        let isExpired = left <= 0
+        guard isExpired || left < min(noticeSeconds, lifetime / 4) else { return nil }
         let subject = OpenSSLText.of {
             X509_NAME_print_ex(
                 $0, X509_get_subject_name(certificate), 0, OpenSSLConstants.nameOnOneLine)
@@ -34,7 +34,7 @@ public enum CertificateExpiry {
         let date = OpenSSLText.of { ASN1_TIME_print_ex($0, end, UInt(ASN1_DTFLGS_ISO8601)) }
         return
             "the certificate from \(file) (\(subject.isEmpty ? "no subject" : subject.prefix(500))) "
-            + (isOver ? "expired on \(date): others reject it" : "expires on \(date)")
+            + (isExpired ? "expired on \(date): others reject it" : "expires on \(date)")
             + ". Put a new one and its key into the same files: no restart is needed"
     }
 

@@ -6,14 +6,14 @@ import COpenSSL
 
 enum ChainRules {
     /// Authorities in a chain between the certificate and the one that is trusted.
-    private static let authoritiesBetweenMax: Int32 = 10
+    private static let intermediatesMax: Int32 = 10
 
     /// Has chains end at any certificate of a context's store, be it a root or not, and go by who signed what.
     ///
     /// A certificate that is no authority's is trusted by itself then, but nothing that it signed.
     static func apply(to context: OpaquePointer) {
         // Each link of a chain costs checks of signatures before it is known who signed it.
-        SSL_CTX_set_verify_depth(context, authoritiesBetweenMax)
+        SSL_CTX_set_verify_depth(context, intermediatesMax)
         // A common name is no host's, so the names that an authority may certify don't restrict it.
         X509_VERIFY_PARAM_set_hostflags(
             SSL_CTX_get0_param(context), OpenSSLConstants.neverCheckSubject)
@@ -88,9 +88,9 @@ enum ChainRules {
     /// Whether an authority of a store has run out and the other side sent a valid one of its name.
     ///
     /// OpenSSL takes what is in the store first, and never tries what was sent.
-    private static func isReplaced(_ authority: OpaquePointer?, _ context: OpaquePointer?) -> Bool {
-        guard !isValidNow(authority) else { return false }
-        let name = X509_get_subject_name(authority)
+    private static func isReplaced(_ ca: OpaquePointer?, _ context: OpaquePointer?) -> Bool {
+        guard !isValidNow(ca) else { return false }
+        let name = X509_get_subject_name(ca)
         return CertificateStore.elements(of: X509_STORE_CTX_get0_untrusted(context)).contains {
             X509_check_ca($0) != 0 && isValidNow($0)
                 && X509_NAME_cmp(X509_get_subject_name($0), name) == 0
@@ -103,15 +103,15 @@ enum ChainRules {
     }
 
     /// What OpenSSL asks at each step when a client's certificate is verified.
-    static let clientVerdict: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
+    static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
-            || ChainRules.pardon(context, XKU_SSL_CLIENT) ? 1 : 0
+            || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_CLIENT) ? 1 : 0
     }
 
     /// The same for a server's.
-    static let serverVerdict: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
+    static let serverVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { isGood, context in
         isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_SERVER)
-            || ChainRules.pardon(context, XKU_SSL_SERVER) ? 1 : 0
+            || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_SERVER) ? 1 : 0
     }
 
     /// Builds the chain again by signatures where OpenSSL's ends at no trusted CA; returns whether there is one.
@@ -147,7 +147,7 @@ enum ChainRules {
         -> [OpaquePointer]?
     {
         let sent = CertificateStore.elements(of: X509_STORE_CTX_get0_untrusted(context))
-            .filter { $0 != leaf && X509_check_ca($0) == 1 }.prefix(Int(authoritiesBetweenMax))
+            .filter { $0 != leaf && X509_check_ca($0) == 1 }.prefix(Int(intermediatesMax))
         var unreached = [leaf] + sent.filter(isValidNow) + sent.filter { !isValidNow($0) }
         var paths: [[OpaquePointer]] = []
         for certificate in unreached {
@@ -170,7 +170,7 @@ enum ChainRules {
     ///
     /// OpenSSL does not take any for this one, and wants a key usage too, which widely copied templates leave out.
     /// Whether an authority is one it checks apart from this.
-    private static func pardon(_ context: OpaquePointer?, _ usage: Int32) -> Bool {
+    private static func acceptByExtendedKeyUsage(_ context: OpaquePointer?, _ usage: Int32) -> Bool {
         guard X509_STORE_CTX_get_error(context) == X509_V_ERR_INVALID_PURPOSE,
             let certificate = X509_STORE_CTX_get_current_cert(context),
             X509_get_extended_key_usage(certificate) & UInt32(usage | XKU_ANYEKU) != 0

@@ -34,7 +34,7 @@ enum PEMFault {
         let errors = OpenSSLErrors.take()
         var info = stat()
         if stat(path, &info) == 0, info.st_mode & S_IFMT == S_IFDIR { return "it is a directory" }
-        guard let bytes = beginning(of: path) else { return errors }
+        guard let bytes = leadingBytes(of: path) else { return errors }
         if bytes.isEmpty { return "it is empty" }
         let text = String(decoding: bytes, as: UTF8.self)
         let headers = text.split(whereSeparator: \.isNewline).filter { $0.hasPrefix("-----BEGIN ") }
@@ -54,7 +54,7 @@ enum PEMFault {
         return errors
     }
 
-    private static func beginning(of path: String) -> [UInt8]? {
+    private static func leadingBytes(of path: String) -> [UInt8]? {
         defer { ERR_clear_error() }
         guard let file = BIO_new_file(path, "r") else { return nil }
         defer { BIO_free(file) }

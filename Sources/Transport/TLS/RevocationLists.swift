@@ -31,18 +31,18 @@ enum RevocationLists {
         // An error left behind would end the handshake later.
         defer { ERR_clear_error() }
         let known = CertificateStore(store)
-        let path = RevocationLists.ascend(from: chain, known)
+        let path = RevocationLists.extendToRoot(from: chain, known)
         let sent = CertificateStore.elements(of: X509_STORE_CTX_get0_untrusted(context))
-        guard let place = (path + sent).firstIndex(where: { RevocationLists.isRevoked($0, known) })
+        guard let index = (path + sent).firstIndex(where: { RevocationLists.isRevoked($0, known) })
         else { return 1 }
-        X509_STORE_CTX_set_error_depth(context, Int32(min(place, chain.count - 1)))
+        X509_STORE_CTX_set_error_depth(context, Int32(min(index, chain.count - 1)))
         X509_STORE_CTX_set_error(context, X509_V_ERR_CERT_REVOKED)
         return 0
     }
 
     /// A chain with the authorities above its end: OpenSSL stops at the first that is trusted, whose issuer may be
     /// revoked.
-    private static func ascend(
+    private static func extendToRoot(
         from chain: [OpaquePointer], _ known: CertificateStore
     ) -> [OpaquePointer] {
         var path = chain
@@ -62,30 +62,30 @@ enum RevocationLists {
 
     /// What an operator should know of the lists in a store.
     static func warnings(
-        in store: OpaquePointer, file: String, authorities: String
+        in store: OpaquePointer, file: String, caFile: String
     ) -> [String] {
         let known = CertificateStore(store)
         return known.revocationLists.flatMap { list in
             let issuers = known.certificates.filter {
                 X509_NAME_cmp(X509_get_subject_name($0), X509_CRL_get_issuer(list)) == 0
             }
-            let faults = [issuerFault(of: list, issuers, authorities), timeFault(of: list)]
+            let faults = [issuerFault(of: list, issuers, caFile), timeFault(of: list)]
             return faults.compactMap { $0 }.map { "a revocation list in \(file) \($0)" }
         }
     }
 
     /// - Parameter issuers: the authorities that have the name of the list's issuer.
     private static func issuerFault(
-        of list: OpaquePointer, _ issuers: [OpaquePointer], _ authorities: String
+        of list: OpaquePointer, _ issuers: [OpaquePointer], _ caFile: String
     ) -> String? {
         guard !issuers.isEmpty else {
-            return "was issued by none of the CAs in \(authorities): it applies only to "
+            return "was issued by none of the CAs in \(caFile): it applies only to "
                 + "certificates signed by a CA of that name"
         }
         defer { ERR_clear_error() }
         let signers = issuers.filter { X509_CRL_verify(list, X509_get0_pubkey($0)) == 1 }
         guard !signers.isEmpty else {
-            return "was not signed by the CA in \(authorities) that it names: it may be "
+            return "was not signed by the CA in \(caFile) that it names: it may be "
                 + "corrupt or forged, but its revocations are enforced"
         }
         guard signers.allSatisfy({ X509_get_key_usage($0) & UInt32(KU_CRL_SIGN) == 0 }) else {

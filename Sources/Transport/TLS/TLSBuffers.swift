@@ -22,7 +22,7 @@ final class TLSBuffers {
         return buffer
     }
 
-    func giveBack(_ buffer: consuming ByteBuffer) {
+    func release(_ buffer: consuming ByteBuffer) {
         spare = buffer
     }
 }

@@ -12,7 +12,7 @@ enum TLSPurpose {
     /// Members connect to us.
     case peerAccepting
     /// The same, and with a member's certificate clients.
-    case peerAcceptingCalls
+    case peerAcceptingClients
     /// We connect to members.
     case peerDialing
 }
@@ -23,15 +23,15 @@ final class TLSContext: @unchecked Sendable {
     /// What of the files an operator should look at, although they can be used.
     private(set) var warnings: [String] = []
     /// Why the certificate and its key are those of the former context; nil if they are those of the files.
-    private(set) var pairFault: TransportError?
+    private(set) var keyPairError: TransportError?
 
     /// Reads all files.
     ///
-    /// - Parameter former: whose certificate and key are kept if those of the files can't be used: authorities and
+    /// - Parameter previous: whose certificate and key are kept if those of the files can't be used: authorities and
     ///   revocation lists count all the same. Without one that is an error.
     init(
         _ configuration: TLSConfiguration, purpose: TLSPurpose = .clients,
-        former: TLSContext? = nil
+        previous: TLSContext? = nil
     ) throws(TransportError) {
         ERR_clear_error()
         let method = purpose == .peerDialing ? TLS_client_method() : TLS_server_method()
@@ -45,10 +45,10 @@ final class TLSContext: @unchecked Sendable {
         do throws(TransportError) {
             try loadCertificate(configuration)
         } catch {
-            guard let former, keepPair(of: former) else { throw error }
-            pairFault = error
+            guard let previous, reuseKeyPair(of: previous) else { throw error }
+            keyPairError = error
         }
-        try loadAuthorities(configuration)
+        try loadCAs(configuration)
         try loadRevocations(configuration)
         if purpose == .peerDialing { try verifyServers(configuration) }
         try setCiphers(configuration.cipherSuites)
@@ -113,14 +113,14 @@ final class TLSContext: @unchecked Sendable {
     }
 
     /// Takes over the certificate, its chain and its key.
-    private func keepPair(of former: TLSContext) -> Bool {
+    private func reuseKeyPair(of previous: TLSContext) -> Bool {
         var chain: OpaquePointer?
-        SSL_CTX_ctrl(former.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
-        let key = SSL_CTX_get0_privatekey(former.pointer)
-        return SSL_CTX_use_cert_and_key(pointer, former.certificate, key, chain, 1) == 1
+        SSL_CTX_ctrl(previous.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
+        let key = SSL_CTX_get0_privatekey(previous.pointer)
+        return SSL_CTX_use_cert_and_key(pointer, previous.certificate, key, chain, 1) == 1
     }
 
-    private func loadAuthorities(_ configuration: TLSConfiguration) throws(TransportError) {
+    private func loadCAs(_ configuration: TLSConfiguration) throws(TransportError) {
         guard let file = configuration.trustedCAFile else {
             // As in Go, and so in etcd.
             if configuration.requireClientCertificate {
@@ -141,12 +141,12 @@ final class TLSContext: @unchecked Sendable {
 
     private func requireCertificate() {
         SSL_CTX_set_verify(
-            pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, ChainRules.clientVerdict)
+            pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, ChainRules.clientVerifyCallback)
     }
 
     private func loadRevocations(_ configuration: TLSConfiguration) throws(TransportError) {
         guard let file = configuration.revocationFile else { return }
-        guard let authorities = configuration.trustedCAFile else {
+        guard let caFile = configuration.trustedCAFile else {
             throw .tlsSetting("revocation lists need a trusted CA file")
         }
         try Self.requireReadable(file)
@@ -155,7 +155,7 @@ final class TLSContext: @unchecked Sendable {
         else {
             throw .tlsFile(path: file, reason: PEMFault.reason(of: file, wanted: .revocationList))
         }
-        warnings = RevocationLists.warnings(in: store, file: file, authorities: authorities)
+        warnings = RevocationLists.warnings(in: store, file: file, caFile: caFile)
     }
 
     private func setCiphers(_ names: [String]) throws(TransportError) {
@@ -191,7 +191,7 @@ final class TLSContext: @unchecked Sendable {
     private func verifyServers(_ configuration: TLSConfiguration) throws(TransportError) {
         guard configuration.verifiesServer else { return }
         if configuration.trustedCAFile == nil { try SystemTrust.load(into: pointer) }
-        SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, ChainRules.serverVerdict)
+        SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, ChainRules.serverVerifyCallback)
     }
 
     /// Has the handshake fail unless the server's certificate is for this host.
@@ -226,7 +226,7 @@ final class TLSContext: @unchecked Sendable {
                     TLSContext.selectProtocol(
                         [PeerWire.applicationProtocol], chosen, chosenCount, offered, offeredCount)
                 }, nil)
-        case .peerAcceptingCalls:
+        case .peerAcceptingClients:
             SSL_CTX_set_alpn_select_cb(
                 pointer,
                 { _, chosen, chosenCount, offered, offeredCount, _ in

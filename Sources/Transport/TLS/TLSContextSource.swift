@@ -13,7 +13,7 @@ final class TLSContextSource: Sendable {
         /// Why the files as they are now were not loaded, or not all of them.
         var failure: String?
         /// When it was last told what is wrong with certificates; at its start the server does so for all ports.
-        var toldNanoseconds: Int64?
+        var reportedNanoseconds: Int64?
     }
 
     private let configuration: TLSConfiguration
@@ -46,13 +46,13 @@ final class TLSContextSource: Sendable {
                 return state.context
             }
             state.checkedNanoseconds = now
-            let told = state.toldNanoseconds ?? now
-            state.toldNanoseconds = told
+            let lastReport = state.reportedNanoseconds ?? now
+            state.reportedNanoseconds = lastReport
             let isNew = reload(&state)
-            guard isNew || now - told >= Limits.certificateReportNanoseconds else {
+            guard isNew || now - lastReport >= Limits.certificateReportNanoseconds else {
                 return state.context
             }
-            state.toldNanoseconds = now
+            state.reportedNanoseconds = now
             if let failure = state.failure { report(.certificateReloadFailed(reason: failure)) }
             if let certificate = state.context.certificate,
                 let text = CertificateExpiry.warning(
@@ -74,9 +74,9 @@ final class TLSContextSource: Sendable {
         var loaded: TLSContext?
         var failure: String?
         do throws(TransportError) {
-            let context = try TLSContext(configuration, purpose: purpose, former: state.context)
+            let context = try TLSContext(configuration, purpose: purpose, previous: state.context)
             loaded = context
-            failure = context.pairFault?.description
+            failure = context.keyPairError?.description
         } catch {
             failure = error.description
         }

@@ -237,13 +237,13 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             let subject = X509_get_subject_name(certificate)
         else { return nil }
         // Of several the last one counts, as in etcd.
-        var place: Int32 = -1
-        var next = X509_NAME_get_index_by_NID(subject, NID_commonName, place)
+        var index: Int32 = -1
+        var next = X509_NAME_get_index_by_NID(subject, NID_commonName, index)
         while next >= 0 {
-            place = next
-            next = X509_NAME_get_index_by_NID(subject, NID_commonName, place)
+            index = next
+            next = X509_NAME_get_index_by_NID(subject, NID_commonName, index)
         }
-        guard place >= 0, let entry = X509_NAME_get_entry(subject, place) else { return nil }
+        guard index >= 0, let entry = X509_NAME_get_entry(subject, index) else { return nil }
         var bytes: UnsafeMutablePointer<UInt8>?
         let count = ASN1_STRING_to_UTF8(&bytes, X509_NAME_ENTRY_get_data(entry))
         guard count >= 0, let bytes else { return nil }
@@ -259,11 +259,11 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             // The plaintext is shorter than its records, unless OpenSSL has the beginning of one already.
             buffers.plaintext.clear(
                 minimumCapacity: min(received.readableBytes, Limits.plaintextBytesMax))
-            let ending = readRecords(ssl)
+            let outcome = readRecords(ssl)
             if buffers.plaintext.readableBytes > 0 {
                 context.fireChannelRead(wrapInboundOut(buffers.plaintext))
             }
-            switch ending {
+            switch outcome {
             case .full: continue
             case .needsMore: return
             case .closed: return endInput(context)
@@ -281,7 +281,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
     }
 
-    private enum ReadEnding {
+    private enum ReadOutcome {
         case full
         case needsMore
         case closed
@@ -289,12 +289,12 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     /// Decrypts into the loop's plaintext buffer until a turn's worth is there or records run out.
-    private func readRecords(_ ssl: OpaquePointer) -> ReadEnding {
+    private func readRecords(_ ssl: OpaquePointer) -> ReadOutcome {
         while buffers.plaintext.readableBytes < Limits.plaintextBytesMax {
             var result: Int32 = 0
-            buffers.plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: 1) { room in
+            buffers.plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: 1) { buffer in
                 var count = 0
-                result = SSL_read_ex(ssl, room.baseAddress, room.count, &count)
+                result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)
                 return count
             }
             if result == 1 {
@@ -316,13 +316,13 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         let promise = self.promise
         self.promise = nil
         // Whoever waits for the promise may write more before `writeAndFlush` returns.
-        var leaving = records
+        var outgoing = records
         records = ByteBuffer()
         context.writeAndFlush(
-            wrapOutboundOut(lending.content(of: leaving, for: context)), promise: promise)
-        guard leaving.capacity > 0 else { return }
-        lending.wrote(&leaving)
-        buffers.giveBack(leaving)
+            wrapOutboundOut(lending.content(of: outgoing, for: context)), promise: promise)
+        guard outgoing.capacity > 0 else { return }
+        lending.wrote(&outgoing)
+        buffers.release(outgoing)
     }
 
     private func fail(_ context: ChannelHandlerContext, _ reason: String) {
@@ -350,11 +350,11 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
 
     // MARK: Called by the BIO
 
-    func readRecord(into room: UnsafeMutableRawBufferPointer) -> Int {
-        let count = min(room.count, received.readableBytes)
+    func readRecord(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        let count = min(buffer.count, received.readableBytes)
         guard count > 0 else { return 0 }
         received.readWithUnsafeReadableBytes { bytes in
-            room.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<count]))
+            buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<count]))
             return count
         }
         return count

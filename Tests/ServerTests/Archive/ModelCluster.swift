@@ -37,7 +37,7 @@ final class ModelCluster {
         let archiver: Archiver?
         var monitor: ArchiveMonitor
         var hadTurn = false
-        var clockWatch = ClockWatch()
+        var clockWatch = ClockMonitor()
     }
 
     /// One state of the cluster, which its only key identifies.
@@ -92,7 +92,7 @@ final class ModelCluster {
     private func process(of member: Int, hasFlags: Bool) -> Process {
         var settings = ArchiverSettings(
             rpoMilliseconds: Self.rpoMilliseconds, retentionSeconds: Self.retentionSeconds)
-        (settings.place, settings.member) = (
+        (settings.destination, settings.member) = (
             place.location, isPerMember ? world.ids[member] : 0
         )
         settings.startSecond = clocks.read(member).second
@@ -107,8 +107,8 @@ final class ModelCluster {
             monitor: ArchiveMonitor(member: world.ids[member], now: now))
     }
 
-    private func moment(of member: Int) -> Archiver.Moment {
-        Archiver.Moment(now: now, clocks: clocks.read(member), status: world[member].status)
+    private func moment(of member: Int) -> Archiver.StepContext {
+        Archiver.StepContext(now: now, clocks: clocks.read(member), status: world[member].status)
     }
 
     private func awaitLeader() throws {
@@ -116,7 +116,7 @@ final class ModelCluster {
     }
 
     func put(_ value: String) throws {
-        guard case .answer = world.ask(leader, .put("k", value)) else {
+        guard case .response = world.ask(leader, .put("k", value)) else {
             throw ModelFailure("a put failed")
         }
         history.append(State(revision: world[leader].status.revision, value: value))
@@ -223,7 +223,7 @@ final class ModelCluster {
             let report = progress(on: sender)
             guard sender == leader || report.writer == world.ids[sender] else { continue }
             for member in processes.indices where member != sender {
-                processes[member].monitor.take(report, from: world.ids[sender], now: now)
+                processes[member].monitor.receive(report, from: world.ids[sender], now: now)
             }
         }
     }

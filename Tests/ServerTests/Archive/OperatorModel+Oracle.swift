@@ -19,7 +19,7 @@ extension OperatorModel {
         } catch .refused {
             return nil
         }
-        let rebuild = try ArchiveRebuild(from: place.volume, beside: ScratchFile.systemPlace)
+        let rebuild = try ArchiveRebuild(from: place.volume, beside: ScratchFile.systemSiblingPath)
         rebuild.isQuiet = true
         _ = try rebuild.run(to: target)
         return (target, rebuild)

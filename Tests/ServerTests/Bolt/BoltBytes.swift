@@ -68,7 +68,7 @@ extension BoltDatabase {
         let buckets = try buckets()
         while try buckets.next() {
             guard buckets.isBucket else {
-                throw .damaged(page: buckets.pageNumber, reason: "a key outside of any bucket")
+                throw .corrupt(page: buckets.pageNumber, reason: "a key outside of any bucket")
             }
             let entries = try buckets.openBucket()
             while try entries.next() { count += 1 }

@@ -14,7 +14,7 @@ import Testing
         return try BoltFiles.written(["key": pairs, "meta": BoltFiles.pairs(3)])
     }
 
-    private func damaged(_ file: BoltBytes) -> BoltError? {
+    private func readError(_ file: BoltBytes) -> BoltError? {
         do {
             _ = try BoltFiles.read(file)
             return nil
@@ -33,7 +33,7 @@ import Testing
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([2], 4)]),
             BoltFiles.leaf(id: 5, [([1], [1], 0)]),
         ])
-        #expect(damaged(file) == .damaged(page: 4, reason: "it is referenced twice in the tree"))
+        #expect(readError(file) == .corrupt(page: 4, reason: "it is referenced twice in the tree"))
     }
 
     @Test("damage: a page with two parents is refused")
@@ -42,7 +42,7 @@ import Testing
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([2], 5)]),
             BoltFiles.leaf(id: 5, [([1], [1], 0)]),
         ])
-        #expect(damaged(file) == .damaged(page: 5, reason: "it is referenced twice in the tree"))
+        #expect(readError(file) == .corrupt(page: 5, reason: "it is referenced twice in the tree"))
     }
 
     @Test("damage: a tree without end is refused at a depth that no file has")
@@ -51,7 +51,7 @@ import Testing
             BoltFiles.branch(id: UInt64(4 + number), [([1], UInt64(5 + number))])
         }
         let file = byHand([BoltFiles.rootLeaf(id: 3, bucket: 4)] + pages)
-        let error = damaged(file)
+        let error = readError(file)
         #expect("\(error as Any)".contains("deeper"), "\(error as Any)")
     }
 
@@ -69,9 +69,9 @@ import Testing
         page.replaceSubrange(place..<(place + bytes.count), with: bytes)
         let file = BoltFiles.file(
             root: 3, pages: [BoltFiles.page(BoltFiles.rootLeaf(id: 3, bucket: 4)), page])
-        let error = damaged(file)
+        let error = readError(file)
         #expect("\(error as Any)".contains(reason), "\(error as Any)")
-        guard case .damaged(4, _)? = error else {
+        guard case .corrupt(4, _)? = error else {
             Issue.record("another page: \(error as Any)")
             return
         }
@@ -89,7 +89,7 @@ import Testing
         page.replaceSubrange(place..<(place + bytes.count), with: bytes)
         let file = BoltFiles.file(
             root: 3, pages: [BoltFiles.page(BoltFiles.rootLeaf(id: 3, bucket: 4)), page])
-        let error = damaged(file)
+        let error = readError(file)
         #expect("\(error as Any)".contains(reason), "\(error as Any)")
     }
 
@@ -100,21 +100,21 @@ import Testing
                 BoltFiles.rootLeaf(id: 3, bucket: 4),
                 BoltFiles.leaf(id: 4, [([1], [], 0), (second, [], 0)]),
             ])
-            #expect(damaged(within) == .damaged(page: 4, reason: "element 1 is out of order"))
+            #expect(readError(within) == .corrupt(page: 4, reason: "element 1 is out of order"))
             let across = byHand([
                 BoltFiles.rootLeaf(id: 3, bucket: 4),
                 BoltFiles.branch(id: 4, [([1], 5), ([3], 6)]),
                 BoltFiles.leaf(id: 5, [([1], [], 0)]), BoltFiles.leaf(id: 6, [(second, [], 0)]),
             ])
-            #expect(damaged(across) == .damaged(page: 6, reason: "element 0 is out of order"))
+            #expect(readError(across) == .corrupt(page: 6, reason: "element 0 is out of order"))
         }
         let beyond = byHand([
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([3], 6)]),
             BoltFiles.leaf(id: 5, [([7], [], 0)]), BoltFiles.leaf(id: 6, [([8], [], 0)]),
         ])
         #expect(
-            damaged(beyond)
-                == .damaged(page: 4, reason: "key 1 is not greater than the previous key"))
+            readError(beyond)
+                == .corrupt(page: 4, reason: "key 1 is not greater than the previous key"))
     }
 
     @Test("damage: children outside of the file, and branches without any, are refused")
@@ -123,23 +123,23 @@ import Testing
             let file = byHand([
                 BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], child)]),
             ])
-            #expect("\(damaged(file) as Any)".contains("outside"))
+            #expect("\(readError(file) as Any)".contains("outside"))
         }
         let empty = byHand([BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [])])
-        #expect(damaged(empty) == .damaged(page: 4, reason: "a branch without children"))
+        #expect(readError(empty) == .corrupt(page: 4, reason: "a branch without children"))
     }
 
     @Test("damage: a bucket within a page is compared with its room")
     func inline() {
         for value in [[UInt8](repeating: 0, count: 15), [UInt8](repeating: 0, count: 20)] {
             let file = byHand([BoltFiles.leaf(id: 3, [([98], value, 1)])])
-            #expect(damaged(file) != nil)
+            #expect(readError(file) != nil)
         }
         var inner = [UInt8](repeating: 0, count: 16)
         inner += BoltFiles.leaf(id: 0, [([1], [2], 0)])
         inner[16 + 10] = 200
         #expect(
-            "\(damaged(byHand([BoltFiles.leaf(id: 3, [([98], inner, 1)])])) as Any)"
+            "\(readError(byHand([BoltFiles.leaf(id: 3, [([98], inner, 1)])])) as Any)"
                 .contains("do not fit"))
     }
 
@@ -151,24 +151,24 @@ import Testing
             let file = BoltBytes(good.bytes)
             try file.write([0xff], at: UInt64(page * BoltFiles.pageSize + 16 + 30))
             let database = try BoltDatabase(file)
-            #expect(database.damagedMeta != nil)
+            #expect(database.metaCorruption != nil)
             #expect(database.transaction == UInt64(page == 0 ? 1 : 2))
             #expect(try BoltFiles.read(file) == expected)
             try file.write([0xff], at: UInt64((1 - page) * BoltFiles.pageSize + 16 + 30))
-            guard case .foreign? = damaged(file) else {
+            guard case .unrecognizedFormat? = readError(file) else {
                 Issue.record("opened without a meta page")
                 return
             }
         }
         #expect(try BoltDatabase(good).transaction == 2)
-        #expect(try BoltDatabase(good).damagedMeta == nil)
+        #expect(try BoltDatabase(good).metaCorruption == nil)
     }
 
     @Test("damage: a file that is cut anywhere is refused")
     func cut() throws {
         let good = try Self.sample()
         for size in stride(from: 0, to: good.bytes.count, by: 1_000) {
-            #expect(damaged(BoltBytes(Array(good.bytes[..<size]))) != nil, "\(size) bytes")
+            #expect(readError(BoltBytes(Array(good.bytes[..<size]))) != nil, "\(size) bytes")
         }
     }
 

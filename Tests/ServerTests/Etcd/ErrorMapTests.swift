@@ -44,7 +44,7 @@ struct ErrorMapTests {
         (.tooManyLearners, 9, "etcdserver: too many learner members in cluster"),
         (.requestTooLarge, 3, "etcdserver: request is too large"),
         (
-            .answerTooLarge, 8,
+            .responseTooLarge, 8,
             "grpc: trying to send message larger than max: ask for fewer keys"
         ),
         (
@@ -77,7 +77,7 @@ struct ErrorMapTests {
         ),
         (.invalidAuthManagement, 3, "etcdserver: invalid auth management"),
         (.passwordTooLong, 2, "bcrypt: password length exceeds 72 bytes"),
-        (.passwordHoldsNUL, 3, "bcrypt: a password must not hold a NUL"),
+        (.passwordContainsNUL, 3, "bcrypt: a password must not hold a NUL"),
         (.invalidPasswordHash, 3, "auth: hashedPassword must be the base64 of a bcrypt hash"),
         (.tooManyPasswords, 14, "there is no connection available"),
         (.verifyOnlyKey, 2, "auth: token signing attempted with verify-only key"),

@@ -12,7 +12,7 @@ struct JSONMessageTests {
 
     private func json(_ bytes: [UInt8], _ name: String) throws(WireError) -> String {
         var text: [UInt8] = []
-        try MessageToJSON.whole(bytes, table.message(name), into: &text)
+        try MessageToJSON.convert(bytes, table.message(name), into: &text)
         return String(decoding: text, as: UTF8.self)
     }
 
@@ -112,7 +112,7 @@ struct JSONMessageTests {
             for _ in 0..<30 {
                 let wire = randomBytes(place, depth: 3, &random)
                 var text: [UInt8] = []
-                try MessageToJSON.whole(wire, place, into: &text)
+                try MessageToJSON.convert(wire, place, into: &text)
                 let again = try MessageFromJSON.single(text, place)
                 #expect(again == wire, "\(message.name): \(String(decoding: text, as: UTF8.self))")
                 #expect(transcodeAny(text, selector: UInt8(place)))
@@ -166,7 +166,7 @@ struct JSONMessageTests {
         writer.bool(3, true)
         writer.int64(4, 2)
         let bytes = writer.take()
-        #expect(throws: WireError.disordered(field: 4)) { try json(bytes, "RangeResponse") }
+        #expect(throws: WireError.outOfOrder(field: 4)) { try json(bytes, "RangeResponse") }
         #expect(throws: WireError.self) { try json([0x0a, 0x05, 0x01], "RangeResponse") }
         #expect(throws: WireError.self) { try json([0x0b], "RangeResponse") }
         #expect(throws: WireError.self) {
@@ -175,13 +175,13 @@ struct JSONMessageTests {
     }
 
     @Test("random bytes, and bodies with random damage, never trap")
-    func damage() throws {
+    func corruption() throws {
         var random = WireRandom(seed: 99)
         for _ in 0..<3_000 {
             let place = Int(random.next() % UInt64(table.messages.count))
             _ = transcodeAny(random.array(upTo: 60), selector: UInt8(place))
             var text: [UInt8] = []
-            try MessageToJSON.whole(
+            try MessageToJSON.convert(
                 randomBytes(place, depth: 2, &random), place, into: &text)
             for _ in 0..<3 {
                 let at = Int(random.next() % UInt64(text.count))
@@ -191,7 +191,7 @@ struct JSONMessageTests {
             var ignored: [UInt8] = []
             let garbage = random.array(upTo: 40)
             #expect(throws: Never.self) {
-                do { try MessageToJSON.whole(garbage, place, into: &ignored) } catch {}
+                do { try MessageToJSON.convert(garbage, place, into: &ignored) } catch {}
             }
         }
     }

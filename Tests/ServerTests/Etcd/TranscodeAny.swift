@@ -23,7 +23,7 @@ func transcodeAny(_ body: [UInt8], selector: UInt8) -> Bool {
     }
     do {
         var text: [UInt8] = []
-        try MessageToJSON.whole(wire, message, into: &text)
+        try MessageToJSON.convert(wire, message, into: &text)
         let again = try MessageFromJSON.single(text, message)
         precondition(again == wire, "\(wire) came back as \(again)")
     } catch {

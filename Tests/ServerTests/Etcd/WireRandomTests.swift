@@ -42,13 +42,13 @@ struct WireRandomTests {
             try roundTrip(BootstrapRequest(memberID: random.uint64()))
             try roundTrip(
                 BootstrapResponse(
-                    clusterID: random.uint64(), answererID: random.uint64(),
+                    clusterID: random.uint64(), responderID: random.uint64(),
                     members: random.list(upTo: 4) {
                         WireMember(
                             id: $0.uint64(), name: $0.text(),
                             peerURLs: $0.list(upTo: 3) { $0.text() },
                             clientURLs: $0.list(upTo: 3) { $0.text() }, isLearner: $0.bool())
-                    }, isRemoved: random.bool(), mayBeOld: random.bool()))
+                    }, isRemoved: random.bool(), mayBeStale: random.bool()))
             try roundTrip(
                 DowngradeRequest(action: .init(rawValue: random.int32()), version: random.text()))
         }
@@ -64,7 +64,7 @@ struct WireRandomTests {
     func ranges() throws {
         var random = WireRandom(seed: 21)
         for _ in 0..<300 {
-            let expected = DecodedRange(
+            let expected = DecodedRangeResponse(
                 header: DecodedHeader(value: random.header()),
                 kvs: random.list(upTo: 20) { keyValue(&$0) }, more: random.bool(),
                 count: random.int64())
@@ -81,7 +81,7 @@ struct WireRandomTests {
             size.end(more: expected.more, count: expected.count)
             writer.endRangeResponse(more: expected.more, count: expected.count)
             #expect(writer.count == size.bytes)
-            #expect(try DecodedRange(decoding: writer.take()) == expected)
+            #expect(try DecodedRangeResponse(decoding: writer.take()) == expected)
         }
     }
 
@@ -109,12 +109,12 @@ struct WireRandomTests {
             writer.beginWatchResponse(head)
             for event in encoded { writer.appendEvent(event) }
             #expect(writer.count == encoded.reduce(head.encodedSize) { $0 + $1.field.count })
-            let expected = DecodedWatch(
+            let expected = DecodedWatchResponse(
                 header: DecodedHeader(value: head.header), watchID: head.watchID,
                 created: head.created, canceled: head.canceled,
                 compactRevision: head.compactRevision, cancelReason: head.cancelReason,
                 fragment: head.fragment, events: events)
-            #expect(try DecodedWatch(decoding: writer.take()) == expected)
+            #expect(try DecodedWatchResponse(decoding: writer.take()) == expected)
         }
     }
 
@@ -124,31 +124,31 @@ struct WireRandomTests {
         for _ in 0..<300 {
             let expected = txn(&random, depth: 3)
             let header = try #require(expected.header).value
-            var answers = DeferredLengths()
-            write(expected.responses, &answers)
-            let bytes = answers.take {
+            var responses = DeferredLengths()
+            write(expected.responses, &responses)
+            let bytes = responses.take {
                 $0.beginTxnResponse(header, succeeded: expected.succeeded)
             }
-            #expect(try DecodedTxn(decoding: bytes) == expected)
+            #expect(try DecodedTxnResponse(decoding: bytes) == expected)
         }
     }
 
-    private func txn(_ random: inout WireRandom, depth: Int) -> DecodedTxn {
-        DecodedTxn(
+    private func txn(_ random: inout WireRandom, depth: Int) -> DecodedTxnResponse {
+        DecodedTxnResponse(
             header: DecodedHeader(value: random.header()), succeeded: random.bool(),
             responses: random.list(upTo: 4) { random in
                 let header = DecodedHeader(value: random.header())
                 switch Int.random(in: 0..<(depth > 0 ? 4 : 3), using: &random) {
                 case 0:
                     return .range(
-                        DecodedRange(
+                        DecodedRangeResponse(
                             header: header, kvs: random.list(upTo: 3) { keyValue(&$0) },
                             count: random.int64()))
                 case 1:
-                    return .put(DecodedPut(header: header, prevKV: keyValue(&random)))
+                    return .put(DecodedPutResponse(header: header, prevKV: keyValue(&random)))
                 case 2:
                     return .deleteRange(
-                        DecodedDeleteRange(
+                        DecodedDeleteRangeResponse(
                             header: header, deleted: random.int64(),
                             prevKVs: random.list(upTo: 3) { keyValue(&$0) }))
                 default:
@@ -157,36 +157,36 @@ struct WireRandomTests {
             })
     }
 
-    private func write(_ responses: [DecodedResponseOp], _ answers: inout DeferredLengths) {
+    private func write(_ responses: [DecodedResponseOp], _ output: inout DeferredLengths) {
         for response in responses {
             switch response {
             case .none:
                 Issue.record("a transaction without an answer")
             case .range(let range):
-                answers.openResponseOp(.range)
-                answers.content.beginRangeResponse(range.header?.value ?? .empty)
-                for kv in range.kvs { kv.withView { answers.content.appendRangeKV($0) } }
-                answers.content.endRangeResponse(more: range.more, count: range.count)
-                answers.closeResponseOp()
+                output.openResponseOp(.range)
+                output.content.beginRangeResponse(range.header?.value ?? .empty)
+                for kv in range.kvs { kv.withView { output.content.appendRangeKV($0) } }
+                output.content.endRangeResponse(more: range.more, count: range.count)
+                output.closeResponseOp()
             case .put(let put):
-                answers.openResponseOp(.put)
+                output.openResponseOp(.put)
                 put.prevKV?.withView {
-                    answers.content.putResponse(put.header?.value ?? .empty, previous: $0)
+                    output.content.putResponse(put.header?.value ?? .empty, previous: $0)
                 }
-                answers.closeResponseOp()
+                output.closeResponseOp()
             case .deleteRange(let delete):
-                answers.openResponseOp(.deleteRange)
-                let start = answers.content.count
-                for kv in delete.prevKVs { kv.withView { answers.content.appendDeletedKV($0) } }
-                answers.content.endDeleteRangeResponse(
+                output.openResponseOp(.deleteRange)
+                let start = output.content.count
+                for kv in delete.prevKVs { kv.withView { output.content.appendDeletedKV($0) } }
+                output.content.endDeleteRangeResponse(
                     from: start, delete.header?.value ?? .empty, deleted: delete.deleted)
-                answers.closeResponseOp()
+                output.closeResponseOp()
             case .txn(let nested):
-                answers.openResponseOp(.txn)
-                answers.content.beginTxnResponse(
+                output.openResponseOp(.txn)
+                output.content.beginTxnResponse(
                     nested.header?.value ?? .empty, succeeded: nested.succeeded)
-                write(nested.responses, &answers)
-                answers.closeResponseOp()
+                write(nested.responses, &output)
+                output.closeResponseOp()
             }
         }
     }
@@ -206,7 +206,7 @@ struct WireRandomTests {
     }
 
     @Test("no damage to a real message makes a decoder trap", arguments: 0..<4 as Range<UInt64>)
-    func damage(seed: UInt64) {
+    func corruption(seed: UInt64) {
         var random = WireRandom(seed: seed)
         var accepted = 0
         var refused = 0

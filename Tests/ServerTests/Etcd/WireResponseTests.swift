@@ -91,27 +91,27 @@ struct WireResponseTests {
     @Test("txn: one answer of each kind, one of them nested")
     func txns() {
         let inner = ResponseHeader.inTxn(revision: 43)
-        var answers = DeferredLengths()
-        answers.openResponseOp(.put)
-        answers.content.putResponse(inner, previous: nil)
-        answers.closeResponseOp()
-        answers.openResponseOp(.range)
-        answers.content.beginRangeResponse(inner)
-        long.withView { answers.content.appendRangeKV($0) }
-        answers.content.endRangeResponse(more: false, count: 1)
-        answers.closeResponseOp()
-        answers.openResponseOp(.deleteRange)
-        let deleteStart = answers.content.count
-        first.withView { answers.content.appendDeletedKV($0) }
-        answers.content.endDeleteRangeResponse(from: deleteStart, inner, deleted: 1)
-        answers.closeResponseOp()
-        answers.openResponseOp(.txn)
-        answers.content.beginTxnResponse(.empty, succeeded: false)
-        answers.openResponseOp(.range)
-        answers.content.beginRangeResponse(inner)
-        answers.closeResponseOp()
-        answers.closeResponseOp()
-        let bytes = answers.take { $0.beginTxnResponse(header, succeeded: true) }
+        var responses = DeferredLengths()
+        responses.openResponseOp(.put)
+        responses.content.putResponse(inner, previous: nil)
+        responses.closeResponseOp()
+        responses.openResponseOp(.range)
+        responses.content.beginRangeResponse(inner)
+        long.withView { responses.content.appendRangeKV($0) }
+        responses.content.endRangeResponse(more: false, count: 1)
+        responses.closeResponseOp()
+        responses.openResponseOp(.deleteRange)
+        let deleteStart = responses.content.count
+        first.withView { responses.content.appendDeletedKV($0) }
+        responses.content.endDeleteRangeResponse(from: deleteStart, inner, deleted: 1)
+        responses.closeResponseOp()
+        responses.openResponseOp(.txn)
+        responses.content.beginTxnResponse(.empty, succeeded: false)
+        responses.openResponseOp(.range)
+        responses.content.beginRangeResponse(inner)
+        responses.closeResponseOp()
+        responses.closeResponseOp()
+        let bytes = responses.take { $0.beginTxnResponse(header, succeeded: true) }
         expect(
             headerHex
                 + "10011a0612040a02182b1a9a010a97010a02182b128e010a016b100118012001"
@@ -275,7 +275,7 @@ struct WireResponseTests {
         writer.memberListResponse(header, members: members)
         #expect(
             try BootstrapResponse(decoding: writer.take())
-                == BootstrapResponse(clusterID: 1 << 63, answererID: 2, members: members))
+                == BootstrapResponse(clusterID: 1 << 63, responderID: 2, members: members))
     }
 
     @Test("records under HashKV: a key's version, and the deletion of a key")

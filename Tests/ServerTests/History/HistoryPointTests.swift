@@ -30,10 +30,10 @@ import Testing
     @Test("point: only a complete POSIX rule stands in for a zone file")
     func zoneRules() {
         for rule in ["JST-9", "XYZ-5:30", "<+03>-3", "CET-1CEST,M3.5.0,M10.5.0/3"] {
-            #expect(LocalZone.isRule(rule))
+            #expect(LocalZone.isPOSIXRule(rule))
         }
         for name in ["", "Asia/Tokyo", "Etc/GMT+5", "CET", "CET-1CEST", "<+03"] {
-            #expect(!LocalZone.isRule(name))
+            #expect(!LocalZone.isPOSIXRule(name))
         }
     }
 

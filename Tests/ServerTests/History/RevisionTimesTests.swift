@@ -153,7 +153,7 @@ import Testing
         try rig.put("c", other, at: 2)
         #expect(try rig.connection.integer("SELECT count(*) FROM value_base") == 3)
         let lease = LeaseRow(id: 7, timeToLive: 500, remaining: 400)
-        try HistoryCut(connection: rig.connection).run(to: 3, leases: [lease])
+        try HistoryTruncation(connection: rig.connection).run(to: 3, leases: [lease])
         let reader = KeyReader(connection: rig.connection)
         let values = try ["a", "b", "c"].map { key in
             try Array(key.utf8).withUnsafeBytes {

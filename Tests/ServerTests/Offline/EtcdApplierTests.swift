@@ -43,7 +43,7 @@ import Testing
         AuthRoleGrantPermissionRequest(role: "r", permission: permission)
     }
 
-    private func user(_ name: String, behind: UInt64 = 0) -> Authority {
+    private func user(_ name: String, behind: UInt64 = 0) -> Principal {
         .user(Caller(name: name.utf8Bytes, revision: rig.executor.auth.revision - behind))
     }
 
@@ -69,7 +69,7 @@ import Testing
         #expect(try applier.apply(.put(other), by: user("u")) == .refused)
         #expect(try applier.apply(txn(.put(put), .put(other)), by: user("u")) == .refused)
         #expect(try applier.apply(.put(put), by: user("u", behind: 1)) == .refused)
-        #expect(try applier.apply(.put(put), by: .nobody) == .refused)
+        #expect(try applier.apply(.put(put), by: .anonymous) == .refused)
         #expect(try applier.apply(.put(PutRequest(key: "/a", lease: 7)), by: user("u")) == .refused)
         #expect(rig.executor.keys.revision == revision)
         #expect(try applier.apply(.put(other), by: user("root")) == .applied)
@@ -107,7 +107,7 @@ import Testing
     func nested() throws {
         let put = RequestOp.txn(TxnRequest(success: [.put(PutRequest(key: "/b"))]))
         #expect(reason(try applier.apply(txn(put), by: user("u"))) == Self.varying)
-        #expect(reason(try applier.apply(txn(put), by: .nobody)) == Self.varying)
+        #expect(reason(try applier.apply(txn(put), by: .anonymous)) == Self.varying)
         let get = RequestOp.txn(TxnRequest(success: [.range(RangeRequest(key: "/b"))]))
         #expect(try applier.apply(txn(get), by: user("u")) == .applied)
         let missing = RequestOp.txn(
@@ -137,8 +137,8 @@ import Testing
     func revokes() throws {
         let (leased, free) = (LeaseRevokeRequest(id: 7), LeaseRevokeRequest(id: 8))
         #expect(try applier.apply(.leaseRevoke(leased), by: user("u")) == .refused)
-        #expect(try applier.apply(.leaseRevoke(leased), by: .nobody) == .refused)
-        #expect(try applier.apply(.leaseRevoke(free), by: .nobody) == .applied)
+        #expect(try applier.apply(.leaseRevoke(leased), by: .anonymous) == .refused)
+        #expect(try applier.apply(.leaseRevoke(free), by: .anonymous) == .applied)
         #expect(rig.executor.leases[8] == nil && rig.executor.leases[7] != nil)
         try rig.run(.leaseGrant(LeaseGrantRequest(ttl: 100, id: 9)), by: .member)
         let another = ReplicaRequest.Body.leaseRevoke(LeaseRevokeRequest(id: 9))
@@ -214,7 +214,7 @@ import Testing
     func changes() throws {
         let add = ReplicaRequest.Body.auth(.addRole(AuthNameRequest(name: "new")))
         #expect(try applier.apply(add, by: user("u")) == .refused)
-        #expect(try applier.apply(add, by: .nobody) == .refused)
+        #expect(try applier.apply(add, by: .anonymous) == .refused)
         #expect(try applier.apply(add, by: user("root", behind: 2)) == .applied)
         #expect(try applier.apply(add, by: user("root")) == .refused)
     }
@@ -223,8 +223,8 @@ import Testing
     func withoutAuth() throws {
         #expect(try applier.apply(.auth(.disable), by: user("root")) == .applied)
         let put = PutRequest(key: "/b", lease: 7)
-        #expect(try applier.apply(txn(.put(put)), by: .nobody) == .applied)
-        #expect(try applier.apply(.leaseRevoke(LeaseRevokeRequest(id: 7)), by: .nobody) == .applied)
+        #expect(try applier.apply(txn(.put(put)), by: .anonymous) == .applied)
+        #expect(try applier.apply(.leaseRevoke(LeaseRevokeRequest(id: 7)), by: .anonymous) == .applied)
     }
 
     @Test("ranges: a permission of an old release on the empty key is one on nothing")

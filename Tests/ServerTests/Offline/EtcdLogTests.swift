@@ -90,7 +90,7 @@ import Testing
         let log = try EtcdLog([writer.file], after: 2)
         #expect(log.entries.map(\.index) == [3, 4, 5])
         #expect(log.outline.committed == 4)
-        #expect(!log.hasTornEnd)
+        #expect(!log.hasTornTail)
         #expect(try EtcdLog([writer.file], after: 9).entries.isEmpty)
     }
 
@@ -133,7 +133,7 @@ import Testing
         for place in 1_024..<1_536 { bytes[place] = 0 }
         let torn = try EtcdLog(
             [EtcdLogFile(path: "w", sequence: 0, firstIndex: 0, bytes: bytes)], after: 0)
-        #expect(torn.entries.count == 1 && torn.hasTornEnd)
+        #expect(torn.entries.count == 1 && torn.hasTornTail)
         bytes[1_200] = 1
         #expect(
             reason {
@@ -155,7 +155,7 @@ import Testing
                 path: "w", sequence: 0, firstIndex: 0, bytes: Array(writer.bytes[..<cut]))
             let log = try EtcdLog([file], after: 0)
             #expect(log.entries.count == 1, "cut at \(cut)")
-            #expect(log.hasTornEnd == (cut >= whole + 8), "cut at \(cut)")
+            #expect(log.hasTornTail == (cut >= whole + 8), "cut at \(cut)")
         }
         var last = Writer()
         last.checksum = writer.checksum
@@ -166,7 +166,7 @@ import Testing
     }
 
     @Test("log: a flipped byte before the end is damage, with its offset")
-    func damaged() throws {
+    func corrupt() throws {
         var writer = Writer()
         for index in 1...20 { writer.entry(UInt64(index), Self.put("key-\(index)")) }
         let whole = try EtcdLog([writer.file], after: 0)
@@ -446,7 +446,7 @@ import Testing
             try Schema.create(on: connection)
             // As the importer leaves them.
             try EtcdAlarms.raise(raised, on: connection)
-            try EtcdAlarms.giveCause(on: connection)
+            try EtcdAlarms.attributeToQuota(on: connection)
         }
         let cluster = NewCluster(members: [], identity: Identity(clusterID: 99, memberID: 7))
         try replay.run(on: builder, cluster: cluster)

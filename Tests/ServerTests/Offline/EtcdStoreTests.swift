@@ -146,7 +146,7 @@ import Testing
         do {
             let store = try EtcdDirectory(folder, logFolder: "", disk: disk).openStore()
             let file = try InputFile(alone)
-            try EtcdDirectory.checkAlone(file, disk: disk)
+            try EtcdDirectory.checkStandalone(file, disk: disk)
             for path in [inDirectory, alone] {
                 #expect(throws: DiskError.locked(path: path)) { try disk.lock(path) }
             }

@@ -49,16 +49,16 @@ import Testing
             try KeyReader(connection: builder.openConnection()).tree
         }
 
-        func answer(_ path: String = "/", _ root: V2Path.Root = .keys) throws -> V2Answer {
-            try V2Reader(tables()).answer(
+        func response(_ path: String = "/", _ root: V2Path.Root = .keys) throws -> V2Response {
+            try V2Reader(tables()).response(
                 at: V2Path(root, path.utf8), isRecursive: true,
                 now: EtcdV2KeysTests.end - 1_500_000_000)
         }
 
         func read(_ path: String = "/", _ root: V2Path.Root = .keys) throws -> String {
-            let answer = try answer(path, root)
-            return "\(answer.index) "
-                + String(decoding: answer.body.array.dropFirst(23).dropLast(2), as: UTF8.self)
+            let response = try response(path, root)
+            return "\(response.index) "
+                + String(decoding: response.body.array.dropFirst(23).dropLast(2), as: UTF8.self)
         }
     }
 
@@ -137,7 +137,7 @@ import Testing
         )
         #expect(text.contains("],\"modifiedIndex\":5,\"createdIndex\":5}"))
         let upgrade = request("PUT", "/0/version") { $0.value = "3.5.0" }
-        #expect(try Store(older, [upgrade, update]).answer().index == 8)
+        #expect(try Store(older, [upgrade, update]).response().index == 8)
     }
 
     @Test("v2 from etcd: the directory that etcd makes before its first user uses up one index")
@@ -147,8 +147,8 @@ import Testing
             request("PUT", path) { ($0.isDirectory, $0.previousExists) = (true, false) }
         }
         let steps = ["/2", "/2/users", "/2/roles", "/2", "/2/users", "/1/a"].map(makes)
-        #expect(try Store(none, steps).answer("/a").index == 11)
-        #expect(try Store(Self.saved, [makes("/2")]).answer().index == 7)
+        #expect(try Store(none, steps).response("/a").index == 11)
+        #expect(try Store(Self.saved, [makes("/2")]).response().index == 7)
     }
 
     @Test("v2 from etcd: a time to live that overflowed is none for new keys, and over for others")
@@ -212,7 +212,7 @@ import Testing
         while let part = try dump.next() { parts.append(part) }
         #expect(parts.count > 1)
         #expect(dump.keyCount == store.count)
-        #expect(try Array(parts.joined()) == store.answer().body.array)
+        #expect(try Array(parts.joined()) == store.response().body.array)
     }
 
     @Test(
@@ -233,7 +233,7 @@ import Testing
     }
 
     @Test("v2 from etcd: a cut or changed byte of a tree ends nothing but its reading")
-    func damaged() throws {
+    func corrupt() throws {
         let bytes = Array(Self.saved.utf8)
         for count in 0..<bytes.count {
             #expect(throws: JSONError.self) { try EtcdV2Snapshot(json: Array(bytes.prefix(count))) }

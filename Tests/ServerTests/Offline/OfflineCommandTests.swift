@@ -41,12 +41,12 @@ import Testing
 
     @Test("command: its flags are read in every notation of Go's")
     func flags() throws {
-        let form = RestoreCommand.command.form
+        let form = RestoreCommand.command.spec
         let flags = try CommandFlags(
             [
                 "--skip-hash-check", "-bump-revision", "7", "file", "--mark-compacted=true",
                 "--name=m1", "--initial-advertise-peer-urls", "http://h:1",
-            ], form: form)
+            ], spec: form)
         #expect(flags.files == ["file"])
         #expect(try flags.boolean("skip-hash-check"))
         #expect(try flags.bump() == RevisionBump(amount: 7, marksCompacted: true))
@@ -60,9 +60,9 @@ import Testing
     func tlsCluster() throws {
         let url = "https://10.0.0.1:2380"
         for command in [RestoreCommand.command, ImportCommand.command, RecoverCommand.command] {
-            let files = Array(repeating: "file", count: command.form.fileCount)
+            let files = Array(repeating: "file", count: command.spec.fileCount)
             let flags = try CommandFlags(
-                files + ["--name=n1", "--initial-advertise-peer-urls", url], form: command.form)
+                files + ["--name=n1", "--initial-advertise-peer-urls", url], spec: command.spec)
             let configuration = try flags.configuration()
             #expect(configuration.initialAdvertisePeerURLs.map(\.description) == [url])
             #expect(try NewCluster(configuration).members.map(\.peerURLs) == [[url]])
@@ -71,16 +71,16 @@ import Testing
 
     @Test("command: words that do not fit are refused, and the refusal names them")
     func refused() {
-        let form = RestoreCommand.command.form
+        let form = RestoreCommand.command.spec
         let cases: [([String], String)] = [
             (["a", "--frob"], "unknown flag --frob"), (["a", "--bump-revision"], "needs a value"),
             (["a", "--heartbeat-interval=1"], "unknown flag --heartbeat-interval"),
         ]
         for (words, text) in cases {
-            #expect(reason { _ = try CommandFlags(words, form: form) }.contains(text))
+            #expect(reason { _ = try CommandFlags(words, spec: form) }.contains(text))
         }
         for words in [[], ["a", "b"], ["a", "--from=b"]] {
-            let text = reason { try RestoreCommand.command.run(CommandFlags(words, form: form)) }
+            let text = reason { try RestoreCommand.command.run(CommandFlags(words, spec: form)) }
             #expect(text.contains("usage: martlet snapshot restore FILE"))
         }
         let later: [([String], String)] = [
@@ -91,7 +91,7 @@ import Testing
         ]
         for (words, text) in later {
             #expect(
-                reason { _ = try CommandFlags(words, form: form).bump() }.contains(text), "\(words)"
+                reason { _ = try CommandFlags(words, spec: form).bump() }.contains(text), "\(words)"
             )
         }
     }
@@ -102,8 +102,8 @@ import Testing
     func bumps() throws {
         let advised = RevisionBump(amount: RevisionBump.advisedAmount, marksCompacted: true)
         func bump(_ command: Command, _ words: String...) throws -> RevisionBump {
-            let files = Array(repeating: "file", count: command.form.fileCount)
-            return try CommandFlags(files + words, form: command.form).bump()
+            let files = Array(repeating: "file", count: command.spec.fileCount)
+            return try CommandFlags(files + words, spec: command.spec).bump()
         }
         for command in [RestoreCommand.command, RecoverCommand.command] {
             #expect(try bump(command) == advised)
@@ -122,10 +122,10 @@ import Testing
     func help() throws {
         for command in Command.all {
             #expect(
-                command.form.help.contains("usage: martlet \(command.words.joined(separator: " "))")
+                command.spec.help.contains("usage: martlet \(command.words.joined(separator: " "))")
             )
-            for flag in command.form.flags { #expect(command.form.help.contains("--\(flag.name)")) }
-            for name in command.form.shared { #expect(FlagTable.flag(named: name) != nil) }
+            for flag in command.spec.flags { #expect(command.spec.help.contains("--\(flag.name)")) }
+            for name in command.spec.shared { #expect(FlagTable.flag(named: name) != nil) }
         }
         #expect(HelpText.full().contains("martlet snapshot status FILE"))
     }
@@ -200,7 +200,7 @@ import Testing
         let (old, now) = ([made(100), made(200), made(300)], made(400))
         let future = [made(9_000_000), made(9_100_000)]
         func surplus(_ names: [BackupName], keep: Int) -> [BackupName] {
-            Array(BackupWriter.surplus(names, keep: keep, made: now, now: now))
+            Array(BackupWriter.surplus(names, keep: keep, created: now, now: now))
         }
         #expect(surplus(old + [now], keep: 4) == [])
         #expect(surplus(old + [now], keep: 2) == Array(old[..<2]))

@@ -81,7 +81,7 @@ import Testing
         let directory = try Directory(of: Identity(clusterID: 1, memberID: 7))
         let command = RecoverCommand.command
         let words = ["data-dir=\(directory.path)", "yes"] + given
-        let flags = try CommandFlags(words.map { "--\($0)" }, form: command.form)
+        let flags = try CommandFlags(words.map { "--\($0)" }, spec: command.spec)
         var failure: OfflineError?
         do throws(OfflineError) {
             try command.run(flags)
@@ -174,7 +174,7 @@ import Testing
             (RestoreCommand.command, restoring), (ExportCommand.command, ["--output=\(target)"]),
         ]
         for (command, words) in calls {
-            let flags = try CommandFlags([directory.path + "/db"] + words, form: command.form)
+            let flags = try CommandFlags([directory.path + "/db"] + words, spec: command.spec)
             let error = #expect(throws: OfflineError.self) { try command.run(flags) }
             #expect(error?.description.contains("martlet export \(directory.path) ") == true)
         }

@@ -278,12 +278,12 @@ import Testing
         let blank = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: blank)
         #expect(try !directory.hasData())
-        try directory.found(Self.cluster.stored)
+        try directory.setIdentity(Self.cluster.stored)
         let store = try OpenedStore(
             directory: directory, disk: blank, seed: 1, segmentBytes: Self.segmentBytes)
         _ = try store.log.append([], hardState: LogHardState())
         _ = try store.log.flush()
-        try directory.disown()
+        try directory.removeIdentity()
         // Then its files are no data; those of a member are, the log or the database alone too
         #expect(try !blank.list("data/log").isEmpty && !directory.hasData())
         for lost in ["db", "log"] {

@@ -65,8 +65,8 @@ import Testing
             ("trim('äxä', 'ä'), ltrim('xyx', 'x'), rtrim('xyx', 'x'), trim(' x ')", "x yx xy x"),
             ("length(replace('aa', 'a', '')), length(trim('aa', 'a')), trim('x', '')", "0 0 x"),
         ])
-    func functions(_ calls: String, _ answer: String) throws {
-        #expect(try ReplicaRig.started().query("SELECT " + calls).last == answer)
+    func functions(_ calls: String, _ response: String) throws {
+        #expect(try ReplicaRig.started().query("SELECT " + calls).last == response)
     }
 
     @Test("WITH: its names are sources like others, also when no column is asked for")
@@ -173,7 +173,7 @@ import Testing
         #expect {
             try rig.query(Self.endless + " ORDER BY x", memoryBytesMax: 4 << 20)
         } throws: {
-            if case .tooDear = $0 as? QueryFailure { true } else { false }
+            if case .limitExceeded = $0 as? QueryFailure { true } else { false }
         }
         let places = QuerySlots()
         var open = try (0..<4).map { _ in
@@ -201,10 +201,10 @@ import Testing
         _ = rig.ask(.put("/short", "x"))
         while try !rig.checkpointStep(pages: 64) { rig.settle() }
         let page = rig.pages.committedState.pageCount - 3
-        let damaged = try rig.restarted(damaging: page)
-        #expect(try damaged.query("SELECT count(*) FROM keys").last == "2")
+        let corrupt = try rig.restarted(corrupting: page)
+        #expect(try corrupt.query("SELECT count(*) FROM keys").last == "2")
         #expect {
-            try damaged.query("SELECT value FROM keys")
+            try corrupt.query("SELECT value FROM keys")
         } throws: {
             if case .store(.corruptPage(page, _)) = $0 as? QueryFailure { true } else { false }
         }

@@ -58,12 +58,12 @@ import Testing
     @Test("job: a worker gets what the member sent")
     func job() throws {
         var job = QueryJob(sql: "SELECT 'ä'", pageCount: 7, memoryBytesMax: 9)
-        job.figures.clients[.init(address: "a", user: "")] = [1, 0, 3, 4]
-        (job.figures.revision, job.figures.seconds) = (5, 2.5)
+        job.statistics.clients[.init(address: "a", user: "")] = [1, 0, 3, 4]
+        (job.statistics.revision, job.statistics.seconds) = (5, 2.5)
         let copy = try QueryJob(decoding: job.encoded())
         #expect((copy.sql, copy.pageCount, copy.memoryBytesMax) == (job.sql, 7, 9))
-        #expect(copy.figures.clients == job.figures.clients)
-        #expect((copy.figures.revision, copy.figures.seconds) == (5, 2.5))
+        #expect(copy.statistics.clients == job.statistics.clients)
+        #expect((copy.statistics.revision, copy.statistics.seconds) == (5, 2.5))
     }
 
     @Test("read-ahead: two interleaved scans get the right pages in few round trips")

@@ -126,7 +126,7 @@ import Transport
     }
 
     @Test("answer: the line of a change tells its revision, and whether a transaction succeeded")
-    func answers() throws {
+    func responses() throws {
         let path = try Self.folder() + "/audit"
         let log = try AuditLog(.file(path: path), rotation: .never) { _ in }
         let settings = ObserverSettings(
@@ -143,7 +143,7 @@ import Transport
         for (method, message) in calls {
             let call = CountedCall()
             observer.received(call, method, message)
-            rig.front.receive(call, method, message)
+            rig.router.receive(call, method, message)
             rig.settle()
             observer.finished(call, method, try #require(call.finalStatus).code, now: 0)
         }

@@ -75,7 +75,7 @@ import Testing
             BackupScheduler(
                 settings: BackupSettings(directory: folder, interval: .seconds(3600), keep: 1),
                 identity: BackupTests.identity, pages: pages, dataDirectory: "/proc", disk: disk,
-                metrics: metrics, logger: lines.logger, isOwnTurn: isOwnTurn)
+                metrics: metrics, logger: lines.logger, isDesignatedWriter: isOwnTurn)
         }
 
         /// Commits a change, and folds it into the database file.
@@ -88,7 +88,7 @@ import Testing
             _ = try pages.encode(header: state.header)
             pages.seal(index: state.index + 1, term: state.term)
             pages.publish(through: state.index + 1, term: state.term)
-            try pages.foldEverything()
+            try pages.checkpointWithoutLog()
         }
 
         /// Puts a file there by the name of a backup that was made some time ago; returns when.
@@ -158,10 +158,10 @@ import Testing
         let (stopping, done) = (StopSignal(), StopSignal())
         // Else a failure would last for hours.
         let end = SystemThread {
-            if done.pause(until: MonotonicClock.nanoseconds + 60_000_000_000) { stopping.give() }
+            if done.pause(until: MonotonicClock.nanoseconds + 60_000_000_000) { stopping.trigger() }
         }
         defer {
-            done.give()
+            done.trigger()
             end.join()
         }
         let writer = BackupWriter(
@@ -190,7 +190,7 @@ import Testing
         let (turn, looked) = (Turn(), StopSignal())
         let scheduler = rig.scheduler {
             turn.isOwn.store(Self.niceness() == usual, ordering: .relaxed)
-            looked.give()
+            looked.trigger()
             return false
         }
         scheduler.start()
@@ -204,7 +204,7 @@ import Testing
     func pin() throws {
         let rig = try Rig()
         /// How many copies could begin now.
-        func room() -> Int {
+        func freeReaderSlots() -> Int {
             var readers: [SnapshotReader] = []
             while true {
                 do throws(StorageError) {
@@ -214,10 +214,10 @@ import Testing
                 }
             }
         }
-        let before = room()
+        let before = freeReaderSlots()
         let writer = rig.writer()
         let copy = try writer.copyState()
-        #expect(room() == before)
+        #expect(freeReaderSlots() == before)
         #expect(try writer.finish(copy).name == copy.name)
         #expect(try rig.files == [copy.name.text])
     }
@@ -229,7 +229,7 @@ import Testing
         let writer = rig.writer(stopping: stopping)
         func stopBetween() throws {
             let copy = try writer.copyState()
-            stopping.give()
+            stopping.trigger()
             _ = try writer.finish(copy)
         }
         do {
@@ -246,7 +246,7 @@ import Testing
         let image = try MartletImage(SnapshotFile(path: "\(rig.folder)/\(name)").file)
         let stopping = StopSignal()
         try image.verify(until: stopping)
-        stopping.give()
+        stopping.trigger()
         #expect(throws: OfflineError.self) { try image.verify(until: stopping) }
         // Of the signal nothing is left behind.
         try image.verify()
@@ -260,7 +260,7 @@ import Testing
             atPath: "\(old)/full", withIntermediateDirectories: true)
         try rig.plant(secondsAgo: 10_000)
         let scheduler = rig.scheduler()
-        scheduler.look()
+        scheduler.backUpIfDue()
         #expect(rig.metrics.successes.value == 1 && rig.metrics.failures.value == 0)
         #expect(scheduler.due > MonotonicClock.nanoseconds + 3_500 * 1_000_000_000)
         // The other one was removed all the same.
@@ -272,11 +272,11 @@ import Testing
         let rig = try Rig()
         let turn = Turn()
         let scheduler = rig.scheduler { turn.isOwn.load(ordering: .relaxed) }
-        scheduler.look()
+        scheduler.backUpIfDue()
         // Another member makes one.
         let made = try rig.plant(secondsAgo: 600)
         turn.isOwn.store(true, ordering: .relaxed)
-        scheduler.look()
+        scheduler.backUpIfDue()
         #expect(rig.metrics.successes.value == 0)
         #expect(rig.metrics.lastSeconds.value == Double(made))
         let left = Int64(scheduler.due) - Int64(MonotonicClock.nanoseconds)
@@ -299,7 +299,7 @@ import Testing
             try Data().write(to: URL(fileURLWithPath: "\(rig.folder)/\(name)"))
         }
         // When a backup is made, and one kept
-        rig.scheduler().look()
+        rig.scheduler().backUpIfDue()
         // Then only those of this cluster have made way for it
         #expect(rig.metrics.successes.value == 1)
         let files = try rig.files
@@ -314,7 +314,7 @@ import Testing
         let rig = try Rig()
         try rig.plant(secondsAgo: -1_000_000)
         let scheduler = rig.scheduler()
-        scheduler.look()
+        scheduler.backUpIfDue()
         #expect(scheduler.due <= MonotonicClock.nanoseconds + 3_600 * 1_000_000_000)
     }
 
@@ -336,20 +336,20 @@ import Testing
     func hangingWrite() throws {
         let rig = try Rig()
         let disk = HangingDisk()
-        defer { disk.goesOn.give() }
+        defer { disk.goesOn.trigger() }
         let scheduler = rig.scheduler(disk: disk)
-        let thread = SystemThread { scheduler.look() }
+        let thread = SystemThread { scheduler.backUpIfDue() }
         try #require(!disk.hangs.pause(until: MonotonicClock.nanoseconds + 60_000_000_000))
         let pinned = rig.pages.committedState.index
         try rig.change()
-        scheduler.watch()
+        scheduler.abortIfTooSlow()
         #expect(rig.pages.statistics().oldestPinnedIndex == pinned)
         #expect(rig.metrics.failures.value == 0)
 
-        scheduler.watch(overlayBytesMax: 0)
+        scheduler.abortIfTooSlow(overlayBytesMax: 0)
         #expect(rig.pages.statistics().oldestPinnedIndex == pinned + 1)
         #expect(rig.metrics.failures.value == 1)
-        disk.goesOn.give()
+        disk.goesOn.trigger()
         thread.join()
         #expect(rig.metrics.failures.value == 1 && rig.metrics.successes.value == 0)
         #expect(try rig.files.isEmpty)
@@ -360,7 +360,7 @@ import Testing
     func stopWhileHanging() throws {
         let rig = try Rig()
         let disk = HangingDisk()
-        defer { disk.goesOn.give() }
+        defer { disk.goesOn.trigger() }
         let scheduler = rig.scheduler(disk: disk)
         scheduler.start()
         try #require(!disk.hangs.pause(until: MonotonicClock.nanoseconds + 60_000_000_000))
@@ -372,7 +372,7 @@ import Testing
         let never = StopSignal()
         #expect(never.pause(until: MonotonicClock.nanoseconds + 1_500_000_000))
         #expect(rig.metrics.successes.value == 0)
-        disk.goesOn.give()
+        disk.goesOn.trigger()
         let end = MonotonicClock.nanoseconds + 60_000_000_000
         while rig.metrics.successes.value == 0, MonotonicClock.nanoseconds < end {
             #expect(never.pause(until: MonotonicClock.nanoseconds + 10_000_000))
@@ -424,7 +424,7 @@ private final class HangingFile: DiskFile {
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {
-        disk.hangs.give()
+        disk.hangs.trigger()
         _ = disk.goesOn.pause(until: .max)
         try file.write(bytes, at: offset)
     }

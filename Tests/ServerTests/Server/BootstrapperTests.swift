@@ -15,14 +15,14 @@ import TestSupport
     /// A cluster that replaces members, and whose first answer to that is lost.
     private final class Cluster {
         private var id: UInt64 = 2
-        private(set) var questions = 0
+        private(set) var requestCount = 0
 
-        func answer(_ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
-            guard kind == .replaceQuestion else { return members.encoded() }
-            questions += 1
+        func respond(_ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
+            guard kind == .replaceRequest else { return members.encoded() }
+            requestCount += 1
             guard MemberReplaceRequest(valid: bytes)?.oldID == id else {
-                return ForwardedAnswerFields(
-                    ForwardedAnswer(
+                return ForwardedResponseFields(
+                    ForwardedResponse(
                         sequence: 0, index: 0, content: .failure(EtcdError.memberNotFound.status))
                 ).encoded()
             }
@@ -31,7 +31,7 @@ import TestSupport
         }
 
         private var members: BootstrapResponse {
-            var response = BootstrapResponse(clusterID: 0xc1, answererID: 1)
+            var response = BootstrapResponse(clusterID: 0xc1, responderID: 1)
             response.members = [
                 WireMember(id: 1, name: "a", peerURLs: ["http://a:1"], clientURLs: ["http://a:2"]),
                 WireMember(
@@ -54,31 +54,31 @@ import TestSupport
         let bootstrapper = Bootstrapper(
             configuration: configuration,
             directory: try DataDirectory(path: "data", disk: FaultyDisk()),
-            ask: { _, kind, bytes in cluster.answer(kind, bytes) },
+            sendRequest: { _, kind, bytes in cluster.respond(kind, bytes) },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let stored = try bootstrapper.claim()
         #expect(stored.identity == Identity(clusterID: 0xc1, memberID: 7))
-        #expect(cluster.questions == 2)
+        #expect(cluster.requestCount == 2)
     }
 
     // Without this, it takes the first answer, of a member that has been away since before this one first started, and
     // votes once more under its old id.
     @Test("rejoin: who lost its disk asks until the leader answers, whatever others still know")
     func oldAnswer() throws {
-        func answer(isOld: Bool) -> [UInt8] {
+        func response(isOld: Bool) -> [UInt8] {
             let members = ["a", "b", "c"].enumerated().map { (place, name) in
                 WireMember(
                     id: UInt64(place + 1), name: name, peerURLs: ["http://\(name):1"],
                     clientURLs: isOld && name == "b" ? [] : ["http://\(name):2"])
             }
             return BootstrapResponse(
-                clusterID: 0xc1, answererID: 1, members: members, mayBeOld: isOld
+                clusterID: 0xc1, responderID: 1, members: members, mayBeStale: isOld
             ).encoded()
         }
         var writer = ProtoWriter()
         writer.memberAddResponse(.empty, added: WireMember(id: 7), members: [])
-        let replaced = ForwardedAnswerFields(
-            ForwardedAnswer(sequence: 0, index: 0, content: .message(writer.take()))
+        let replaced = ForwardedResponseFields(
+            ForwardedResponse(sequence: 0, index: 0, content: .message(writer.take()))
         ).encoded()
         var rounds = 0
         let bootstrapper = Bootstrapper(
@@ -87,14 +87,14 @@ import TestSupport
                 "--initial-advertise-peer-urls=http://b:1",
                 "--initial-cluster=a=http://a:1,b=http://b:1,c=http://c:1"
             ).configuration, directory: try DataDirectory(path: "data", disk: FaultyDisk()),
-            ask: { url, kind, _ in
-                guard kind == .bootstrapQuestion else { return replaced }
+            sendRequest: { url, kind, _ in
+                guard kind == .bootstrapRequest else { return replaced }
                 if url.host == "a" {
                     rounds += 1
-                    return answer(isOld: true)
+                    return response(isOld: true)
                 }
                 // The leader is elected meanwhile.
-                return rounds == 1 ? nil : answer(isOld: false)
+                return rounds == 1 ? nil : response(isOld: false)
             },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let stored = try bootstrapper.claim()
@@ -112,7 +112,7 @@ import TestSupport
             configuration: loadConfiguration(
                 "--name=b", "--initial-cluster-state=\(state)",
                 "--initial-advertise-peer-urls=http://b:1", "--initial-cluster=\(cluster)"
-            ).configuration, directory: directory, ask: { _, kind, bytes in ask(kind, bytes) },
+            ).configuration, directory: directory, sendRequest: { _, kind, bytes in ask(kind, bytes) },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         ).claim()
     }
@@ -128,16 +128,16 @@ import TestSupport
         #expect(try claim("new", in: directory, cluster: wrong) == stuck)
         // Then the right one counts, but not settings that name nobody else, as those without the flag do
         #expect(try claim("new", in: directory, cluster: "b=http://b:1") == stuck)
-        let founder = try claim("new", in: directory)
-        #expect(Set(founder.initialMembers.flatMap(\.peerURLs)) == ["http://a:1", "http://b:1"])
-        #expect(founder.identity.clusterID != stuck.identity.clusterID)
-        let joined = try claim("existing", in: directory, ask: Cluster().answer)
+        let initialMember = try claim("new", in: directory)
+        #expect(Set(initialMember.initialMembers.flatMap(\.peerURLs)) == ["http://a:1", "http://b:1"])
+        #expect(initialMember.identity.clusterID != stuck.identity.clusterID)
+        let joined = try claim("existing", in: directory, ask: Cluster().respond)
         #expect(joined.identity == Identity(clusterID: 0xc1, memberID: 7))
         // With data it stays what it is
-        try directory.found(founder)
+        try directory.setIdentity(initialMember)
         disk.plant("data/db", [1])
-        #expect(try claim("new", in: directory, cluster: wrong) == founder)
-        #expect(try claim("existing", in: directory) == founder)
+        #expect(try claim("new", in: directory, cluster: wrong) == initialMember)
+        #expect(try claim("existing", in: directory) == initialMember)
     }
 
     // Without this, two that have lost their disks found an empty cluster as soon as the third, which refuses them, is
@@ -149,7 +149,7 @@ import TestSupport
         let words = "has already been bootstrapped"
         let refused = try DataDirectory(path: "data", disk: disk)
         let refusal = #expect(throws: NodeError.self) {
-            try claim("new", in: refused, ask: cluster.answer)
+            try claim("new", in: refused, ask: cluster.respond)
         }
         #expect(refusal?.description.contains(words) == true)
         #expect(String(decoding: disk.contents("data/REFUSED"), as: UTF8.self).contains(words))
@@ -159,7 +159,7 @@ import TestSupport
         #expect(again?.description.contains("(data/REFUSED)") == true)
         #expect(try directory.identity() == nil)
         // Then it can still rejoin, and that ends it
-        let joined = try claim("existing", in: directory, ask: cluster.answer)
+        let joined = try claim("existing", in: directory, ask: cluster.respond)
         #expect(joined.identity == Identity(clusterID: 0xc1, memberID: 7))
         #expect(try !directory.wasRefused())
     }
@@ -180,16 +180,16 @@ import TestSupport
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         disk.plant("data/db", [1])
-        var questions = 0
+        var requestCount = 0
         let bootstrapper = Bootstrapper(
             configuration: try loadConfiguration().configuration, directory: directory,
-            ask: { _, _, _ in
-                questions += 1
+            sendRequest: { _, _, _ in
+                requestCount += 1
                 return nil
             },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let error = #expect(throws: NodeError.self) { try bootstrapper.claim() }
         #expect(error?.description.contains("its identity file is missing") == true)
-        #expect(try directory.identity() == nil && questions == 0)
+        #expect(try directory.identity() == nil && requestCount == 0)
     }
 }

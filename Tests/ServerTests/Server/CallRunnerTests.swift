@@ -18,7 +18,7 @@ final class CountedCall: ClientCall {
     var work = CallWork.none
     let bufferedBytes = 0
     private(set) var isOpen = true
-    let began: Int64 = 0
+    let startNanoseconds: Int64 = 0
     let remoteAddress: String
     let certificateCommonName: String? = nil
     var user: String?
@@ -52,7 +52,7 @@ final class CountedCall: ClientCall {
         let observer = ObserverSettings(
             logger: Logger(label: "test"), failedLogins: metrics.server.failedLogins)
         return CallRunner(
-            front: rig.front, metrics: metrics, observer: CallObserver(observer) { _ in nil })
+            router: rig.router, metrics: metrics, observer: CallObserver(observer) { _ in nil })
     }
 
     // Without this, each text that anybody sends is kept and shown, however long, before any login.

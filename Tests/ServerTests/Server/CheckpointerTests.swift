@@ -13,7 +13,7 @@ import Testing
 @testable import Server
 
 /// The work of checkpoints, done by the thread of a test on a clock of its own.
-private final class CheckpointDesk {
+private final class CheckpointDriver {
     let work: CheckpointWork
     private let pages: PageStore
     private var now = Tick(milliseconds: 0)
@@ -56,9 +56,9 @@ private final class CheckpointDesk {
 
         func add(_ item: ReplicaNotification) { list.withLock { $0.append(item) } }
 
-        var damage: [StorageError] {
+        var corruptionErrors: [StorageError] {
             list.withLock {
-                $0.compactMap { if case .damaged(let error) = $0 { error } else { nil } }
+                $0.compactMap { if case .corrupt(let error) = $0 { error } else { nil } }
             }
         }
     }
@@ -69,14 +69,14 @@ private final class CheckpointDesk {
         _ rig: ReplicaRig, _ pace: CheckpointPace = CheckpointPace()
     ) -> CheckpointWork {
         CheckpointWork(
-            pages: rig.pages, log: rig.log, pace: pace, retainedBytes: 1 << 30, tell: news.add
+            pages: rig.pages, log: rig.log, pace: pace, retainedBytes: 1 << 30, notify: news.add
         ) { _ in }
     }
 
-    private func desk(
+    private func driver(
         _ rig: ReplicaRig, _ pace: CheckpointPace = CheckpointPace()
-    ) -> CheckpointDesk {
-        CheckpointDesk(work(rig, pace), rig.pages)
+    ) -> CheckpointDriver {
+        CheckpointDriver(work(rig, pace), rig.pages)
     }
 
     private func logWriter(_ rig: ReplicaRig, for checkpointer: Checkpointer? = nil) -> LogWriter {
@@ -115,7 +115,7 @@ private final class CheckpointDesk {
         // Given a thread that looks once an hour, and pages that just don't make a checkpoint due
         let rig = try filled(values: 1)
         let pace = CheckpointPace(
-            lookMilliseconds: 3_600_000, overlayBytesMax: rig.pages.dirtyBytes)
+            checkMilliseconds: 3_600_000, overlayBytesMax: rig.pages.dirtyBytes)
         let checkpointer = Checkpointer(work(rig, pace))
         checkpointer.start()
         // When more of them change, and the log has saved that
@@ -138,13 +138,13 @@ private final class CheckpointDesk {
     func emptyEntries() throws {
         let rig = try filled(values: 0)
         let bound = rig.log.bytes(after: 0)
-        let desk = desk(rig, CheckpointPace(logBytesMax: bound))
-        desk.look()
+        let driver = driver(rig, CheckpointPace(logBytesMax: bound))
+        driver.look()
         #expect(rig.pages.checkpointState.index == 0)
         try addEmptyEntries(rig, byteCount: bound)
         let writer = logWriter(rig)
         defer { writer.stop() }
-        desk.look()
+        driver.look()
         #expect(rig.pages.checkpointState == rig.pages.committedState)
     }
 
@@ -155,19 +155,19 @@ private final class CheckpointDesk {
     func heldCheckpoints(isSpaceShort: Bool) throws {
         let rig = try filled(values: 0)
         let bound = rig.log.bytes(after: 0)
-        let desk = desk(rig, CheckpointPace(logBytesMax: bound, heldLogBytesMax: 4 * bound))
+        let driver = driver(rig, CheckpointPace(logBytesMax: bound, heldLogBytesMax: 4 * bound))
         #expect(rig.pages.holdCheckpoints())
         try addEmptyEntries(rig, byteCount: bound)
-        desk.look()
+        driver.look()
         #expect(rig.pages.checkpointState.index == 0)
         if isSpaceShort {
-            desk.work.hurry(true)
+            driver.work.setDiskFull(true)
         } else {
             try addEmptyEntries(rig, byteCount: bound)
         }
         let writer = logWriter(rig)
         defer { writer.stop() }
-        desk.look()
+        driver.look()
         #expect(rig.pages.checkpointState == rig.pages.committedState)
     }
 
@@ -182,12 +182,12 @@ private final class CheckpointDesk {
         _ = rig.ask(.put("after", "1"))
         #expect(rig.log.firstIndex == 1)
         // Given a log that takes no intent any more
-        let desk = desk(rig)
-        desk.work.logFailed()
-        #expect(!desk.checkpoint())
+        let driver = driver(rig)
+        driver.work.logFailed()
+        #expect(!driver.checkpoint())
         #expect(rig.log.firstIndex == 1)
-        desk.work.hurry(true)
-        #expect(!desk.checkpoint())
+        driver.work.setDiskFull(true)
+        #expect(!driver.checkpoint())
         #expect(rig.log.firstIndex > 1)
     }
 
@@ -201,7 +201,7 @@ private final class CheckpointDesk {
         let rig = try ReplicaRig(disk: disk, segmentBytes: 1 << 20, retainedBytes: 16 << 20)
         rig.start()
         rig.settle()
-        disk.setCapacity(disk.usedBytes + SpaceGuard.reserveBytes + 12 << 20)
+        disk.setCapacity(disk.usedBytes + DiskSpaceMonitor.reserveBytes + 12 << 20)
         // When half a megabyte is written each second, for longer than that takes
         var generator = LeaseIDGenerator(seed: 1)
         var value = [UInt8](repeating: 0, count: 100_000)
@@ -213,14 +213,14 @@ private final class CheckpointDesk {
                     }
                 }
                 let put = PutRequest(key: Bytes("k\(number)"), value: Bytes(value))
-                guard case .answer? = rig.ask(.put(put), after: 180) else {
+                guard case .response? = rig.ask(.put(put), after: 180) else {
                     Issue.record("refused in second \(second)")
                     return
                 }
             }
             let compaction = CompactionRequest(revision: rig.status.revision)
             _ = rig.ask(.compact(compaction), after: 100)
-            rig.member.checkpoints.lookAtSpace()
+            rig.member.checkpoints.checkSpace()
             while try !rig.checkpointStep(pages: 1024) { rig.settle() }
             try rig.log.housekeep()
         }
@@ -233,16 +233,16 @@ private final class CheckpointDesk {
     )
     func noVainIntents() throws {
         let rig = try filled(values: 3)
-        let desk = desk(rig)
+        let driver = driver(rig)
         rig.disk.setCapacity(rig.disk.usedBytes)
         let writer = logWriter(rig)
         defer { writer.stop() }
-        #expect(!desk.checkpoint())
+        #expect(!driver.checkpoint())
         let saved = rig.log.savedThrough
-        #expect(!desk.checkpoint())
+        #expect(!driver.checkpoint())
         #expect(rig.log.savedThrough == saved)
         rig.disk.setCapacity(.max)
-        #expect(desk.checkpoint())
+        #expect(driver.checkpoint())
         #expect(rig.pages.checkpointState == rig.pages.committedState)
     }
 
@@ -252,22 +252,22 @@ private final class CheckpointDesk {
         let rig = try filled(values: 3)
         // Else the log's other thread looks for space as well
         try rig.log.housekeep()
-        let desk = desk(rig)
+        let driver = driver(rig)
         rig.disk.setQuota(rig.disk.usedBytes)
         let writer = logWriter(rig)
         defer { writer.stop() }
         var attempts: [Int] = []
         for look in 0..<40 {
             let saved = rig.log.savedThrough
-            #expect(!desk.checkpoint())
+            #expect(!driver.checkpoint())
             if rig.log.savedThrough != saved { attempts.append(look) }
         }
         #expect(attempts == [0, 2, 5, 10, 19, 36])
         // When there is space, then the next attempt waits for its time, or until the log has found some
         rig.disk.setQuota(.max)
-        #expect(!desk.checkpoint())
-        desk.work.hurry(false)
-        #expect(desk.checkpoint())
+        #expect(!driver.checkpoint())
+        driver.work.setDiskFull(false)
+        #expect(driver.checkpoint())
         #expect(rig.pages.checkpointState == rig.pages.committedState)
     }
 
@@ -291,7 +291,7 @@ private final class CheckpointDesk {
     private func stageSnapshot(at rig: ReplicaRig) throws -> SnapshotInstallation {
         let staging = try SnapshotStaging.open(
             disk: rig.disk, directory: ReplicaRig.directory, base: .empty)
-        let source = try rig.pages.openSnapshotSource(for: staging.have)
+        let source = try rig.pages.openSnapshotSource(for: staging.baseline)
         try staging.begin(source.state)
         while let piece = try source.next(bytesMax: 1 << 20) { try staging.add(piece) }
         return .installed(try staging.finish())
@@ -309,7 +309,7 @@ private final class CheckpointDesk {
         let checkpointer = Checkpointer(work(rig))
         let writer = logWriter(rig, for: checkpointer)
         checkpointer.start()
-        checkpointer.stop(startsAnew: true)
+        checkpointer.stop(restarts: true)
         writer.stop()
         #expect((rig.pages.checkpointState.index == 0) == hasSnapshot)
 
@@ -332,7 +332,7 @@ private final class CheckpointDesk {
         #expect(work.isRunning)
         let expected: SnapshotInstallation =
             try hasSnapshot ? stageSnapshot(at: rig) : .nothing
-        work.end(startsAnew: true)
+        work.end(restarts: true)
         while work.isRunning { work.write(pages: 1024) }
         #expect((rig.pages.checkpointState.index == 0) == hasSnapshot)
 
@@ -350,15 +350,15 @@ private final class CheckpointDesk {
         rig.disk.flipBit("data/db", offset: 4096 + 9)
         let work = work(rig)
         for _ in 0..<pages { work.scrub() }
-        #expect(news.damage.isEmpty)
+        #expect(news.corruptionErrors.isEmpty)
         #expect(rig.disk.contents("data/db") == good)
 
         let disk = rig.disk.afterCrash(.everything)
         disk.flipBit("data/db", offset: (pages - 1) * 4096 + 9)
         let cold = self.work(try ReplicaRig(disk: disk))
         for _ in 0..<pages { cold.scrub() }
-        guard case .corruptPage(UInt32(pages), _)? = news.damage.first else {
-            Issue.record("\(news.damage)")
+        guard case .corruptPage(UInt32(pages), _)? = news.corruptionErrors.first else {
+            Issue.record("\(news.corruptionErrors)")
             return
         }
     }

@@ -66,7 +66,7 @@ private final class QuietSocket: HTTPStreamSink {
                 method: "GET", path: "/v3/watch", queryText: "", headers: headers, body: [],
                 peer: PeerInfo(address: ""))
             return Gateway.metadata(
-                request, isWebSocket: isWebSocket, takesCookie: takesCookie
+                request, isWebSocket: isWebSocket, acceptsCookie: takesCookie
             ).authorization
         }
         let named = ("sec-websocket-protocol", "Bearer, abc.7")
@@ -90,8 +90,8 @@ private final class QuietSocket: HTTPStreamSink {
         let observer = ObserverSettings(
             logger: Logger(label: "test"), failedLogins: metrics.server.failedLogins)
         let calls = CallRunner(
-            front: rig.front, metrics: metrics, observer: CallObserver(observer) { _ in nil })
-        return Gateway(calls: calls, context: rig.front.context, messageBytesMax: 1 << 20)
+            router: rig.router, metrics: metrics, observer: CallObserver(observer) { _ in nil })
+        return Gateway(calls: calls, context: rig.router.context, messageBytesMax: 1 << 20)
     }
 
     /// Posts a body to the gateway and returns the stream of its answer.
@@ -102,7 +102,7 @@ private final class QuietSocket: HTTPStreamSink {
             method: "POST", path: path, queryText: "", headers: headers, body: Array(body.utf8),
             peer: PeerInfo(address: ""))
         let stream = HTTPStream(sink: QuietSocket(), isWebSocket: false)
-        gateway.open(request, stream, headers: [], takesCookie: false)
+        gateway.open(request, stream, headers: [], acceptsCookie: false)
         return stream
     }
 
@@ -150,12 +150,12 @@ private final class QuietSocket: HTTPStreamSink {
     func reading() throws {
         let socket = QuietSocket()
         let call = try call(.watch, "/v3/watch", on: socket)
-        call.isHeld = true
+        call.isThrottled = true
         call.pauseReceiving()
         call.resumeReceiving()
         #expect(!socket.isReading)
         call.pauseReceiving()
-        call.isHeld = false
+        call.isThrottled = false
         #expect(!socket.isReading)
         call.resumeReceiving()
         #expect(socket.isReading)

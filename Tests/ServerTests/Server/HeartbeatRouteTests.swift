@@ -8,14 +8,14 @@ import Testing
 
 @Suite("heartbeats behind entries")
 struct HeartbeatRouteTests {
-    private func takes(_ way: inout HeartbeatRoute, bytes: Int, _ bodies: [Message.Body]) -> Int? {
+    private func takes(_ route: inout HeartbeatRoute, bytes: Int, _ bodies: [Message.Body]) -> Int? {
         let messages = bodies.map {
             Message(from: MemberID(1), to: MemberID(2), term: Term(1), body: $0)
         }
         let frames = bodies.map { _ in
             (kind: PeerFrame.raft.rawValue, payload: [UInt8](repeating: 0, count: bytes))
         }
-        return way.takesOther(messages, frames)
+        return route.usesSecondConnection(messages, frames)
     }
 
     private let append = Message.Body.append(previous: .zero, entries: [], commit: .zero)
@@ -23,22 +23,22 @@ struct HeartbeatRouteTests {
 
     @Test("small entries delay nothing; behind large ones the last heartbeat goes twice")
     func onlyBehindLargeEntries() {
-        var way = HeartbeatRoute()
-        #expect(takes(&way, bytes: 4_000, [append, heartbeat]) == nil)
-        #expect(takes(&way, bytes: 16 << 20, [append]) == nil)
-        #expect(takes(&way, bytes: 40, [heartbeat, append, heartbeat, append]) == 2)
-        #expect(takes(&way, bytes: 40, [heartbeat]) == nil)
+        var route = HeartbeatRoute()
+        #expect(takes(&route, bytes: 4_000, [append, heartbeat]) == nil)
+        #expect(takes(&route, bytes: 16 << 20, [append]) == nil)
+        #expect(takes(&route, bytes: 40, [heartbeat, append, heartbeat, append]) == 2)
+        #expect(takes(&route, bytes: 40, [heartbeat]) == nil)
     }
 
     @Test(
         "after an entry of 400 kB heartbeats take both connections for eight seconds, 20 a second")
     func untilTheEntryIsThrough() {
-        var way = HeartbeatRoute()
-        let isTaken = way.takesOther(adding: 400_000, withHeartbeat: false, at: 10_000)
+        var route = HeartbeatRoute()
+        let isTaken = route.usesSecondConnection(adding: 400_000, withHeartbeat: false, at: 10_000)
         #expect(!isTaken)
         var sent: [UInt64] = []
         for time in stride(from: UInt64(10_001), to: 20_000, by: 10)
-        where way.takesOther(adding: 40, withHeartbeat: true, at: time) {
+        where route.usesSecondConnection(adding: 40, withHeartbeat: true, at: time) {
             sent.append(time)
         }
         #expect(sent.first == 10_001)

@@ -66,8 +66,8 @@ import Testing
             let began = MonotonicClock.nanoseconds
             sink.stop()
             let nanoseconds = MonotonicClock.nanoseconds - began
-            #expect(nanoseconds >= LogLimits.endNanosecondsMax)
-            #expect(nanoseconds < 5 * LogLimits.endNanosecondsMax)
+            #expect(nanoseconds >= LogLimits.flushTimeoutNanoseconds)
+            #expect(nanoseconds < 5 * LogLimits.flushTimeoutNanoseconds)
         }
         #expect(Self.numbers(pipe.readLines()) == Array(0..<200))
         let text = try String(contentsOfFile: path, encoding: .utf8)

@@ -23,7 +23,7 @@ struct LoopTimerTests {
                 timer.set(
                     next.map { now.advanced(milliseconds: $0) },
                     now: now.advanced(milliseconds: milliseconds))
-                return timer.moment
+                return timer.deadline
             }
             let never = Tick(milliseconds: .max)
             #expect(moment(after: 0, set: 100_000) == now.advanced(milliseconds: 100_000))
@@ -34,7 +34,7 @@ struct LoopTimerTests {
             #expect(moment(after: 200_100, set: nil) == never)
             timer.set(now, now: now)
             timer.clear()
-            #expect(timer.moment == never)
+            #expect(timer.deadline == never)
             timer.set(now.advanced(milliseconds: 1), now: now)
         }.wait()
 

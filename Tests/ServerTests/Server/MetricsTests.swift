@@ -207,9 +207,9 @@ import Testing
     @Test("quota: without one the share that is in use is below zero, and rings no alarm")
     func noQuota() {
         let metrics = make()
-        metrics.server.showQuota(nil)
+        metrics.server.setQuota(nil)
         #expect(lines(metrics).contains("etcd_server_quota_backend_bytes -1"))
-        metrics.server.showQuota(1 << 30)
+        metrics.server.setQuota(1 << 30)
         #expect(lines(metrics).contains("etcd_server_quota_backend_bytes 1073741824"))
     }
 
@@ -229,11 +229,11 @@ import Testing
             metrics: metrics, logger: LoggedLines().logger, slowApply: .zero,
             heartbeatMilliseconds: 100)
         meter.note(.compacting)
-        meter.look(at: .leaderChanged(term: 2, leader: 0))
-        meter.look(at: .compacted(revision: 5))
+        meter.observe(at: .leaderChanged(term: 2, leader: 0))
+        meter.observe(at: .compacted(revision: 5))
         #expect(metrics.mvcc.compactionMilliseconds.snapshot().cumulative.last == 0)
         meter.note(.compacting)
-        meter.look(at: .compacted(revision: 6))
+        meter.observe(at: .compacted(revision: 6))
         #expect(metrics.mvcc.compactionMilliseconds.snapshot().cumulative.last == 1)
     }
 
@@ -445,15 +445,15 @@ import Testing
 
     @Test("labels that clients choose: beyond a bound they share one series")
     func labelled() {
-        let counter = LabelledCounter(["version"])
+        let counter = LabeledCounter(["version"])
         for number in 0..<200 { counter.counter(["v\(number)"]).increment() }
-        #expect(counter.series.count == LabelledCounter.seriesMax + 1)
+        #expect(counter.series.count == LabeledCounter.seriesMax + 1)
         let other = counter.series.first { $0.labels.text == "version=\"other\"" }
         guard case .counter(let shared)? = other?.source else {
             Issue.record("no series for the others")
             return
         }
-        #expect(shared.value == UInt64(200 - LabelledCounter.seriesMax))
+        #expect(shared.value == UInt64(200 - LabeledCounter.seriesMax))
     }
 }
 

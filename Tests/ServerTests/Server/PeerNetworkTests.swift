@@ -28,12 +28,12 @@ import Transport
         let metrics = PeerMetrics()
         let snapshots = SnapshotExchange(
             pages: rig.pages, log: rig.log, disk: rig.disk, directory: ReplicaRig.directory,
-            metrics: metrics, bytesPerSecond: 0, logger: logger, tell: { _ in }, completed: {})
+            metrics: metrics, bytesPerSecond: 0, logger: logger, notify: { _ in }, completed: {})
         return PeerNetwork(
             identity: PeerIdentity(clusterID: 0xc1, memberID: id, name: "m\(id)", url: url),
             group: group, tls: nil, inbox: inbox,
             directory: PeerDirectory(
-                rows, ownID: id, isFounding: false, status: inbox.status),
+                rows, ownID: id, isBootstrapping: false, status: inbox.status),
             snapshots: snapshots, metrics: metrics, limits: limits, logger: logger, removed: {})
     }
 
@@ -77,10 +77,10 @@ import Transport
         var probe = PeerProbe(of: 0xb2, counts: counts, logger: lines.logger)
         /// Asks at a moment; the other clock is ahead by `lead`, and the answer needs `trip`.
         func ask(lead: Int64, trip: Int64 = 0, at start: Int64) {
-            let question = PeerProbe.question(at: UInt64(start))
-            let answer = PeerProbe.answer(to: question, timeOfDay: 1_000 * second + start + lead)
-            probe.take(
-                answer, now: UInt64(start + trip), timeOfDay: 1_000 * second + start + trip)
+            let request = PeerProbe.request(at: UInt64(start))
+            let response = PeerProbe.response(to: request, timeOfDay: 1_000 * second + start + lead)
+            probe.handleResponse(
+                response, now: UInt64(start + trip), timeOfDay: 1_000 * second + start + trip)
         }
         ask(lead: second, at: 0)
         ask(lead: -second, at: 0)
@@ -105,7 +105,7 @@ import Transport
         let counts = PeerCounts()
         var probe = PeerProbe(of: 0xb2, counts: counts, logger: LoggedLines().logger)
         for milliseconds in [1, 1, 801] as [UInt64] {
-            probe.take(PeerProbe.question(at: 0), now: milliseconds * 1_000_000)
+            probe.handleResponse(PeerProbe.request(at: 0), now: milliseconds * 1_000_000)
         }
         #expect(counts.roundTripSeconds.snapshot().sum == 0.103)
     }
@@ -116,14 +116,14 @@ import Transport
         let counts = PeerCounts()
         var probe = PeerProbe(of: 0xb2, counts: counts, logger: lines.logger)
         // They give back what they are asked.
-        probe.take(PeerProbe.question(at: 5), now: 7)
+        probe.handleResponse(PeerProbe.request(at: 5), now: 7)
         #expect(counts.roundTripSeconds.snapshot().cumulative.last == 1)
         #expect(lines.all.isEmpty)
         let older: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
-        #expect(PeerProbe.answer(to: older) == older)
+        #expect(PeerProbe.response(to: older) == older)
         // What makes no sense does no harm.
-        probe.take(PeerProbe.answer(to: PeerProbe.question(at: 5), timeOfDay: .min), now: 7)
-        probe.take(older, now: 7)
+        probe.handleResponse(PeerProbe.response(to: PeerProbe.request(at: 5), timeOfDay: .min), now: 7)
+        probe.handleResponse(older, now: 7)
         #expect(counts.roundTripSeconds.snapshot().cumulative.last == 2)
     }
 
@@ -145,9 +145,9 @@ import Transport
         // When that one does not leave its loop
         let isHeard = try groups[0].next().submit {
             var traffic = PeerTraffic(member: 2)
-            traffic.answers = [ForwardedAnswer(sequence: 1, index: 0, content: .notTaken)]
+            traffic.responses = [ForwardedResponse(sequence: 1, index: 0, content: .notTaken)]
             busy.sendAtOnce(&traffic)
-            return Self.hears(inbox) { if case .answers = $0 { true } else { false } }
+            return Self.hears(inbox) { if case .responses = $0 { true } else { false } }
         }.wait()
         // Then it is heard all the same
         #expect(isHeard)
@@ -255,7 +255,7 @@ import Transport
         // A forward connection that arrived after the leader's loss would supply the URL without a reconnect.
         let forwards = Self.hears(inboxes[1]) { if case .forwardReady = $0 { true } else { false } }
         #expect(forwards)
-        #expect(!member.directory.isStranger(2))
+        #expect(!member.directory.isProvisionalPeer(2))
         // When both have new entries, and the leader is gone
         for inbox in inboxes {
             inbox.status.note(last: EntryID(term: Term(1), index: LogIndex(9)))

@@ -41,7 +41,7 @@ import Testing
 
     @Test("signature: bytes that mean something elsewhere are encoded, slashes of a path are not")
     func encoding() {
-        #expect(S3Signature.encoded("a b+c/é~", sparing: "/") == "a%20b%2Bc/%C3%A9~")
+        #expect(S3Signature.encoded("a b+c/é~", allowing: "/") == "a%20b%2Bc/%C3%A9~")
         #expect(S3Signature.encoded([("b", "/="), ("a", "")]) == "a=&b=%2F%3D")
     }
 
@@ -54,7 +54,7 @@ import Testing
             "", "backups", "s3://", "s3://ab", "s3://Backups", "s3://a_b_c", "https://backups/a",
             "s3://backups//a", "s3://backups/a\nb",
         ] {
-            #expect(throws: ValueProblem.self, "\(text)") { try BucketLocation(text) }
+            #expect(throws: ValueError.self, "\(text)") { try BucketLocation(text) }
         }
     }
 

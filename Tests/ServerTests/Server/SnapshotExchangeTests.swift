@@ -22,7 +22,7 @@ import Transport
     private func stage(_ leader: ReplicaRig, at member: ReplicaRig) throws -> UInt64 {
         let staging = try SnapshotStaging.open(
             disk: member.disk, directory: ReplicaRig.directory, base: member.pages.checkpointState)
-        let source = try leader.pages.openSnapshotSource(for: staging.have)
+        let source = try leader.pages.openSnapshotSource(for: staging.baseline)
         try staging.begin(source.state)
         let piece = try source.next(bytesMax: 1)
         try staging.add(try #require(piece))
@@ -34,27 +34,27 @@ import Transport
     /// up.
     @Test("fetch: nothing here is relied on after damage, or when it seemed newer thrice")
     func trust() {
-        var damaged = SnapshotTrust()
-        #expect(damaged.doubting(nil) == nil)
-        damaged.failed(.corruptPage(page: 3, reason: "test"))
-        #expect(damaged.doubting(.pages([3])) == .everything)
+        var corrupt = SnapshotTrust()
+        #expect(corrupt.untrustedPages(nil) == nil)
+        corrupt.failed(.corruptPage(page: 3, reason: "test"))
+        #expect(corrupt.untrustedPages(.pages([3])) == .everything)
         var newer = SnapshotTrust()
         for _ in 0..<2 { newer.failed(.busy(what: "test")) }
-        #expect(newer.doubting(.pages([3])) == .pages([3]))
+        #expect(newer.untrustedPages(.pages([3])) == .pages([3]))
         newer.failed(.busy(what: "test"))
-        #expect(newer.doubting(nil) == .everything)
+        #expect(newer.untrustedPages(nil) == .everything)
     }
 
     // To the member each of its snapshots looks like the first: it has forgotten the one before.
     @Test("sending: a member that needs a snapshot soon after the last one is named, once for each")
     func repeats() throws {
         let lines = LoggedLines()
-        let repeats = SnapshotRepeats(lines.logger)
+        let repeats = RepeatedSnapshotDetector(lines.logger)
         func ask(_ index: UInt64, wanted: [UInt32] = [], minute: UInt64) throws {
             var state = StoreState.empty
             (state.index, state.pageCount) = (index, 9)
             let have = try #require(SnapshotBaseline(state, wanted: wanted))
-            repeats.asked(have, by: 0xb2, at: Tick(milliseconds: minute * 60_000))
+            repeats.requested(have, by: 0xb2, at: Tick(milliseconds: minute * 60_000))
         }
         // Given a member that was sent a snapshot
         try ask(5, minute: 0)
@@ -86,14 +86,14 @@ import Transport
         let exchange = SnapshotExchange(
             pages: member.pages, log: member.log, disk: member.disk,
             directory: ReplicaRig.directory, metrics: metrics, bytesPerSecond: 0,
-            logger: Self.logger, tell: { _ in }, completed: {})
+            logger: Self.logger, notify: { _ in }, completed: {})
         let network = PeerNetwork(
             identity: PeerIdentity(clusterID: 0xc1, memberID: 0xa1, name: "m"), group: group,
             tls: nil, inbox: ReplicaInbox(status: SharedStatus()),
-            directory: PeerDirectory([], ownID: 0xa1, isFounding: false, status: SharedStatus()),
+            directory: PeerDirectory([], ownID: 0xa1, isBootstrapping: false, status: SharedStatus()),
             snapshots: exchange, metrics: metrics, logger: Self.logger, removed: {})
         // Given a fetch that finds nobody
-        #expect(exchange.fetch(from: 2, urls: [], damage: nil, over: network))
+        #expect(exchange.fetch(from: 2, urls: [], corruption: nil, over: network))
         #expect(try member.disk.exists("data/incoming/manifest"))
         // When the log brings the member further, and a checkpoint is written
         for number in 0..<20 { _ = member.ask(.put("k\(number)", "v")) }
@@ -106,7 +106,7 @@ import Transport
         }
         #expect(try member.disk.list("data/incoming").isEmpty)
         // And another fetch may begin
-        #expect(exchange.fetch(from: 2, urls: [], damage: nil, over: network))
+        #expect(exchange.fetch(from: 2, urls: [], corruption: nil, over: network))
         exchange.stop()
         try group.syncShutdownGracefully()
     }

@@ -120,11 +120,11 @@ import Transport
         defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: path) } }
         // When probes come while it waits for them
         let targets = ["/livez", "/health?serializable=true", "/health", "/readyz", "/metrics"]
-        let answers = Mutex<[String]>([])
+        let responses = Mutex<[String]>([])
         let asking = SystemThread {
             for target in targets {
-                let answer = UnixClient(path: "\(path).probes")?.get(target) ?? ""
-                answers.withLock { $0.append(answer) }
+                let response = UnixClient(path: "\(path).probes")?.get(target) ?? ""
+                responses.withLock { $0.append(response) }
             }
             for other in others { other.refuse() }
         }
@@ -133,7 +133,7 @@ import Transport
             sink: try LogSink([]), audit: nil, ended: { _ in })
         asking.join()
         // Then those for its life succeed, and no others
-        let early = answers.withLock { $0 }
+        let early = responses.withLock { $0 }
         let succeeded = early.map { $0.hasPrefix("HTTP/1.1 200 ") }
         #expect(succeeded == [true, true, false, false, false])
         #expect(early.suffix(3).allSatisfy { $0.contains("the member is starting") })
@@ -147,7 +147,7 @@ import Transport
     }
 
     @Test("stop: a founder waits for no answer of the others")
-    func founder() throws {
+    func initialMember() throws {
         // Given others who take connections and say nothing
         let silent = try #require(SilentPort())
         let initialMembers = (1...5).map { id in
@@ -157,7 +157,7 @@ import Transport
         }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         var client = BootstrapClient(name: "m1", group: group, tls: nil, logger: Self.logger)
-        client.answerSeconds = 120
+        client.timeoutSeconds = 120
         let check = InitialMemberCheck(
             StoredIdentity(Identity(clusterID: 9, memberID: 1), initialMembers: initialMembers),
             client: client,
@@ -180,7 +180,7 @@ import Transport
         let member = EarlyPeerPorts(
             try loadConfiguration("--listen-peer-urls=unix://\(path)").configuration,
             identity: PeerIdentity(clusterID: 7, memberID: 2, name: "m2"), group: group, tls: nil,
-            logger: Self.logger, answer: { _, bytes, _ in bytes.reversed() })
+            logger: Self.logger, respond: { _, bytes, _ in bytes.reversed() })
         let proxy = try #require(SilentPort())
         let relay = SystemThread {
             let (first, second) = (proxy.take(), proxy.take())
@@ -190,11 +190,11 @@ import Transport
         }
         // When the member is asked once
         var client = BootstrapClient(name: "m1", group: group, tls: nil, logger: Self.logger)
-        client.answerSeconds = 120
+        client.timeoutSeconds = 120
         let url = try #require(EndpointURL(valid: "http://127.0.0.1:\(proxy.number)"))
-        let answer = client.ask(url, .takeoverQuestion, [1, 2, 3])
+        let response = client.sendRequest(url, .migrationRequest, [1, 2, 3])
         // Then the other connection brings the answer
-        #expect(answer == [3, 2, 1])
+        #expect(response == [3, 2, 1])
         relay.join()
         member.close()
         try group.syncShutdownGracefully()
@@ -226,25 +226,25 @@ extension StartTests {
         let member = EarlyPeerPorts(
             try loadConfiguration("--listen-peer-urls=\(url)").configuration,
             identity: PeerIdentity(clusterID: 7, memberID: 1, name: "m1"), group: group, tls: nil,
-            logger: Self.logger, answer: session.answer)
-        func agrees(_ question: MigrationRequest) -> Bool? {
-            client.ask(url, .takeoverQuestion, question.encoded())
-                .flatMap(MigrationResponse.init(valid:))?.isYes
+            logger: Self.logger, respond: session.respond)
+        func agrees(_ request: MigrationRequest) -> Bool? {
+            client.sendRequest(url, .migrationRequest, request.encoded())
+                .flatMap(MigrationResponse.init(valid:))?.isGranted
         }
         func piece() -> [UInt8]? {
-            let question = MigrationChunkRequest.with { ($0.from, $0.digest) = (4, image.digest) }
-            return client.ask(url, .takeoverPiece, question.encoded())
+            let request = MigrationChunkRequest.with { ($0.from, $0.digest) = (4, image.digest) }
+            return client.sendRequest(url, .migrationChunk, request.encoded())
         }
         // When one asks whom it does not name, then it gets no answer as long as it shows too little
-        var question = MigrationRequest.sample(from: 4, .vote, ballot: 1, last: 19)
-        question.peerURLs = ["http://m4:2380"]
-        #expect(agrees(question) == nil)
+        var request = MigrationRequest.sample(from: 4, .vote, ballot: 1, last: 19)
+        request.peerURLs = ["http://m4:2380"]
+        #expect(agrees(request) == nil)
         #expect(piece() == nil)
-        question = .sample(from: 4, .vote, ballot: 1, last: 40)
-        #expect(agrees(question) == nil, "it does not say where it is")
+        request = .sample(from: 4, .vote, ballot: 1, last: 40)
+        #expect(agrees(request) == nil, "it does not say where it is")
         // And is one of them once it has shown all that is committed here
-        question.peerURLs = ["http://m4:2380"]
-        #expect(agrees(question) == true)
+        request.peerURLs = ["http://m4:2380"]
+        #expect(agrees(request) == true)
         #expect(piece()?.prefix(3) == [1, 2, 3])
         member.close()
         try group.syncShutdownGracefully()

@@ -17,10 +17,10 @@ import Testing
         waiter.post("/v3/lock/lock", #"{"name":"YQ=="}"#)
         // The queue of a lock is its keys.
         let reader = try running.client()
-        var answer = ""
-        while !answer.contains(#""count":"2""#) {
+        var response = ""
+        while !response.contains(#""count":"2""#) {
             reader.post("/v3/kv/range", #"{"key":"YQ==","range_end":"Yg==","count_only":true}"#)
-            answer = reader.read()
+            response = reader.read()
         }
 
         running.node.stop()
@@ -45,7 +45,7 @@ import Testing
         client.post("/v3/kv/range", #"{"key":"YQ=="}"#)
         #expect(client.read().contains("200 OK"))
         let began = MonotonicClock.nanoseconds
-        running.node.stop(startsAnew: true)
+        running.node.stop(restarts: true)
         return Double(MonotonicClock.nanoseconds - began) / 1e9
     }
 }

@@ -29,33 +29,33 @@ import Testing
             loops: loops, status: status,
             logger: Logger(label: "test") { _ in
                 StructuredLogHandler(level: .info, format: .json, sink: sink)
-            }, signNanoseconds: Watchdog.lookNanoseconds
+            }, keepaliveNanoseconds: Watchdog.checkIntervalNanoseconds
         ) { signs += 1 }
         var now: UInt64 = 0
         // Looks count, not time: the machine was paused before each.
-        func look(answering: [any EventLoop]) throws {
-            now += 1000 * Watchdog.lookNanoseconds
-            #expect(watchdog.turn(now: now) == now + Watchdog.lookNanoseconds)
-            for loop in answering { try loop.submit {}.wait() }
+        func look(responsive: [any EventLoop]) throws {
+            now += 1000 * Watchdog.checkIntervalNanoseconds
+            #expect(watchdog.turn(now: now) == now + Watchdog.checkIntervalNanoseconds)
+            for loop in responsive { try loop.submit {}.wait() }
         }
         // Given two loops that react, and then one that hangs
-        try look(answering: loops)
+        try look(responsive: loops)
         let hang = StopSignal()
         loops[1].execute { _ = hang.pause(until: MonotonicClock.nanoseconds + 3_600_000_000_000) }
         // When it was asked, and missed two looks; turns in between are none
-        for _ in 0..<3 { try look(answering: [loops[0]]) }
+        for _ in 0..<3 { try look(responsive: [loops[0]]) }
         for early in 1...5 { watchdog.turn(now: now + UInt64(early)) }
         // Then it may still be at work
         #expect(status.hungLoop == nil)
         #expect(signs == 4)
         // But not after the third
-        for _ in 0..<3 { try look(answering: [loops[0]]) }
+        for _ in 0..<3 { try look(responsive: [loops[0]]) }
         #expect(status.hungLoop == 1)
         #expect(signs == 4)
         // And once it goes on all is well
-        hang.give()
+        hang.trigger()
         try loops[1].submit {}.wait()
-        try look(answering: loops)
+        try look(responsive: loops)
         #expect(status.hungLoop == nil)
         #expect(signs == 5)
 
@@ -71,19 +71,19 @@ import Testing
     func probes() throws {
         let running = try RunningNode()
         defer { running.node.stop() }
-        let well = try answer("/livez", of: running)
+        let well = try response("/livez", of: running)
         #expect(well.hasSuffix("\r\n\r\nok\n"))
         running.node.status.hungLoop = 0
         let fault = "the replica loop is unresponsive"
-        let live = try answer("/livez", of: running)
+        let live = try response("/livez", of: running)
         #expect(live.hasPrefix("HTTP/1.1 503 "))
         #expect(live.hasSuffix("\r\n\r\n[-]serializable_read failed: \(fault)\n\n"))
-        let health = try answer("/health?serializable=true", of: running)
+        let health = try response("/health?serializable=true", of: running)
         #expect(health.hasPrefix("HTTP/1.1 503 "))
         #expect(health.hasSuffix("{\"health\":\"false\",\"reason\":\"RANGE ERROR:\(fault)\"}\n"))
     }
 
-    private func answer(_ path: String, of running: RunningNode) throws -> String {
+    private func response(_ path: String, of running: RunningNode) throws -> String {
         try running.client().get(path)
     }
 }

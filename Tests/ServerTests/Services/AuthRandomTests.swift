@@ -175,11 +175,11 @@ import Transport
         guard !create.isRangeEmpty else { return }
         let call = subject.rig.call(
             .watch, WatchRequest.create(create).encoded(), token: subject.token)
-        let answer = try DecodedRefusal(decoding: try #require(call.messages.first))
+        let response = try DecodedRefusal(decoding: try #require(call.messages.first))
         let isAllowed = subject.grant.allows(
             RangeRequest(key: Bytes(key), rangeEnd: Bytes(rangeEnd)))
-        #expect(answer.canceled != isAllowed, "\(key) to \(rangeEnd)")
-        subject.rig.front.cancel(call.work)
+        #expect(response.canceled != isAllowed, "\(key) to \(rangeEnd)")
+        subject.rig.router.cancel(call.work)
     }
 }
 
@@ -197,10 +197,10 @@ extension AuthRandomTests.Subject {
 
     fileprivate mutating func readLeases() throws {
         for lease in leased.keys {
-            let question = LeaseTimeToLiveRequest(id: lease, keys: true)
-            let call = rig.call(.leaseTimeToLive, question.encoded(), token: root)
-            let answer = try DecodedLeaseKeys(decoding: try #require(call.messages.first))
-            leased[lease] = Set(answer.keys)
+            let request = LeaseTimeToLiveRequest(id: lease, keys: true)
+            let call = rig.call(.leaseTimeToLive, request.encoded(), token: root)
+            let response = try DecodedLeaseKeys(decoding: try #require(call.messages.first))
+            leased[lease] = Set(response.keys)
         }
     }
 }

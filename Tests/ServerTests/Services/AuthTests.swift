@@ -17,7 +17,7 @@ import Transport
 
     @Test("table: open are logging in, asking whether one must, health, and what only calls others")
     func open() {
-        let open = Method.allCases.filter { $0.access.need == .nothing }
+        let open = Method.allCases.filter { $0.access.requirement == .nothing }
         #expect(
             open == [
                 .authStatus, .authenticate, .healthCheck, .healthWatch, .healthList, .lock, .unlock,
@@ -27,7 +27,7 @@ import Transport
 
     @Test("table: what only root may do")
     func root() {
-        let root = Method.allCases.filter { $0.access.need == .root }
+        let root = Method.allCases.filter { $0.access.requirement == .root }
         #expect(
             Set(root) == [
                 .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment,
@@ -42,7 +42,7 @@ import Transport
 
     // MARK: the executor
 
-    private static let root = Authority.user(Caller(name: AuthState.root, revision: 99))
+    private static let root = Principal.user(Caller(name: AuthState.root, revision: 99))
 
     /// An executor with auth on, whose user "u" may write b"a".
     private func executor() throws -> ExecutorRig {
@@ -61,7 +61,7 @@ import Transport
     }
 
     private func refusal(
-        _ rig: ExecutorRig, _ body: ReplicaRequest.Body, by authority: Authority
+        _ rig: ExecutorRig, _ body: ReplicaRequest.Body, by authority: Principal
     ) -> EtcdError? {
         do throws(RequestFailure) {
             _ = try rig.executor.execute(body, by: authority)
@@ -78,7 +78,7 @@ import Transport
     )
     func keysOfLease() throws {
         let rig = try executor()
-        let user = Authority.user(Caller(name: Array("u".utf8), revision: 99))
+        let user = Principal.user(Caller(name: Array("u".utf8), revision: 99))
         let permission = WirePermission(kind: 1, key: "k", rangeEnd: "l")
         let grant = AuthRoleGrantPermissionRequest(role: "r", permission: permission)
         try rig.run(.auth(.grantPermission(grant)), by: Self.root)
@@ -108,7 +108,7 @@ import Transport
         let rig = try executor()
         let now = rig.executor.auth.revision
         #expect(now == 7)
-        func user(_ revision: UInt64) -> Authority {
+        func user(_ revision: UInt64) -> Principal {
             .user(Caller(name: Array("u".utf8), revision: revision))
         }
         #expect(refusal(rig, .put("a", "1"), by: user(now)) == nil)
@@ -136,7 +136,7 @@ import Transport
         #expect(
             refusal(rig, .leaseRevoke(LeaseRevokeRequest(id: 5)), by: user(now - 1))
                 == .authRevisionOld)
-        #expect(refusal(rig, .put("a", "1"), by: .nobody) == .userNameEmpty)
+        #expect(refusal(rig, .put("a", "1"), by: .anonymous) == .userNameEmpty)
         #expect(
             refusal(rig, .put("a", "1"), by: .user(Caller(name: [], revision: now)))
                 == .userNameEmpty)
@@ -153,7 +153,7 @@ import Transport
     func refusalInBatch() throws {
         let rig = try executor()
         #expect(refusal(rig, .put("a", "1"), by: Self.root) == nil)
-        #expect(refusal(rig, .put("a", "2"), by: .nobody) == .userNameEmpty)
+        #expect(refusal(rig, .put("a", "2"), by: .anonymous) == .userNameEmpty)
         #expect(!rig.executor.hasChangedKeys)
         #expect(try rig.content() == ["a=1@2"])
     }
@@ -162,9 +162,9 @@ import Transport
     func members() throws {
         let rig = try executor()
         let publish = ReplicaRequest.Body.publishMember(PublishMemberRequest(id: 1))
-        #expect(refusal(rig, publish, by: .nobody) == .memberNotFound)
+        #expect(refusal(rig, publish, by: .anonymous) == .memberNotFound)
         let promote = ReplicaRequest.Body.memberPromote(MemberPromoteRequest(id: 1))
-        #expect(refusal(rig, promote, by: .nobody) == .userNameEmpty)
+        #expect(refusal(rig, promote, by: .anonymous) == .userNameEmpty)
         #expect(refusal(rig, promote, by: .member) == .memberNotFound)
     }
 
@@ -173,13 +173,13 @@ import Transport
         let rig = try executor()
         let login = LoginRequest(
             name: "u", hash: "another hash", digest: Bytes([UInt8](repeating: 1, count: 32)))
-        #expect(refusal(rig, .auth(.login(login)), by: .nobody) == .authenticationFailed)
+        #expect(refusal(rig, .auth(.login(login)), by: .anonymous) == .authenticationFailed)
         var right = login
         right.hash = Bytes()
         right.digest = "short"
-        #expect(refusal(rig, .auth(.login(right)), by: .nobody) == .authenticationFailed)
+        #expect(refusal(rig, .auth(.login(right)), by: .anonymous) == .authenticationFailed)
         right.digest = login.digest
-        #expect(refusal(rig, .auth(.login(right)), by: .nobody) == nil)
+        #expect(refusal(rig, .auth(.login(right)), by: .anonymous) == nil)
         #expect(rig.executor.logins.clock.count == 1)
         #expect(refusal(rig, .auth(.deleteUser(AuthNameRequest(name: "u"))), by: Self.root) == nil)
         #expect(rig.executor.logins.clock.count == 0)
@@ -193,7 +193,7 @@ import Transport
         func note() {
             let header = rig.executor.stateHeader
             seen.append(AuthMark(header: header).rawValue)
-            #expect(UInt8(truncatingIfNeeded: header.spare) == rig.executor.alarmBook.kinds)
+            #expect(UInt8(truncatingIfNeeded: header.spare) == rig.executor.alarmRegistry.kinds)
         }
         note()
         let commands: [AuthCommand] = [
@@ -243,21 +243,21 @@ import Transport
         for (number, body) in bodies.enumerated() {
             let caller = Caller(name: Array("user".utf8), revision: 7)
             let request = ForwardedRequest(
-                sequence: UInt64(number), body: body, byteCount: 1, authority: .user(caller))
+                sequence: UInt64(number), body: body, byteCount: 1, principal: .user(caller))
             let fields = try #require(ForwardedRequestFields(request))
             let again = try ForwardedRequestFields(decoding: fields.encoded())
             #expect(again == fields)
             let taken = ForwardedRequest(
                 sequence: UInt64(number), body: try again.body(), byteCount: 1,
-                authority: again.authority)
+                principal: again.principal)
             #expect(ForwardedRequestFields(taken) == fields)
-            #expect(again.authority.caller?.name == caller.name)
-            #expect(again.authority.caller?.revision == 7)
+            #expect(again.principal.caller?.name == caller.name)
+            #expect(again.principal.caller?.revision == 7)
         }
         let nobody = try #require(
             ForwardedRequestFields(
                 ForwardedRequest(sequence: 1, body: .put("a", "1"), byteCount: 1)))
-        guard case .nobody = nobody.authority else {
+        guard case .anonymous = nobody.principal else {
             Issue.record("\(nobody)")
             return
         }
@@ -318,13 +318,13 @@ import Transport
         #expect(calls.prefix(7).allSatisfy { $0.isOpen && $0.isPaused })
         #expect(calls.dropFirst(7).allSatisfy { $0.status == tooMany })
         // A stream that sends on ends, and makes room.
-        rig.front.receive(calls[0], .watch, message)
-        #expect(calls[0].status == tooMany && rig.front.waiting.count == 6)
+        rig.router.receive(calls[0], .watch, message)
+        #expect(calls[0].status == tooMany && rig.router.waiting.count == 6)
         // Nobody tells the services of a unary call whose client has left.
         calls[6].isOpen = false
         for _ in 0..<15 { rig.loop.pass(milliseconds: 500) }
         #expect(calls[1..<6].allSatisfy { $0.status == EtcdError.timeout.status })
-        #expect(rig.front.waiting.isEmpty)
+        #expect(rig.router.waiting.isEmpty)
     }
 
     @Test(
@@ -365,7 +365,7 @@ import Transport
     @Test("token: each login has another secret, of 16 letters")
     func secrets() throws {
         let rig = try GuardedRig.enabled()
-        let secrets = (0..<200).map { _ in rig.front.auth.makeSecret() }
+        let secrets = (0..<200).map { _ in rig.router.auth.makeSecret() }
         #expect(Set(secrets).count == secrets.count)
         #expect(secrets.allSatisfy { $0.utf8.count == 16 && $0.allSatisfy(\.isLetter) })
     }
@@ -403,7 +403,7 @@ import Transport
         for name in ["u", "\u{e9}\"\\\u{1}", "🐦"] {
             let token = try #require(provider.sign(user: name.utf8Bytes, revision: 7, now: 1000))
             let text = String(decoding: token, as: UTF8.self)
-            let claims = JWTClaims(user: name.utf8Bytes, revision: 7, ends: 1060)
+            let claims = JWTClaims(user: name.utf8Bytes, revision: 7, expiresAt: 1060)
             #expect(provider.verify(text, now: 1059) == claims)
             #expect(provider.verify(text, now: 1060) == nil)
             for place in token.indices where token[place] != UInt8(ascii: ".") {

@@ -17,7 +17,7 @@ import Transport
         let (first, second) = (FakeCall(), FakeCall())
         let one = table.insert(first, .unary, deadline: Self.tick(1))
         let two = table.insert(
-            second, .stream(KeepAliveStream(call: second), question: 0), deadline: Self.tick(1))
+            second, .stream(KeepAliveStream(call: second), requestNumber: 0), deadline: Self.tick(1))
         #expect(one.loop == 3 && one != two)
         #expect(table.count == 2)
         let found = table.take(two)
@@ -34,14 +34,14 @@ import Transport
     @Test("L3: answers about a lease keep their order, and hold up none about another")
     func keepAliveOrder() {
         let stream = KeepAliveStream(call: FakeCall())
-        let numbers = [7, 8, 7, 8].map { stream.ask($0) }
-        #expect(stream.take([2], to: numbers[2]) == [])
-        #expect(stream.take([1], to: numbers[1]) == [[1]])
-        #expect(stream.waiting == 4)
-        #expect(stream.take([0], to: numbers[0]) == [[0], [2]])
-        #expect(stream.waiting == 1)
-        #expect(stream.take([3], to: numbers[3]) == [[3]])
-        #expect(stream.waiting == 0)
+        let numbers = [7, 8, 7, 8].map { stream.addRequest($0) }
+        #expect(stream.complete([2], to: numbers[2]) == [])
+        #expect(stream.complete([1], to: numbers[1]) == [[1]])
+        #expect(stream.pendingCount == 4)
+        #expect(stream.complete([0], to: numbers[0]) == [[0], [2]])
+        #expect(stream.pendingCount == 1)
+        #expect(stream.complete([3], to: numbers[3]) == [[3]])
+        #expect(stream.pendingCount == 0)
     }
 
     @Test("tickets: a late answer does not reach the next call in the same place")
@@ -49,7 +49,7 @@ import Transport
         var table = CallTable(loop: 0)
         let (first, second) = (FakeCall(), FakeCall())
         let old = table.insert(first, .unary, deadline: Self.tick(1))
-        #expect(table.takeOverdue(now: Self.tick(1)).map { $0.call === first } == [true])
+        #expect(table.takeExpired(now: Self.tick(1)).map { $0.call === first } == [true])
         let new = table.insert(second, .unary, deadline: Self.tick(9))
         #expect(new.slot == old.slot && new.generation != old.generation)
         #expect(table.take(old) == nil)
@@ -75,7 +75,7 @@ import Transport
         let uncounted = table.insert(FakeCall(), .unary, deadline: Self.tick(9))
         #expect(uncounted.slot == first.slot)
         #expect(table.take(uncounted) != nil)
-        #expect(table.takeOverdue(now: Self.tick(1)).count == 1)
+        #expect(table.takeExpired(now: Self.tick(1)).count == 1)
         #expect((load.requestCount, load.byteCount) == (0, 0))
     }
 
@@ -93,9 +93,9 @@ import Transport
             table.insert(call, .unary, deadline: Self.tick(UInt64(place * 10)))
         }
         #expect(table.take(tickets[1])?.call === calls[1])
-        let overdue = table.takeOverdue(now: Self.tick(30))
+        let overdue = table.takeExpired(now: Self.tick(30))
         #expect(overdue.map { found in calls.firstIndex { $0 === found.call } } == [0, 2, 3])
         #expect(table.count == 2)
-        #expect(table.takeOverdue(now: Self.tick(39)).isEmpty)
+        #expect(table.takeExpired(now: Self.tick(39)).isEmpty)
     }
 }

@@ -28,14 +28,14 @@ import Transport
         request.rangeEnd = [0]
         let call = rig.call(.range, request.encoded())
         rig.settle()
-        let answer = try RangeAnswer(decoding: try #require(call.messages.first))
-        return answer.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
+        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        return response.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
     }
 
     /// The client of a call gives up.
     private func leave(_ rig: RouterRig, _ call: FakeCall) {
         call.isOpen = false
-        rig.front.cancel(call.work)
+        rig.router.cancel(call.work)
     }
 
     @Test("X1: the second waits for the first, and is told when its key is gone")
@@ -198,7 +198,7 @@ import Transport
         rig.settle()
         let read = rig.call(.leader, LeaderRequest(name: "e").encoded())
         rig.settle()
-        let leader = try LeaderAnswer(decoding: try #require(read.messages.first)).kv
+        let leader = try DecodedLeaderResponse(decoding: try #require(read.messages.first)).kv
         let key = LeaderKey(name: "e", key: leader.key, revision: leader.createRevision, lease: 0)
         let proclaim = rig.call(.proclaim, ProclaimRequest(leader: key, value: "two").encoded())
         rig.settle()
@@ -224,10 +224,10 @@ import Transport
             .campaign, CampaignRequest(name: "e", lease: 0x10, value: "two").encoded())
         rig.settle()
         let values = try observer.messages.map { message in
-            try LeaderAnswer(decoding: message).kv.value
+            try DecodedLeaderResponse(decoding: message).kv.value
         }
         #expect(values == ["one", "two"])
-        rig.front.cancel(work)
+        rig.router.cancel(work)
         rig.settle()
         #expect(rig.rig.status.counts.watchers.now == 0)
         #expect(rig.rig.status.counts.watchStreams.now == 0)
@@ -249,10 +249,10 @@ import Transport
         _ = rig.call(.unlock, UnlockRequest(key: "e/10").encoded())
         rig.settle()
         let values = try observer.messages.map { message in
-            try LeaderAnswer(decoding: message).kv.value
+            try DecodedLeaderResponse(decoding: message).kv.value
         }
         #expect(values == ["one", "new"])
-        rig.front.cancel(observer.work)
+        rig.router.cancel(observer.work)
     }
 
     @Test("R15: a stream is cut into messages of which only the last has the header")
@@ -274,7 +274,7 @@ import Transport
         let chunks = try call.messages.map { message in
             var reader = ProtoReader(message)
             let field = try #require(try reader.nextField())
-            var range = RangeAnswer()
+            var range = DecodedRangeResponse()
             try reader.message(field, into: &range)
             return range
         }
@@ -302,7 +302,7 @@ import Transport
 }
 
 /// What a test reads of a LeaderResponse.
-private struct LeaderAnswer: WireDecodable {
+private struct DecodedLeaderResponse: WireDecodable {
     var kv = WireKeyValue()
 
     static var empty: Self { Self() }

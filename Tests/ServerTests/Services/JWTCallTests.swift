@@ -27,7 +27,7 @@ import Transport
         rig.begin(
             login, .authenticate, AuthenticateRequest(name: "root", password: "r").encoded())
         // The comparison waits for its thread, and the change is faster.
-        let hash = PasswordHash.ofNobody(cost: 4)
+        let hash = PasswordHash.dummy(cost: 4)
         var base64: [UInt8] = []
         hash.withUnsafeBytes { Base64.encode($0, into: &base64) }
         let change = AuthUserChangePasswordRequest(
@@ -63,7 +63,7 @@ import Transport
         #expect(calls[2].status == RPCStatus(.unknown, EtcdError.invalidAuthToken.rawValue))
         let left = rig.call(
             .range, RangeRequest(key: [0], rangeEnd: [0]).encoded(), token: token)
-        let answer = try RangeAnswer(decoding: try #require(left.messages.first))
-        #expect(answer.kvs.map(\.key) == ["a/10"])
+        let response = try DecodedRangeResponse(decoding: try #require(left.messages.first))
+        #expect(response.kvs.map(\.key) == ["a/10"])
     }
 }

@@ -49,7 +49,7 @@ import Transport
         }
         // A stranger's password is compared at the cost that users have.
         for (cost, start) in [(4, "$2a$04$"), (12, "$2a$12$")] {
-            let nobody = PasswordHash.ofNobody(cost: cost)
+            let nobody = PasswordHash.dummy(cost: cost)
             #expect(PasswordHash.isHash(nobody) && nobody.starts(with: start.utf8))
         }
     }
@@ -73,10 +73,10 @@ import Transport
         // In use it is remembered for good.
         for _ in 0..<3 {
             #expect(turns("root", "r") == (false, .ok))
-            rig.loop.pass(milliseconds: AuthLimits.passwordMemoryMilliseconds - 1)
+            rig.loop.pass(milliseconds: AuthLimits.passwordCacheMilliseconds - 1)
         }
         #expect(turns("root", "r") == (false, .ok))
-        rig.loop.pass(milliseconds: AuthLimits.passwordMemoryMilliseconds)
+        rig.loop.pass(milliseconds: AuthLimits.passwordCacheMilliseconds)
         #expect(turns("root", "r") == (true, .ok))
         // Another password, another hash: what was remembered means nothing
         let root = try #require(rig.logIn("root", "r"))
@@ -120,7 +120,7 @@ import Transport
         let calls = (0..<3).map { _ in FakeCall() }
         for call in calls { rig.begin(call, .authenticate, request) }
         calls[0].isOpen = false
-        rig.front.cancel(calls[0].work)
+        rig.router.cancel(calls[0].work)
         rig.run()
         let expected: [RPCStatus?] = [nil, .ok, .ok]
         #expect(calls.map(\.status) == expected)
@@ -145,7 +145,7 @@ import Transport
             let calls = [logIn(here, password), logIn(there, password)]
             #expect(!there.loop.runTurn() && calls[1].isOpen)
             here.run()
-            there.loop.pass(milliseconds: AuthLimits.hashLookMilliseconds)
+            there.loop.pass(milliseconds: AuthLimits.hashPollMilliseconds)
             // Wrong ones are not remembered.
             #expect(there.loop.runTurn() == (password == "x"))
             there.run()
@@ -158,11 +158,11 @@ import Transport
         let memory = PasswordCache()
         let now = Tick(milliseconds: 0)
         func digest(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 255)] }
-        for number in 0..<AuthLimits.passwordsKnownMax { memory.add(digest(number), now: now) }
-        #expect(memory.holds(digest(0), now: now))
-        memory.add(digest(AuthLimits.passwordsKnownMax), now: now)
-        #expect(memory.holds(digest(0), now: now) && !memory.holds(digest(1), now: now))
-        #expect(memory.holds(digest(2), now: now))
+        for number in 0..<AuthLimits.cachedPasswordsMax { memory.add(digest(number), now: now) }
+        #expect(memory.containsAndRenews(digest(0), now: now))
+        memory.add(digest(AuthLimits.cachedPasswordsMax), now: now)
+        #expect(memory.containsAndRenews(digest(0), now: now) && !memory.containsAndRenews(digest(1), now: now))
+        #expect(memory.containsAndRenews(digest(2), now: now))
     }
 
     /// Without this, 64 wrong passwords of one host take all places, and a right one of another host is refused at
@@ -203,13 +203,13 @@ import Transport
             Issue.record("nothing is hashed")
             return
         }
-        #expect(kept.isWanted)
-        rig.front.cancel(.hashing(kept))
-        #expect(!kept.isWanted)
+        #expect(kept.hasWaiters)
+        rig.router.cancel(.hashing(kept))
+        #expect(!kept.hasWaiters)
 
         let places = HashingSlots()
         func take() -> HashingSlot? {
-            guard case .place(let place) = places.take(for: "a") else { return nil }
+            guard case .slot(let place) = places.acquire(for: "a") else { return nil }
             return place
         }
         let all = (0..<100).compactMap { _ in take() }
@@ -231,7 +231,7 @@ import Transport
     func places() {
         let places = HashingSlots()
         let taken = (0..<100).filter {
-            guard case .place = places.take(for: "10.0.0.\($0)") else { return false }
+            guard case .slot = places.acquire(for: "10.0.0.\($0)") else { return false }
             return true
         }
         #expect(taken.count == AuthLimits.hashesWaitingMax)
@@ -266,7 +266,7 @@ import Transport
             for request in rig.loop.takeSubmitted() {
                 let forwarded = ForwardedRequest(
                     sequence: 1, body: request.body, byteCount: 1, encoded: request.encoded,
-                    authority: request.authority)
+                    principal: request.principal)
                 guard let fields = ForwardedRequestFields(forwarded) else { continue }
                 let text = String(decoding: fields.encoded(), as: UTF8.self)
                 #expect(!text.contains("secret") && !text.contains(root.prefix(16)))

@@ -18,8 +18,8 @@ import Testing
     private static func made() throws -> (ReadTxns, RouterRig) {
         let rig = try RouterRig()
         _ = rig.rig.ask(.put("k", "v"))
-        let context = rig.front.context
-        return (ReadTxns(context, rig.front.desk, rig.front.auth), rig)
+        let context = rig.router.context
+        return (ReadTxns(context, rig.router.replicaClient, rig.router.auth), rig)
     }
 
     @Test(
@@ -33,8 +33,8 @@ import Testing
         #expect(list.isOpen)
         rig.settle()
         #expect(list.status == .ok)
-        let answer = try TxnAnswer(decoding: try #require(list.messages.first))
-        #expect(answer.operations.first?.kvs.map(\.value) == ["v"])
+        let response = try DecodedTxnResponse(decoding: try #require(list.messages.first))
+        #expect(response.operations.first?.kvs.map(\.value) == ["v"])
     }
 
     @Test("what waits is bounded in bytes, and who left costs no read")

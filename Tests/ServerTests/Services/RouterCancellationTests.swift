@@ -14,10 +14,10 @@ import Transport
 @Suite struct RouterCancellationTests {
     private func watch(_ rig: RouterRig, key: Bytes, needsLeader: Bool = false) -> FakeCall {
         let call = FakeCall()
-        rig.front.start(call, .watch, needsLeader: needsLeader)
+        rig.router.start(call, .watch, needsLeader: needsLeader)
         var request = WatchCreateRequest()
         request.key = key
-        rig.front.receive(call, .watch, WatchRequest.create(request).encoded())
+        rig.router.receive(call, .watch, WatchRequest.create(request).encoded())
         return call
     }
 
@@ -41,13 +41,13 @@ import Transport
             return
         }
 
-        rig.front.take(.readable(ticket))
+        rig.router.take(.readable(ticket))
 
-        func answered() -> Int { calls.count { $0.status == .ok } }
-        #expect(answered() == 17)
-        #expect(rig.loop.runTurn() && answered() == 34)
+        func responseCount() -> Int { calls.count { $0.status == .ok } }
+        #expect(responseCount() == 17)
+        #expect(rig.loop.runTurn() && responseCount() == 34)
         while rig.loop.runTurn() {}
-        #expect(answered() == 100)
+        #expect(responseCount() == 100)
     }
 
     @Test("a watch stream that sent what cannot be read ends, and its watches with it")
@@ -56,7 +56,7 @@ import Transport
         let call = watch(rig, key: "k")
         rig.settle()
         #expect(rig.rig.status.counts.watchers.now == 1)
-        rig.front.receive(call, .watch, [0xff])
+        rig.router.receive(call, .watch, [0xff])
         #expect(call.status?.code == .internal)
         #expect(call.work.isNone)
         #expect(rig.rig.status.counts.watchers.now == 0)
@@ -104,7 +104,7 @@ import Transport
         for (key, patience) in [("a", 500), ("b", 60_000), ("c", 500)] as [(Bytes, UInt64)] {
             let call = FakeCall()
             call.expires = rig.loop.now.advanced(milliseconds: patience)
-            rig.front.receive(call, .put, PutRequest(key: key).encoded())
+            rig.router.receive(call, .put, PutRequest(key: key).encoded())
         }
         rig.loop.takeSubmitted().forEach(cluster[place].take)
         cluster.run(milliseconds: 1000)
@@ -116,9 +116,9 @@ import Transport
     @Test("G20: only calls that change nothing end so that Go's client makes them again")
     func deadlines() {
         let changes: [Etcd.Method] = [.put, .txn, .leaseGrant, .memberAdd, .userAdd, .unlock]
-        #expect(changes.allSatisfy { $0.overdueError == .timeout })
+        #expect(changes.allSatisfy { $0.deadlineError == .timeout })
         let others: [Etcd.Method] = [.range, .memberList, .lock, .watch, .leaseKeepAlive]
-        #expect(others.allSatisfy { $0.overdueError == .contextDeadlineExceeded })
+        #expect(others.allSatisfy { $0.deadlineError == .contextDeadlineExceeded })
     }
 
     @Test("a write that fails for want of a leader or a quorum is a failed proposal, once")
@@ -128,7 +128,7 @@ import Transport
         func fail(with error: EtcdError) {
             for request in rig.loop.takeSubmitted() {
                 guard case .call(let ticket) = request.origin else { continue }
-                rig.front.take(.failure(ticket, error.status))
+                rig.router.take(.failure(ticket, error.status))
             }
         }
         // Given a write that gets no answer in time, and a question, which is no proposal
@@ -165,8 +165,8 @@ import Transport
         let rig = try RouterRig()
         let watching = watch(rig, key: "k", needsLeader: true)
         let observing = FakeCall()
-        rig.front.start(observing, .observe, needsLeader: true)
-        rig.front.receive(observing, .observe, LeaderRequest(name: "e").encoded())
+        rig.router.start(observing, .observe, needsLeader: true)
+        rig.router.receive(observing, .observe, LeaderRequest(name: "e").encoded())
         rig.settle()
         #expect(rig.rig.status.counts.watchers.now == 2)
         let leader = rig.rig.status.leader
@@ -192,7 +192,7 @@ import Transport
         #expect(early.isOpen)
         rig.loop.pass(milliseconds: 1000)
         let late = FakeCall()
-        rig.front.start(late, .watch, needsLeader: true)
+        rig.router.start(late, .watch, needsLeader: true)
         #expect(late.status == EtcdError.noLeader.status)
         #expect(early.isOpen)
     }
@@ -205,7 +205,7 @@ import Transport
         let former = watch(rig, key: "k", needsLeader: true)
         rig.rig.status.leader = 0
         rig.loop.pass(milliseconds: 1000)
-        rig.front.cancel(former.work)
+        rig.router.cancel(former.work)
         former.isOpen = false
         rig.loop.pass(milliseconds: 1000)
         // When there is one again, and it is lost much later
@@ -279,13 +279,13 @@ import Transport
             for _ in 0..<count {
                 let call = FakeCall()
                 call.load = load
-                rig.front.receive(call, .put, PutRequest(key: "k").encoded())
+                rig.router.receive(call, .put, PutRequest(key: "k").encoded())
             }
             rig.rig.output.clear()
             rig.rig.replica.enqueue(
                 rig.loop.takeSubmitted(), now: Tick(milliseconds: rig.rig.now))
             let refusals = rig.rig.output.messages
-            for (_, message) in refusals { rig.front.take(message) }
+            for (_, message) in refusals { rig.router.take(message) }
             return refusals.count
         }
         let countMax = ReplicaLimits.queuedRequestsMax
@@ -314,21 +314,21 @@ import Transport
     }
 
     @Test("reads that wait for an index ask the next question once one is answered, or refused")
-    func questions() throws {
+    func queries() throws {
         let rig = try RouterRig()
         rig.rig.status.readsLocally = false
         var request = RangeRequest()
         request.key = "k"
         var calls: [FakeCall] = []
-        var questions: [CallTicket] = []
+        var queries: [CallTicket] = []
         for _ in 0..<100 {
             calls.append(rig.call(.range, request.encoded()))
             for asked in rig.loop.takeSubmitted() {
-                if case .call(let ticket) = asked.origin { questions.append(ticket) }
+                if case .call(let ticket) = asked.origin { queries.append(ticket) }
             }
         }
-        #expect(questions.count == ReadBatcher.questionsMax)
-        rig.front.take(.failure(questions[0], EtcdError.timeout.status))
+        #expect(queries.count == ReadBatcher.requestsMax)
+        rig.router.take(.failure(queries[0], EtcdError.timeout.status))
         #expect(calls[0].status == EtcdError.timeout.status)
         let more = rig.loop.takeSubmitted()
         #expect(more.count == 1)
@@ -336,7 +336,7 @@ import Transport
             Issue.record("nothing was asked")
             return
         }
-        for ticket in questions.dropFirst() + [last] { rig.front.take(.readable(ticket)) }
+        for ticket in queries.dropFirst() + [last] { rig.router.take(.readable(ticket)) }
         #expect(calls.dropFirst().allSatisfy { $0.status == .ok })
     }
 
@@ -344,7 +344,7 @@ import Transport
         "long reads are bounded also where short reads between their steps have made more readers")
     func longReadsMax() throws {
         let rig = try RouterRig()
-        let store = rig.front.context.store
+        let store = rig.router.context.store
         var readers: [LoopReader] = []
         while readers.count < 100, let reader = try store.checkOut() {
             readers.append(reader)
@@ -364,11 +364,11 @@ import Transport
         rig.rig.status.readsLocally = false
         let call = FakeCall()
         call.credentials = Credentials(token: "abcdefghijklmnop.\(rig.rig.status.applied + 1000)")
-        rig.front.start(call, method)
-        for message in messages { rig.front.receive(call, method, message) }
-        rig.front.halfClose(call.work)
+        rig.router.start(call, method)
+        for message in messages { rig.router.receive(call, method, message) }
+        rig.router.halfClose(call.work)
         #expect(call.isOpen)
-        guard case .call(let question)? = rig.loop.takeSubmitted().first?.origin else {
+        guard case .call(let query)? = rig.loop.takeSubmitted().first?.origin else {
             Issue.record("nobody was asked")
             return call
         }
@@ -376,7 +376,7 @@ import Transport
         rig.rig.status.readsLocally = true
         #expect(rig.call(.authDisable, [], token: token).status == .ok)
         #expect(call.isOpen && call.messages.isEmpty)
-        rig.front.take(.readable(question))
+        rig.router.take(.readable(query))
         rig.run()
         return call
     }
@@ -407,12 +407,12 @@ import Transport
         #expect(compaction.status == .ok)
         func halfClosed(after requests: [WatchRequest]) -> FakeCall {
             let call = FakeCall()
-            rig.front.start(call, .watch)
+            rig.router.start(call, .watch)
             for request in requests {
-                rig.front.receive(call, .watch, request.encoded())
+                rig.router.receive(call, .watch, request.encoded())
                 rig.settle()
             }
-            rig.front.halfClose(call.work)
+            rig.router.halfClose(call.work)
             return call
         }
         let create = WatchRequest.create(WatchCreateRequest(key: "k"))
@@ -433,10 +433,10 @@ import Transport
             ([create], 1), ([create, create, cancel], 3), ([create, compacted], 3), ([refused], 1),
             ([create, cancel, refused], 3), ([compacted, refused], 3),
         ]
-        for (requests, answers) in others {
+        for (requests, responses) in others {
             let call = halfClosed(after: requests)
             #expect(call.isOpen, "\(requests)")
-            #expect(call.messages.count == answers, "\(requests)")
+            #expect(call.messages.count == responses, "\(requests)")
         }
     }
 
@@ -444,18 +444,18 @@ import Transport
     func keepAliveOrder() throws {
         let rig = try RouterRig()
         let call = FakeCall()
-        rig.front.start(call, .leaseKeepAlive)
+        rig.router.start(call, .leaseKeepAlive)
         for id in [1, 1, 2] as [Int64] {
-            rig.front.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: id).encoded())
+            rig.router.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: id).encoded())
         }
-        rig.front.halfClose(call.work)
+        rig.router.halfClose(call.work)
         let tickets = rig.loop.takeSubmitted().compactMap { request in
             if case .call(let ticket) = request.origin { ticket } else { nil }
         }
         #expect(tickets.count == 3)
         for place in [1, 0, 2] {
             #expect(call.isOpen && call.messages.count == (place == 2 ? 2 : 0))
-            rig.front.take(.answer(tickets[place], [UInt8(place)]))
+            rig.router.take(.response(tickets[place], [UInt8(place)]))
         }
         #expect(call.messages == [[0], [1], [2]])
         #expect(call.status == .ok)
@@ -465,7 +465,7 @@ import Transport
     func readerPassedOn() throws {
         let rig = try RouterRig()
         put(rig, "k", "v")
-        let store = rig.front.context.store
+        let store = rig.router.context.store
         var readers: [LoopReader] = []
         while let reader = try store.checkOut() { readers.append(reader) }
         var request = RangeRequest()
@@ -480,7 +480,7 @@ import Transport
         #expect(rig.call(.range, request.encoded()).status == .ok)
         let work = first.work
         first.isOpen = false
-        rig.front.cancel(work)
+        rig.router.cancel(work)
         rig.settle()
         #expect(second.status == .ok)
         readers.forEach(store.checkIn)

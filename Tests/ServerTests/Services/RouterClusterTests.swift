@@ -63,9 +63,9 @@ import Transport
     func list() throws {
         let rig = try RouterRig()
         let local = rig.call(.memberList, [])
-        let answer = try BootstrapResponse(decoding: try #require(local.messages.first))
-        #expect(answer.members.map(\.id) == [ReplicaRig.identity.memberID])
-        #expect(answer.clusterID == ReplicaRig.identity.clusterID)
+        let response = try BootstrapResponse(decoding: try #require(local.messages.first))
+        #expect(response.members.map(\.id) == [ReplicaRig.identity.memberID])
+        #expect(response.clusterID == ReplicaRig.identity.clusterID)
         // A member that is not alone has to ask
         rig.rig.status.readsLocally = false
         let quorum = rig.call(.memberList, MemberListRequest(linearizable: true).encoded())
@@ -93,7 +93,7 @@ import Transport
         let rig = try RouterRig()
         let outcome = rig.rig.ask(
             .memberAdd(MemberAddRequest(peerURLs: ["http://x:1"], isLearner: true), nonce: 1))
-        guard case .answer(let bytes)? = outcome else {
+        guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")
             return
         }

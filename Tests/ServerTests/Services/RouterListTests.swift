@@ -30,8 +30,8 @@ import Transport
     private func stalled(_ rig: RouterRig) -> FakeCall {
         let call = FakeCall()
         call.bufferedBytes = 1 << 30
-        rig.front.start(call, .range)
-        rig.front.receive(call, .range, RangeRequest(key: [0], rangeEnd: [0]).encoded())
+        rig.router.start(call, .range)
+        rig.router.receive(call, .range, RangeRequest(key: [0], rangeEnd: [0]).encoded())
         rig.settle()
         return call
     }
@@ -40,14 +40,14 @@ import Transport
     private func expectWhole(_ call: FakeCall, _ rig: RouterRig) throws {
         call.bufferedBytes = 0
         let sent = call.messages.map(\.count)
-        rig.front.drained(call.work)
+        rig.router.drained(call.work)
         // Else whoever reads fast enough would keep the event loop to itself.
         #expect(call.messages.map(\.count) == sent)
         rig.settle()
         #expect(call.status == .ok)
-        let answer = try RangeAnswer(decoding: try #require(call.messages.first))
-        #expect(answer.kvs.count == Self.keys)
-        #expect(answer.kvs.allSatisfy { $0.value.count == 5000 })
+        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        #expect(response.kvs.count == Self.keys)
+        #expect(response.kvs.allSatisfy { $0.value.count == 5000 })
     }
 
     private func hasReader(_ call: FakeCall) -> Bool {
@@ -64,8 +64,8 @@ import Transport
         #expect(lists.contains { $0.isOpen })
         let call = rig.call(.range, RangeRequest(key: "/registry/health").encoded())
         #expect(call.status == .ok)
-        let answer = try RangeAnswer(decoding: try #require(call.messages.first))
-        #expect(answer.kvs.isEmpty && answer.header.revision == Int64(Self.keys + 1))
+        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        #expect(response.kvs.isEmpty && response.header.revision == Int64(Self.keys + 1))
     }
 
     @Test("a compaction that passes a list while it is sent does not cut it short")
@@ -104,15 +104,15 @@ import Transport
         }
         #expect(isRemoved)
         // Then others are answered in between
-        var answered = 0
+        var responseCount = 0
         while old.isOpen, rig.loop.runTurn() {
             #expect(rig.call(.range, RangeRequest(key: "k").encoded()).status == .ok)
-            answered += 1
+            responseCount += 1
         }
-        #expect(answered > 1)
+        #expect(responseCount > 1)
         #expect(old.status == .ok)
-        let answer = try RangeAnswer(decoding: try #require(old.messages.first))
-        #expect(answer.kvs.map(\.text) == ["first@2"])
+        let response = try DecodedRangeResponse(decoding: try #require(old.messages.first))
+        #expect(response.kvs.map(\.text) == ["first@2"])
     }
 
     /// A store with 6,000 keys in two revisions.
@@ -160,7 +160,7 @@ import Transport
             let operation = try RangeOperation(
                 request: request, reader: reader,
                 revision: request.revision > 0 ? request.revision : nil,
-                header: rig.front.context.header(revision: view.revision), splits: true,
+                header: rig.router.context.header(revision: view.revision), splits: true,
                 knownCount: nil)
             var progress = try operation.step()
             while case .more = progress { progress = try operation.step() }
@@ -220,24 +220,24 @@ import Transport
     func byTurns() throws {
         let rig = try rewritten()
         _ = rig.rig.ask(.put("x", "later"))
-        let fronts = [rig, RouterRig(beside: rig.rig)]
+        let routers = [rig, RouterRig(beside: rig.rig)]
         var key: Bytes = "k"
         var pageCount = 0
         var left: Int64 = 6_000
         while left > 0 {
-            let front = fronts[pageCount % 2]
+            let router = routers[pageCount % 2]
             let request = RangeRequest(key: key, rangeEnd: "l", limit: 100, revision: 3)
-            let call = front.call(.range, request.encoded())
-            while call.isOpen, front.loop.runTurn() {}
-            let answer = try RangeAnswer(decoding: try #require(call.messages.first))
-            #expect(answer.count == left)
-            let last = try #require(answer.kvs.last)
+            let call = router.call(.range, request.encoded())
+            while call.isOpen, router.loop.runTurn() {}
+            let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+            #expect(response.count == left)
+            let last = try #require(response.kvs.last)
             key = Bytes(last.key.array + [0])
-            left -= Int64(answer.kvs.count)
+            left -= Int64(response.kvs.count)
             pageCount += 1
         }
         #expect(pageCount == 60)
-        let readers = fronts.flatMap { $0.front.context.store.idle }
+        let readers = routers.flatMap { $0.router.context.store.idle }
         #expect(readers.reduce(0) { $0 + $1.keys.work } < 6_000 * 100)
     }
 
@@ -257,17 +257,17 @@ import Transport
         let txn = TxnRequest(success: [.range(request)]).encoded()
         let txns = (0..<250).map { _ in rig.call(.txn, txn) }
         let put = rig.call(.put, PutRequest(key: "a").encoded())
-        var answered = 0
+        var responseCount = 0
         while rig.step() {
             #expect(put.status == .ok)
-            let former = answered
-            answered = txns.count(where: { !$0.isOpen })
-            #expect(answered <= former + 100)
-            #expect(txns.prefix(answered).allSatisfy { $0.status == .ok })
+            let former = responseCount
+            responseCount = txns.count(where: { !$0.isOpen })
+            #expect(responseCount <= former + 100)
+            #expect(txns.prefix(responseCount).allSatisfy { $0.status == .ok })
         }
-        #expect(answered == txns.count)
-        let answer = try TxnAnswer(decoding: try #require(txns.last?.messages.first))
-        #expect(answer.succeeded && answer.header.revision == 3)
+        #expect(responseCount == txns.count)
+        let response = try DecodedTxnResponse(decoding: try #require(txns.last?.messages.first))
+        #expect(response.succeeded && response.header.revision == 3)
     }
 
     // Without this, one list keeps all other clients of its loop waiting for seconds where the database is large and
@@ -329,7 +329,7 @@ import Transport
     @Test("a list that waits for memory gets that of a client that takes nothing")
     func waiting() throws {
         var limits = RouterLimits()
-        (limits.partsHeldBytesMax, limits.partsGatheredBytesMax) = (1, 0)
+        (limits.partsHeldBytesMax, limits.partsEncodedBytesMax) = (1, 0)
         let rig = try filled(limits: limits)
         let first = stalled(rig)
         let second = stalled(rig)

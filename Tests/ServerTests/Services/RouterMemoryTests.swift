@@ -81,9 +81,9 @@ import Testing
     private func floodKeepAlives(_ rig: RouterRig, on load: ConnectionLoad) -> Int {
         let call = FakeCall()
         call.load = load
-        rig.front.start(call, .leaseKeepAlive)
+        rig.router.start(call, .leaseKeepAlive)
         for _ in 0..<1500 where !call.isPaused {
-            rig.front.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded())
+            rig.router.receive(call, .leaseKeepAlive, LeaseKeepAliveRequest(id: 7).encoded())
         }
         #expect(call.isOpen)
         return rig.loop.takeSubmitted().count
@@ -132,12 +132,12 @@ import Testing
         let calls = (0..<2).map { _ in rig.call(.lock, request) }
         rig.settle()
         try #require(try rig.rig.content().keys.count == 2)
-        rig.front.cancel(calls[1].work)
+        rig.router.cancel(calls[1].work)
         for request in rig.loop.takeSubmitted() {
             guard case .call(let ticket) = request.origin, case .txn = request.body else {
                 continue
             }
-            rig.front.take(.failure(ticket, error.status))
+            rig.router.take(.failure(ticket, error.status))
         }
         for _ in 0..<10 {
             rig.loop.pass(milliseconds: 1000)
@@ -176,7 +176,7 @@ import Testing
         rig.settle()
         defer { rig.loop.forget() }
         guard limit > 0 else { return #expect(call.status?.code == .resourceExhausted) }
-        let response = try DecodedRange(decoding: try #require(call.messages.first))
+        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
         #expect(response.kvs.map(\.key) == ["k69", "k68", "k67"].map { Bytes($0) })
         #expect(response.more && response.count == 60)
     }

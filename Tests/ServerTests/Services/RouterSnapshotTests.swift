@@ -14,8 +14,8 @@ import Transport
     private func stalled(_ rig: RouterRig) -> FakeCall {
         let call = FakeCall()
         call.bufferedBytes = 1 << 30
-        rig.front.start(call, .snapshot)
-        rig.front.receive(call, .snapshot, [])
+        rig.router.start(call, .snapshot)
+        rig.router.receive(call, .snapshot, [])
         return call
     }
 

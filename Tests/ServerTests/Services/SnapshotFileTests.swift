@@ -87,13 +87,13 @@ import Transport
     }
 
     /// A request of any kind.
-    private func request(_ dice: inout WireRandom, _ rig: ReplicaRig) -> ReplicaRequest.Body {
-        let key = "k\(Int.random(in: 0..<300, using: &dice))"
-        switch Int.random(in: 0..<40, using: &dice) {
+    private func request(_ random: inout WireRandom, _ rig: ReplicaRig) -> ReplicaRequest.Body {
+        let key = "k\(Int.random(in: 0..<300, using: &random))"
+        switch Int.random(in: 0..<40, using: &random) {
         case 0: return .deleteRange(DeleteRangeRequest(key: Bytes(Array(key.utf8))))
         case 1:
             return .leaseGrant(
-                LeaseGrantRequest(ttl: 1000, id: .random(in: .min ... .max, using: &dice)))
+                LeaseGrantRequest(ttl: 1000, id: .random(in: .min ... .max, using: &random)))
         case 2:
             return .txn(
                 TxnRequest(success: [
@@ -102,8 +102,8 @@ import Transport
                 ]))
         case 3: return .compact(CompactionRequest(revision: rig.status.revision - 20))
         case 4:
-            return .put(key, String(repeating: "v", count: .random(in: 0..<20_000, using: &dice)))
-        default: return .put(key, String(repeating: "v", count: .random(in: 0..<90, using: &dice)))
+            return .put(key, String(repeating: "v", count: .random(in: 0..<20_000, using: &random)))
+        default: return .put(key, String(repeating: "v", count: .random(in: 0..<90, using: &random)))
         }
     }
 
@@ -117,7 +117,7 @@ import Transport
             // Now and then the client takes nothing for a while.
             call.bufferedBytes = turns % 5 == 3 ? 1 << 30 : 0
             turns += 1
-            if call.bufferedBytes == 0 { rig.front.drained(call.work) }
+            if call.bufferedBytes == 0 { rig.router.drained(call.work) }
             write()
             rig.step()
         }
@@ -143,15 +143,15 @@ import Transport
         arguments: 0..<6)
     func state(seed: UInt64) throws {
         let rig = try RouterRig()
-        var dice = WireRandom(seed: seed)
-        for _ in 0..<(Int(seed) * 400) { _ = rig.rig.ask(request(&dice, rig.rig)) }
+        var random = WireRandom(seed: seed)
+        for _ in 0..<(Int(seed) * 400) { _ = rig.rig.ask(request(&random, rig.rig)) }
         let expected = try history(rig.rig)
         let leases = try rig.rig.content().leases
         let revision = rig.rig.status.revision
 
         let file = BoltBytes(
             try taken(rig) {
-                _ = rig.rig.ask(request(&dice, rig.rig))
+                _ = rig.rig.ask(request(&random, rig.rig))
             })
 
         let database = try BoltDatabase(file)

@@ -9,7 +9,7 @@ import Testing
 @testable import Services
 
 @Suite struct StalePermissionTests {
-    private static let root = Authority.user(Caller(name: AuthState.root, revision: .max))
+    private static let root = Principal.user(Caller(name: AuthState.root, revision: .max))
     private static let secret = Array("TOPSECRET".utf8)
 
     /// A member that needs a read index for linearizable reads, as a follower does.
@@ -60,7 +60,7 @@ import Testing
     @Test("only methods that read nothing of the store are checked on arrival alone")
     func arrivalOnly() {
         let methods = Method.allCases.filter {
-            $0.access.place == .onArrival && $0.access.need != .nothing
+            $0.access.stage == .onArrival && $0.access.requirement != .nothing
         }
         #expect(methods == [.defragment, .moveLeader, .downgrade, .report])
     }
@@ -78,7 +78,7 @@ import Testing
         case .status, .hash, .hashKV, .defragment, .downgrade, .report, .healthCheck, .healthList:
             #expect(!waited, "it responds from the state that it was checked on")
         case .authStatus, .authenticate, .healthWatch:
-            #expect(method.access.need == .nothing)
+            #expect(method.access.requirement == .nothing)
         case .moveLeader: #expect(call.status == EtcdError.badLeaderTransferee.status)
         case .watch: #expect(call.status?.code == .unavailable)
         default: #expect(call.status?.message == EtcdError.userNameEmpty.rawValue)
@@ -115,17 +115,17 @@ import Testing
             (V2Account.user("root"), #"{"user":"root","password":"r"}"#),
             (.role("guest"), #"{"role":"guest"}"#),
         ] {
-            _ = rig.front.changeV2(account, Array(json.utf8), by: nobody) { _ in }
+            _ = rig.router.changeV2(account, Array(json.utf8), by: nobody) { _ in }
             rig.run()
         }
         rig.rig.status.readsLocally = false
         let path = V2Path(.keys, "/k".utf8)
         var (events, ends) = (0, 0)
-        let refusal = try rig.front.v2.begin(
-            V2Interest(path, isRecursive: false),
-            V2Need(path, endsWithSlash: false, isWriting: false, isRecursive: false), by: nobody,
+        let refusal = try rig.router.v2.begin(
+            V2WatchFilter(path, isRecursive: false),
+            V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false), by: nobody,
             from: 0, isStream: true, begin: { _, _ in },
-            tell: { _ in
+            send: { _ in
                 events += 1
                 return true
             }, end: { ends += 1 })
@@ -133,7 +133,7 @@ import Testing
         if isConfirmed { rig.run() }
         var write = V2Command(.put, path)
         write.login = V2Login(name: Array("root".utf8), hash: [])
-        catchUp(rig, with: .v2(V2Command(.put, V2Account.checks)), .v2(write))
+        catchUp(rig, with: .v2(V2Command(.put, V2Account.authEnabled)), .v2(write))
         #expect((events, ends) == (isConfirmed ? (1, 0) : (0, 1)))
     }
 }

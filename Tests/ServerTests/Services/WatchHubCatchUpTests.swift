@@ -223,7 +223,7 @@ import TestSupport
         world.settle()
         let ends = try stream.responses().filter(\.canceled)
         #expect(ends.map(\.compactRevision) == Array(repeating: 4, count: 20))
-        #expect(world.hub.searchesBehind == 1)
+        #expect(world.hub.sweepCount == 1)
     }
 
     @Test("catch-up: a large revision that many want is sent in several turns")
@@ -259,7 +259,7 @@ import TestSupport
         let responses = try stream.responses()
         let first = responses.first { !$0.events.isEmpty }
         #expect(first?.header?.value.revision == 3)
-        let reason = sent.contains(4) ? "" : EtcdError.answerTooLarge.rawValue
+        let reason = sent.contains(4) ? "" : EtcdError.responseTooLarge.rawValue
         #expect(responses.last?.cancelReason == reason)
     }
 
@@ -267,12 +267,12 @@ import TestSupport
     @Test(
         "catch-up: a large revision is read once for all, unless too many want it",
         arguments: [true, false])
-    func largeRevisionOnce(hasRoom: Bool) throws {
+    func largeRevisionOnce(hasCapacity: Bool) throws {
         // Given a deletion of more keys than a step reads, and of more bytes than a turn sends to all
         let world = try WatchWorld()
         let count = WatchLimits.catchUpChangesMax + 500
         let deleted = try world.deleteKeys(count)
-        if !hasRoom { world.hub.limits.catchUpPlacesMax = 4 * count }
+        if !hasCapacity { world.hub.limits.catchUpMatchesMax = 4 * count }
         let streams = (0..<30).map { _ in world.stream() }
         for stream in streams { try world.create(stream, key: "k", end: "l", from: deleted) }
         world.settle()
@@ -280,7 +280,7 @@ import TestSupport
             #expect(try stream.revisions() == Array(repeating: deleted, count: count))
         }
         let isReadOnce = world.hub.changesRead == count
-        #expect(isReadOnce == hasRoom)
+        #expect(isReadOnce == hasCapacity)
     }
 
     // Without this, all of them are read in one go, while every other client of the loop waits.
@@ -342,7 +342,7 @@ import TestSupport
         #expect(events.allSatisfy { $0.prevKV != nil })
         let compacted = try left.responses().last?.compactRevision
         #expect(compacted == (isCompacted ? deleted + 1 : 0))
-        #expect(world.hub.paused == nil)
+        #expect(world.hub.pausedStep == nil)
     }
 
     @Test("catch-up: what waits for a full stream outlives a compaction, and holds up nobody")

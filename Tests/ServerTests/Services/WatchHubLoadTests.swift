@@ -125,13 +125,13 @@ extension WatchWorld {
         world.settle()
         #expect(world.hub.behind.count == 1)
         for stream in streams[..<2] { world.hub.close(stream) }
-        #expect(world.hub.searchesBehind == 0)
+        #expect(world.hub.sweepCount == 0)
         // The last one takes the place of one that goes
         let left = world.hub.streams.map { stream in streams.firstIndex { $0 === stream } }
         #expect(left == [4, 3, 2])
         world.hub.close(streams[4])
         _ = world.loop.runTurn()
-        #expect(world.hub.searchesBehind == 1)
+        #expect(world.hub.sweepCount == 1)
         #expect(world.hub.behind.isEmpty)
         world.put("k", "2")
         world.settle()
@@ -157,9 +157,9 @@ extension WatchWorld {
         for stream in streams[1...] {
             if isClosed { world.hub.close(stream) } else { try world.hub.cancel(0, on: stream) }
         }
-        #expect(world.hub.searchesBehind == 0)
+        #expect(world.hub.sweepCount == 0)
         world.settle()
-        #expect(world.hub.searchesBehind == 1)
+        #expect(world.hub.sweepCount == 1)
         #expect(world.rig.status.counts.slowWatchers.now == 1)
         // Then that one goes on, and no other hears anything more
         for stream in streams {
@@ -178,7 +178,7 @@ extension WatchWorld {
     func muchUntaken() throws {
         // Given streams of which none is full, but which together are too much
         let world = try WatchWorld()
-        world.hub.limits.untakenBytesMax = 1 << 20
+        world.hub.limits.unreadBytesMax = 1 << 20
         world.put("k", String(repeating: "v", count: 60_000))
         let streams = (0..<60).map { _ in world.stream() }
         for stream in streams {
@@ -189,7 +189,7 @@ extension WatchWorld {
         let served = try Self.served(streams)
         #expect((1..<60).contains(served))
         // Then those that are left have their turn later, whether the others read or not
-        world.loop.pass(milliseconds: WatchLimits.untakenPauseMilliseconds)
+        world.loop.pass(milliseconds: WatchLimits.unreadPauseMilliseconds)
         world.settle()
         for stream in streams { #expect(try stream.revisions() == [2]) }
     }
@@ -197,16 +197,16 @@ extension WatchWorld {
     @Test("load: while clients have much to take, a large revision is read on without a pause")
     func muchUntakenWithinRevision() throws {
         let world = try WatchWorld()
-        world.hub.limits.untakenBytesMax = 100
+        world.hub.limits.unreadBytesMax = 100
         let count = 3 * WatchLimits.catchUpChangesMax
         let deleted = try world.deleteKeys(count)
         let stream = world.stream()
         try world.create(stream, key: "k", end: "l", from: deleted)
         stream.buffer(60_000)
-        world.hub.untakenBytes = 60_000
+        world.hub.unreadBytes = 60_000
         world.settle()
         #expect(try stream.revisions().isEmpty)
-        world.loop.pass(milliseconds: WatchLimits.untakenPauseMilliseconds)
+        world.loop.pass(milliseconds: WatchLimits.unreadPauseMilliseconds)
         world.settle()
         #expect(try stream.revisions().count == count)
     }
@@ -214,7 +214,7 @@ extension WatchWorld {
     @Test("load: small events go out at once even while clients have much to take")
     func smallEvents() throws {
         let world = try WatchWorld()
-        world.hub.limits.untakenBytesMax = 100
+        world.hub.limits.unreadBytesMax = 100
         let streams = (0..<50).map { _ in world.stream() }
         try Self.begin(world, streams)
         for stream in streams { stream.buffer(60_000) }
@@ -245,7 +245,7 @@ extension WatchWorld {
         world.settle()
         let responses = try stream.responses()
         let told = responses.filter { $0.watchID == 0 && !$0.created }
-        #expect(told.map(\.cancelReason) == [EtcdError.answerTooLarge.rawValue])
+        #expect(told.map(\.cancelReason) == [EtcdError.responseTooLarge.rawValue])
         #expect(told.allSatisfy { $0.canceled && $0.events.isEmpty })
         #expect(try stream.revisions(1) == [7, 7, 7, 7, 7])
         #expect(try stream.revisions(2) == [7, 7, 7, 7, 7])
@@ -256,7 +256,7 @@ extension WatchWorld {
     @Test("load: of a large deletion many watches note only so much, and keep no memory for it")
     func largeDeletion() throws {
         let world = try WatchWorld()
-        world.hub.limits.placesMax = 5_000
+        world.hub.limits.matchesMax = 5_000
         let stream = world.stream()
         for _ in 0..<20 { try world.create(stream, key: "k", end: "l", filters: [0]) }
         world.settle()
@@ -264,7 +264,7 @@ extension WatchWorld {
         Self.deliver(world)
         let live = try stream.responses().count { !$0.events.isEmpty }
         #expect((1..<20).contains(live))
-        #expect(stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.keptPlacesMax })
+        #expect(stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })
         // Then the others read it from the store
         world.settle()
         let responses = try stream.responses()
@@ -273,6 +273,6 @@ extension WatchWorld {
             let revisions = Array(repeating: deleted, count: 1_000)
             #expect(events.compactMap { $0.kv?.modRevision } == revisions, "watch \(id)")
         }
-        #expect(stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.keptPlacesMax })
+        #expect(stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })
     }
 }

@@ -66,7 +66,7 @@ final class WatchWorld {
         case .events(let batch): hub.deliver(batch)
         case .skipped(let revision): hub.skipped(through: revision)
         case .subscribed(let revision): hub.subscribed(at: revision)
-        case .answer, .failure, .readable, .standsStill, .published: break
+        case .response, .failure, .readable, .stalled, .published: break
         }
         relayed += 1
         return true
@@ -104,9 +104,9 @@ final class WatchWorld {
 
 extension WatchStream {
     /// Everything that was sent on the stream.
-    func responses() throws -> [DecodedWatch] {
+    func responses() throws -> [DecodedWatchResponse] {
         guard let call = call as? FakeCall else { return [] }
-        return try call.messages.map { try DecodedWatch(decoding: $0) }
+        return try call.messages.map { try DecodedWatchResponse(decoding: $0) }
     }
 
     /// The revisions of all events sent to a watch.
@@ -153,7 +153,7 @@ extension WatchStream {
     }
 
     @Test("watch: history comes first, then live events, without a gap or a repeat")
-    func handOver() throws {
+    func transferLeadership() throws {
         // Given more history than one step reads
         let world = try WatchWorld()
         for number in 0..<3 { world.put("k", "\(number)") }

@@ -89,7 +89,7 @@ import Testing
     @Test("a step that leaves out the only watch of its first revision still advances another")
     func leftOut() throws {
         let world = try WatchWorld()
-        (world.hub.limits.stepBytesMax, world.hub.limits.catchUpPlacesMax) = (5_000, 2)
+        (world.hub.limits.stepBytesMax, world.hub.limits.catchUpMatchesMax) = (5_000, 2)
         world.put("a", "v")
         let puts = ["b", "a", "b1", "b2", "b3"].map {
             RequestOp.put(PutRequest(key: Bytes($0), value: Bytes(Self.value)))

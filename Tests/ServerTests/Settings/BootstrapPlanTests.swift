@@ -28,7 +28,7 @@ import Testing
     private func running(
         _ names: [String] = ["a", "b", "c"], started: Set<String> = [], clusterID: UInt64 = 0xc1
     ) -> BootstrapResponse {
-        var response = BootstrapResponse(clusterID: clusterID, answererID: 1)
+        var response = BootstrapResponse(clusterID: clusterID, responderID: 1)
         for (place, name) in names.enumerated() {
             response.members.append(
                 WireMember(
@@ -53,12 +53,12 @@ import Testing
     // MARK: founding
 
     @Test("found: every member computes the same list and cluster, and its own id from its URLs")
-    func founding() throws {
+    func bootstrapping() throws {
         var lists: [[MemberRow]] = []
         var identities: [Identity] = []
         for name in ["a", "b", "c"] {
             let plan = try BootstrapPlan.decide(settings(name), running: nil)
-            guard case .found(let identity, let members) = plan else {
+            guard case .bootstrap(let identity, let members) = plan else {
                 Issue.record("\(plan)")
                 return
             }
@@ -78,7 +78,7 @@ import Testing
         // SHA-1 of URL and token, and of the three ids, computed apart from this code
         let plan = try BootstrapPlan.decide(
             settings("a", "--initial-cluster-token=tkn"), running: nil)
-        guard case .found(let identity, let members) = plan else {
+        guard case .bootstrap(let identity, let members) = plan else {
             Issue.record("\(plan)")
             return
         }
@@ -93,8 +93,8 @@ import Testing
     @Test("found: members that are just being founded, too, are no obstacle")
     func foundingTogether() throws {
         let plan = try BootstrapPlan.decide(settings("a"), running: nil)
-        guard case .found(let identity, let members) = plan else { return }
-        var others = BootstrapResponse(clusterID: identity.clusterID, answererID: 7)
+        guard case .bootstrap(let identity, let members) = plan else { return }
+        var others = BootstrapResponse(clusterID: identity.clusterID, responderID: 7)
         others.members = members.map(WireMember.init)
         #expect(try BootstrapPlan.decide(settings("a"), running: others) == plan)
     }
@@ -103,8 +103,8 @@ import Testing
         "found: an id that the others know as started is refused, and the text says how to rejoin")
     func alreadyBootstrapped() throws {
         let plan = try BootstrapPlan.decide(settings("a"), running: nil)
-        guard case .found(let identity, let members) = plan else { return }
-        var others = BootstrapResponse(clusterID: identity.clusterID, answererID: 7)
+        guard case .bootstrap(let identity, let members) = plan else { return }
+        var others = BootstrapResponse(clusterID: identity.clusterID, responderID: 7)
         others.members = members.map {
             var member = WireMember($0)
             member.clientURLs = ["http://x:2"]
@@ -172,45 +172,45 @@ import Testing
 
     @Test("join: the id and cluster are those of the entry with the same URLs, in any order")
     func joining() throws {
-        var answer = running(["b", "c", "a"], started: ["a", "b"])
-        answer.members[1].peerURLs = ["http://c:1", "http://c2:1"]
+        var response = running(["b", "c", "a"], started: ["a", "b"])
+        response.members[1].peerURLs = ["http://c:1", "http://c2:1"]
         let configuration = try loadConfiguration(
             "--name=c", "--initial-cluster-state=existing",
             "--initial-cluster=a=http://a:1,b=http://b:1,c=http://c2:1,c=http://c:1"
         ).configuration
         #expect(
-            try BootstrapPlan.decide(configuration, running: answer)
+            try BootstrapPlan.decide(configuration, running: response)
                 == .join(
                     Identity(clusterID: 0xc1, memberID: 2),
-                    members: answer.members.map(MemberRow.init)))
+                    members: response.members.map(MemberRow.init)))
     }
 
     @Test("join: members that have not started may lack a name, and are known by their URLs")
     func nameless() throws {
         let cluster =
             "--initial-cluster=a=http://a:1,=http://b:1,c=http://c:1,=http://d:1,=http://b2:1"
-        var answer = running(["a", "b", "c", "d"], started: ["a"])
-        answer.members[1].peerURLs = ["http://b:1", "http://b2:1"]
+        var response = running(["a", "b", "c", "d"], started: ["a"])
+        response.members[1].peerURLs = ["http://b:1", "http://b2:1"]
         let joiner = try loadConfiguration("--name=c", "--initial-cluster-state=existing", cluster)
         #expect(
-            try BootstrapPlan.decide(joiner.configuration, running: answer)
+            try BootstrapPlan.decide(joiner.configuration, running: response)
                 == .join(
                     Identity(clusterID: 0xc1, memberID: 3),
-                    members: answer.members.map(MemberRow.init)))
-        let founder = try loadConfiguration("--name=c", cluster).configuration
-        let text = refusal(founder, nil).map { "\($0)" } ?? "taken"
+                    members: response.members.map(MemberRow.init)))
+        let initialMember = try loadConfiguration("--name=c", cluster).configuration
+        let text = refusal(initialMember, nil).map { "\($0)" } ?? "taken"
         #expect(text.contains("has a URL without a name"))
     }
 
     @Test("join: whom to ask are the others only; a founder asks about its own id")
     func peersToAsk() throws {
-        let joiner = BootstrapPlan.peersToAsk(
+        let joiner = BootstrapPlan.peersToQuery(
             try settings("b", "--initial-cluster-state=existing"))
         #expect(joiner.urls.map(\.host) == ["a", "c"])
         #expect(joiner.request.memberID == 0)
-        let founder = BootstrapPlan.peersToAsk(try settings("b"))
+        let initialMember = BootstrapPlan.peersToQuery(try settings("b"))
         #expect(
-            founder.request.memberID
+            initialMember.request.memberID
                 == ClusterIdentity.memberID(
                     peerURLs: try EndpointURL.list("http://b:1"), token: "etcd-cluster"))
     }
@@ -218,8 +218,8 @@ import Testing
     @Test("join: counts and URLs that differ are refused with etcd's texts")
     func mismatch() throws {
         let joiner = try settings("c", "--initial-cluster-state=existing")
-        func text(_ answer: BootstrapResponse?) -> String {
-            refusal(joiner, answer).map { "\($0)" } ?? "taken"
+        func text(_ response: BootstrapResponse?) -> String {
+            refusal(joiner, response).map { "\($0)" } ?? "taken"
         }
         #expect(text(nil).hasPrefix("cannot fetch cluster info from peer urls"))
         #expect(text(nil).contains("http://a:1,http://b:1"))
@@ -237,13 +237,13 @@ import Testing
     @Test("join: only the leader is believed that a member never started")
     func oldTable() throws {
         let joiner = try settings("b", "--initial-cluster-state=existing")
-        var answer = running(started: ["a", "c"])
-        answer.mayBeOld = true
+        var response = running(started: ["a", "c"])
+        response.mayBeStale = true
         #expect(
-            try BootstrapPlan.decide(joiner, running: answer) == .askAgain)
+            try BootstrapPlan.decide(joiner, running: response) == .retry)
         // A rejoin needs a quorum anyway.
-        answer.members[1].clientURLs = ["http://b:2"]
-        let plan = try BootstrapPlan.decide(joiner, running: answer)
+        response.members[1].clientURLs = ["http://b:2"]
+        let plan = try BootstrapPlan.decide(joiner, running: response)
         guard case .rejoin = plan else {
             Issue.record("\(plan)")
             return
@@ -262,13 +262,13 @@ import Testing
     @Test("rejoin: a member whose entry has started, and whose directory is empty, lost its disk")
     func rejoin() throws {
         let joiner = try settings("b", "--initial-cluster-state=existing")
-        let answer = running(started: ["a", "b", "c"])
-        let old = MemberRow(answer.members[1])
-        let plan = try BootstrapPlan.decide(joiner, running: answer)
+        let response = running(started: ["a", "b", "c"])
+        let old = MemberRow(response.members[1])
+        let plan = try BootstrapPlan.decide(joiner, running: response)
         #expect(
             plan
                 == .rejoin(
-                    old: old, clusterID: 0xc1, members: answer.members.map(MemberRow.init)))
+                    old: old, clusterID: 0xc1, members: response.members.map(MemberRow.init)))
         #expect(
             BootstrapPlan.replacement(of: old, joiner) == MemberReplaceRequest(oldID: 2, name: "b"))
         #expect("\(plan)".contains("new member ID"))
@@ -286,15 +286,15 @@ import Testing
     func founderRejoins() throws {
         let joiner = try settings("b", "--initial-cluster-state=existing")
         let own = try joiner.ownInitialMember()
-        var answer = running(started: ["a", "c"])
-        answer.members[1].id = ClusterIdentity.memberID(
+        var response = running(started: ["a", "c"])
+        response.members[1].id = ClusterIdentity.memberID(
             peerURLs: own.peerURLs, token: joiner.initialClusterToken)
-        let plan = try BootstrapPlan.decide(joiner, running: answer)
+        let plan = try BootstrapPlan.decide(joiner, running: response)
         #expect(
             plan
                 == .rejoin(
-                    old: MemberRow(answer.members[1]), clusterID: 0xc1,
-                    members: answer.members.map(MemberRow.init)))
+                    old: MemberRow(response.members[1]), clusterID: 0xc1,
+                    members: response.members.map(MemberRow.init)))
     }
 
     @Test("rejoin: each refusal of the cluster says what to do about it")

@@ -22,15 +22,15 @@ import Transport
             "--cert-file=\(pair.certificateFile)", "--key-file=\(pair.keyFile)",
             "--auth-token=jwt,sign-method=HS256,priv-key=\(secret)"
         ).configuration
-        #expect(configuration.faultOfFiles() == nil)
+        #expect(configuration.credentialFilesError() == nil)
 
         for (file, name) in [(pair.certificateFile, "--cert-file"), (secret, secret)] {
             let url = URL(fileURLWithPath: file)
             let content = try Data(contentsOf: url)
             try Data().write(to: url)
-            #expect(configuration.faultOfFiles()?.contains(name) == true)
+            #expect(configuration.credentialFilesError()?.contains(name) == true)
             try content.write(to: url)
-            #expect(configuration.faultOfFiles() == nil)
+            #expect(configuration.credentialFilesError() == nil)
         }
     }
 }

@@ -10,9 +10,9 @@ import Testing
 
 @Suite struct ConfigurationIdentityTests {
     /// The ids with which a founder fills an empty directory.
-    private func founding(_ configuration: Configuration) throws -> Identity {
+    private func bootstrapIdentity(_ configuration: Configuration) throws -> Identity {
         let plan = try BootstrapPlan.decide(configuration, running: nil)
-        guard case .found(let identity, _) = plan else {
+        guard case .bootstrap(let identity, _) = plan else {
             preconditionFailure("the test expected a founder, not \(plan)")
         }
         return identity
@@ -20,7 +20,7 @@ import Testing
 
     @Test("ids: the defaults give etcd's well-known ids")
     func defaultIDs() throws {
-        let identity = try founding(loadConfiguration().configuration)
+        let identity = try bootstrapIdentity(loadConfiguration().configuration)
         #expect(identity.memberID == 0x8e9e_05c5_2164_694d)
         #expect(identity.clusterID == 0xcdf8_1819_4e3a_8c32)
     }
@@ -30,7 +30,7 @@ import Testing
         let a = "http://127.0.0.1:31002"
         let b = "http://10.0.0.1:31002"
         for (first, second) in [(a, b), (b, a)] {
-            let identity = try founding(
+            let identity = try bootstrapIdentity(
                 loadConfiguration(
                     "--name=a", "--initial-advertise-peer-urls=\(a),\(b)",
                     "--initial-cluster=a=\(first),a=\(second)", "--initial-cluster-token=tkn"

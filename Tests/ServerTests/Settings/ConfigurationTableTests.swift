@@ -109,7 +109,7 @@ import Testing
     @Test("table: every flag that has no effect or is refused says why, in a sentence's middle")
     func reasons() {
         for flag in FlagTable.all {
-            switch flag.standing {
+            switch flag.support {
             case .implemented: continue
             case .withoutEffect(let reason), .refused(let reason):
                 #expect(reason.count > 10 && !reason.hasSuffix("."), "\(flag.name)")
@@ -119,14 +119,14 @@ import Testing
 
     @Test("table: a refused flag passes with its default, and is objected to with anything else")
     func refusal() throws {
-        #expect(try loadConfiguration("--proxy=off").configuration.objections.isEmpty)
+        #expect(try loadConfiguration("--proxy=off").configuration.unsupportedSettings.isEmpty)
         for (words, variables) in [(["--proxy=on"], [:]), ([], ["ETCD_PROXY": "on"])] {
             guard
                 case .run(let loaded, _) = try Configuration.load(
                     arguments: words, environment: variables)
             else { preconditionFailure("the test expected a configuration") }
             #expect(
-                loaded.objections.map(\.setting) == words.map { _ in "--proxy" } + variables.keys)
+                loaded.unsupportedSettings.map(\.setting) == words.map { _ in "--proxy" } + variables.keys)
         }
         #expect(configurationError("--proxy=maybe") != nil)
     }

@@ -68,14 +68,14 @@ import Transport
             "unix://", "http://12\u{0}7.0.0.1:1", "http://[fe80::1%]:1", "http://[::12345]:1",
         ])
     func notBindable(text: String) {
-        #expect(throws: ValueProblem.self) { try EndpointURL.bindList(text) }
+        #expect(throws: ValueError.self) { try EndpointURL.bindList(text) }
     }
 
     @Test("URLs: a list keeps its order and drops repetitions; advertised ones may be names")
     func lists() throws {
         let urls = try EndpointURL.advertisedList("http://b:2, http://a:1,http://b:2")
         #expect(urls.map(\.description) == ["http://b:2", "http://a:1"])
-        #expect(throws: ValueProblem.self) { try EndpointURL.advertisedList("http://:1") }
+        #expect(throws: ValueError.self) { try EndpointURL.advertisedList("http://:1") }
         // As in etcd an empty text is none given.
         let empty = try loadConfiguration("--listen-client-urls=", "--advertise-client-urls=")
         #expect(empty.configuration.listenClientURLs.map(\.port) == [2379])

@@ -19,7 +19,7 @@ private let threeHosts = ["a.x.y": ["10.0.0.1"], "b.x.y": ["10.0.0.2"], "c.x.y":
 private final class FakeNames: NameService {
     private let records: [String: [ServiceRecord]]
     private let hosts: [String: [String]]
-    private(set) var questions: [String] = []
+    private(set) var requests: [String] = []
 
     init(_ records: [String: [ServiceRecord]], hosts: [String: [String]] = threeHosts) {
         self.records = records
@@ -31,15 +31,15 @@ private final class FakeNames: NameService {
         hosts.map { ServiceRecord(priority: 0, host: $0, port: 2380) }
     }
 
-    func services(_ name: String) throws(LookupFault) -> [ServiceRecord] {
-        questions.append(name)
-        guard let found = records[name] else { throw .unknown }
+    func services(_ name: String) throws(LookupError) -> [ServiceRecord] {
+        requests.append(name)
+        guard let found = records[name] else { throw .notFound }
         return found
     }
 
-    func addresses(_ host: String) throws(LookupFault) -> [String] {
+    func addresses(_ host: String) throws(LookupError) -> [String] {
         if IPAddressText.isAddress(host) { return [host] }
-        guard let found = hosts[host] else { throw .unknown }
+        guard let found = hosts[host] else { throw .notFound }
         return found
     }
 }
@@ -92,7 +92,7 @@ private final class FakeNames: NameService {
                 "n2=http://b.x.y:2380", "0=http://a.x.y:2380", "1=http://c.x.y:2380",
             ])
         #expect(found.advertisedURLs.map(\.description) == ["http://b.x.y:2380"])
-        #expect(names.questions == [Self.secure, Self.plain])
+        #expect(names.requests == [Self.secure, Self.plain])
     }
 
     @Test("members: one that is called by a number itself shares it with nobody")
@@ -120,7 +120,7 @@ private final class FakeNames: NameService {
             settings("n2", "http://10.0.0.2:2380", "--discovery-srv-name=blue"), names)
         #expect(text(found.members) == ["n2=http://b.x.y:2380"])
         #expect(
-            names.questions == ["_etcd-server-ssl-blue._tcp.x.y", "_etcd-server-blue._tcp.x.y"])
+            names.requests == ["_etcd-server-ssl-blue._tcp.x.y", "_etcd-server-blue._tcp.x.y"])
     }
 
     // MARK: refusals
@@ -193,7 +193,7 @@ private final class FakeNames: NameService {
     }
 
     @Test("start: all members found the same cluster, whatever they call each other")
-    func founding() throws {
+    func bootstrapping() throws {
         let names = FakeNames([Self.plain: FakeNames.list("a.x.y", "b.x.y", "c.x.y")])
         var identities: [Identity] = []
         for number in 1...3 {
@@ -201,7 +201,7 @@ private final class FakeNames: NameService {
                 settings("n\(number)", "http://10.0.0.\(number):2380"),
                 in: DataDirectory(path: "data", disk: FaultyDisk()), names)
             let plan = try BootstrapPlan.decide(configuration, running: nil)
-            guard case .found(let identity, let members) = plan else {
+            guard case .bootstrap(let identity, let members) = plan else {
                 Issue.record("\(plan)")
                 return
             }
@@ -217,11 +217,11 @@ private final class FakeNames: NameService {
         let directory = try DataDirectory(path: "data", disk: FaultyDisk())
         let row = MemberRow(
             id: 2, name: "n2", peerURLs: ["http://b.x.y:2380"], clientURLs: [], role: .voter)
-        try directory.found(
+        try directory.setIdentity(
             StoredIdentity(Identity(clusterID: 5, memberID: 2), initialMembers: [row]))
         let names = FakeNames([:])
         let configuration = try start(settings(), in: directory, names)
-        #expect(names.questions.isEmpty)
+        #expect(names.requests.isEmpty)
         #expect(configuration.initialAdvertisePeerURLs.map(\.description) == row.peerURLs)
     }
 

@@ -54,7 +54,7 @@ import Testing
         )
         #expect(try WebURL("http://[::1]:2379/v2/keys/x").path == "/v2/keys/x")
         for text in ["", "abc", "ftp://a/b", "http:///x", "http://a/b?c", "http://a:99999/b"] {
-            #expect(throws: ValueProblem.self, "\(text)") { try WebURL(text) }
+            #expect(throws: ValueError.self, "\(text)") { try WebURL(text) }
         }
     }
 }

@@ -7,20 +7,20 @@ import Testing
 @testable import Settings
 
 private struct Names: NameService {
-    func services(_ name: String) throws(LookupFault) -> [ServiceRecord] {
-        guard name == "_peer._tcp.x.y" else { throw .unknown }
+    func services(_ name: String) throws(LookupError) -> [ServiceRecord] {
+        guard name == "_peer._tcp.x.y" else { throw .notFound }
         return [
             ServiceRecord(priority: 0, host: "a", port: 9),
             ServiceRecord(priority: 0, host: "b", port: 9),
         ]
     }
 
-    func addresses(_ host: String) throws(LookupFault) -> [String] {
+    func addresses(_ host: String) throws(LookupError) -> [String] {
         if IPAddressText.isAddress(host) { return [host] }
         guard
             let found = ["all": ["10.0.0.1", "10.0.0.2"], "a": ["10.0.0.1"], "b": ["10.0.0.2"]][
                 host]
-        else { throw .unknown }
+        else { throw .notFound }
         return found
     }
 }
@@ -30,8 +30,8 @@ private struct Names: NameService {
         _ text: String, like own: String = "https://me:2390"
     ) throws -> (found: [String], faults: [String]) {
         var faults: [String] = []
-        let places = try MemberSeeds(text).places(
-            like: EndpointURL(own), names: Names(), faults: &faults)
+        let places = try MemberSeeds(text).resolve(
+            defaultingTo: EndpointURL(own), names: Names(), failures: &faults)
         return (places.map { "\($0.url) \($0.address)" }, faults)
     }
 
@@ -65,7 +65,7 @@ private struct Names: NameService {
     @Test("seeds: what is no name of a host is refused")
     func refused() {
         for text in ["a:b", "a/b", "unix://a", "_a/b._tcp", "a:99999", "::1", "ftp://a"] {
-            #expect(throws: ValueProblem.self, "\(text)") { try MemberSeeds(text) }
+            #expect(throws: ValueError.self, "\(text)") { try MemberSeeds(text) }
         }
     }
 }

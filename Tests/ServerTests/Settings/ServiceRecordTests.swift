@@ -34,7 +34,7 @@ import Testing
     private static let cname = 5
 
     /// An answer to a question for `_etcd-server._tcp.example.com`, whose records all have that name.
-    private static func answer(
+    private static func response(
         _ records: [(type: Int, data: [UInt8])], flags: Int = 0x8180
     ) -> [UInt8] {
         var message = words(7, flags, 1, records.count, 0, 0)
@@ -51,9 +51,9 @@ import Testing
     /// "n2" and a pointer to "example.com" in the question.
     private static let compressed: [UInt8] = [2, 0x6E, 0x32, 0xC0, 30]
 
-    private func fault(_ answer: [UInt8]) -> LookupFault? {
-        do throws(LookupFault) {
-            _ = try ServiceRecord.list(answer)
+    private func fault(_ response: [UInt8]) -> LookupError? {
+        do throws(LookupError) {
+            _ = try ServiceRecord.list(response)
             return nil
         } catch {
             return error
@@ -62,14 +62,14 @@ import Testing
 
     @Test("answer: records by priority, compressed or not, without what is beside them")
     func records() throws {
-        let answer = Self.answer([
+        let response = Self.response([
             (Self.cname, Self.encode("other.example.com")),
             (Self.srv, Self.service(1, 2380, Self.encode("n1.example.com"))),
             (Self.srv, Self.service(0, 65_535, Self.compressed)),
             (Self.srv, Self.service(0, 0, [0])),
         ])
         #expect(
-            try ServiceRecord.list(answer) == [
+            try ServiceRecord.list(response) == [
                 ServiceRecord(priority: 0, host: "n2.example.com", port: 65_535),
                 ServiceRecord(priority: 1, host: "n1.example.com", port: 2380),
             ])
@@ -77,19 +77,19 @@ import Testing
 
     @Test("answer: without records, or with a lone dot for a host, there is no such service")
     func none() {
-        #expect(fault(Self.answer([])) == .unknown)
-        #expect(fault(Self.answer([(Self.srv, Self.service(0, 0, [0]))])) == .unknown)
+        #expect(fault(Self.response([])) == .notFound)
+        #expect(fault(Self.response([(Self.srv, Self.service(0, 0, [0]))])) == .notFound)
     }
 
     @Test("answer: one that is cut anywhere, or says that it was, is refused")
     func cut() {
         let records = [(type: Self.srv, data: Self.service(0, 2380, Self.encode("n1.example.com")))]
-        let answer = Self.answer(records)
-        for count in answer.indices {
-            #expect(fault(Array(answer.prefix(count))) == .malformed, "\(count)")
+        let response = Self.response(records)
+        for count in response.indices {
+            #expect(fault(Array(response.prefix(count))) == .malformed, "\(count)")
         }
-        #expect(fault(answer) == nil)
-        #expect(fault(Self.answer(records, flags: 0x8380)) == .malformed)
+        #expect(fault(response) == nil)
+        #expect(fault(Self.response(records, flags: 0x8380)) == .malformed)
     }
 
     @Test("answer: names that no host has, that go in circles or beyond their record are refused")
@@ -100,33 +100,33 @@ import Testing
             [0xC0, 0xFF], [0xFF, 0xFF], [5, 0x61], [1, 0x61, 0, 0], [],
         ]
         for target in targets {
-            let answer = Self.answer([(Self.srv, Self.service(0, 1, target))])
-            #expect(fault(answer) == .malformed, "\(target)")
+            let response = Self.response([(Self.srv, Self.service(0, 1, target))])
+            #expect(fault(response) == .malformed, "\(target)")
         }
-        #expect(fault(Self.answer([(Self.srv, [0, 0, 0])])) == .malformed)
+        #expect(fault(Self.response([(Self.srv, [0, 0, 0])])) == .malformed)
     }
 
     @Test("answer: more records than any cluster has members are refused")
     func tooMany() {
         let record = (type: Self.srv, data: Self.service(0, 1, Self.compressed))
-        #expect(fault(Self.answer(Array(repeating: record, count: 256))) == nil)
-        #expect(fault(Self.answer(Array(repeating: record, count: 257))) == .malformed)
+        #expect(fault(Self.response(Array(repeating: record, count: 256))) == nil)
+        #expect(fault(Self.response(Array(repeating: record, count: 257))) == .malformed)
     }
 
     @Test("hostile: whatever one byte says, the answer is read or refused")
     func hostile() {
-        let answer = Self.answer([
+        let response = Self.response([
             (Self.srv, Self.service(0, 2380, Self.encode("n1.example.com"))),
             (Self.srv, Self.service(0, 2380, Self.compressed)),
         ])
         var refusals = 0
-        for place in answer.indices {
+        for place in response.indices {
             for value in [0, 1, 0x3F, 0x40, 0x7F, 0xC0, 0xFF] as [UInt8] {
-                var changed = answer
+                var changed = response
                 changed[place] = value
                 if fault(changed) != nil { refusals += 1 }
             }
         }
-        #expect(refusals > answer.count)
+        #expect(refusals > response.count)
     }
 }

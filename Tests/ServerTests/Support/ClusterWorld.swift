@@ -12,7 +12,7 @@ import TestSupport
 /// Members that share a clock and a network.
 final class ClusterWorld {
     /// One way between two members.
-    struct Way: Hashable {
+    struct Link: Hashable {
         let from: Int
         let to: Int
     }
@@ -21,7 +21,7 @@ final class ClusterWorld {
     private var disks: [FaultyDisk]
     private(set) var now: UInt64 = 1000
     /// Ways on which everything is lost.
-    var cuts: Set<Way> = []
+    var cuts: Set<Link> = []
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
     private(set) var ids: [UInt64] = []
@@ -137,8 +137,8 @@ final class ClusterWorld {
     /// Cuts a member off in both directions, or joins it again.
     func isolate(_ place: Int, _ isCut: Bool = true) {
         for other in rigs.indices where other != place {
-            for way in [Way(from: place, to: other), Way(from: other, to: place)] {
-                if isCut { cuts.insert(way) } else { cuts.remove(way) }
+            for link in [Link(from: place, to: other), Link(from: other, to: place)] {
+                if isCut { cuts.insert(link) } else { cuts.remove(link) }
             }
         }
     }
@@ -194,7 +194,7 @@ final class ClusterWorld {
     }
 
     private func deliver(_ traffic: RigTraffic, from: Int, to: Int) {
-        guard to < rigs.count, let rig = rigs[to], !cuts.contains(Way(from: from, to: to)) else {
+        guard to < rigs.count, let rig = rigs[to], !cuts.contains(Link(from: from, to: to)) else {
             if case .requests(let bytes) = traffic { refuse(bytes, of: from) }
             return
         }
@@ -212,9 +212,9 @@ final class ClusterWorld {
                 for fields in list.elements {
                     rig.take(try fields.request(from: ids[from]))
                 }
-            case .answers(let bytes):
-                let list = try WireList<ForwardedAnswerFields>(decoding: bytes)
-                list.elements.compactMap(\.answer).forEach(rig.replica.answered)
+            case .responses(let bytes):
+                let list = try WireList<ForwardedResponseFields>(decoding: bytes)
+                list.elements.compactMap(\.response).forEach(rig.replica.receivedResponse)
             }
         } catch {
             preconditionFailure("what was encoded can't be decoded: \(error)")
@@ -227,7 +227,7 @@ final class ClusterWorld {
     }
 
     /// Has a leader take what another member passes on now; returns its answers, which that member has yet to get.
-    func holdAnswers(of leader: Int, to place: Int) throws -> [ForwardedAnswer] {
+    func holdResponses(of leader: Int, to place: Int) throws -> [ForwardedResponse] {
         self[place].turn(at: now)
         for case (_, .requests(let bytes)) in self[place].output.takeTraffic() {
             for fields in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
@@ -235,7 +235,7 @@ final class ClusterWorld {
             }
         }
         self[leader].turn(at: now)
-        return try self[leader].output.takeAnswers()
+        return try self[leader].output.takeResponses()
     }
 
     // MARK: looking
@@ -265,7 +265,7 @@ final class ClusterWorld {
     /// Sends a request to a member and runs until it has ended, or `milliseconds` have passed.
     func ask(
         _ place: Int, _ body: ReplicaRequest.Body, within milliseconds: UInt64 = 3000,
-        by authority: Authority = .nobody
+        by authority: Principal = .anonymous
     ) -> Outcome? {
         let ticket = self[place].send(body, by: authority)
         let end = now + milliseconds
@@ -280,12 +280,12 @@ final class ClusterWorld {
 
 extension RecordedOutput {
     /// What the member has answered to others since the last time; all else that it sent them is lost.
-    func takeAnswers() throws -> [ForwardedAnswer] {
-        var answers: [ForwardedAnswer] = []
-        for case (_, .answers(let bytes)) in takeTraffic() {
-            let list = try WireList<ForwardedAnswerFields>(decoding: bytes)
-            answers += list.elements.compactMap(\.answer)
+    func takeResponses() throws -> [ForwardedResponse] {
+        var responses: [ForwardedResponse] = []
+        for case (_, .responses(let bytes)) in takeTraffic() {
+            let list = try WireList<ForwardedResponseFields>(decoding: bytes)
+            responses += list.elements.compactMap(\.response)
         }
-        return answers
+        return responses
     }
 }

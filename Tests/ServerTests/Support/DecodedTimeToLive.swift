@@ -30,7 +30,7 @@ struct DecodedTimeToLive: WireDecodable {
 
 extension DecodedTimeToLive {
     init(_ outcome: Outcome?) throws {
-        guard case .answer(let bytes)? = outcome else {
+        guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")
             self = .empty
             return

@@ -13,7 +13,7 @@ import Transport
 final class GuardedRig {
     let rig: ReplicaRig
     let loop = FakeLoop()
-    let front: RequestRouter
+    let router: RequestRouter
     private var delivered = 0
 
     init(auth: AuthSettings = AuthSettings(bcryptCost: 4)) throws {
@@ -25,7 +25,7 @@ final class GuardedRig {
         let context = LoopContext(
             identity: ReplicaRig.identity, limits: limits, status: rig.status, store: store,
             environment: loop, loop: 0, pages: rig.pages)
-        front = RequestRouter(
+        router = RequestRouter(
             context: context,
             watches: WatchHub(
                 identity: ReplicaRig.identity, status: rig.status, store: store, environment: loop,
@@ -33,7 +33,7 @@ final class GuardedRig {
     }
 
     deinit {
-        front.abandon()
+        router.abandon()
         loop.forget()
     }
 
@@ -50,8 +50,8 @@ final class GuardedRig {
     }
 
     func begin(_ call: any ServiceCall, _ method: Method, _ message: [UInt8]) {
-        front.start(call, method)
-        front.receive(call, method, message)
+        router.start(call, method)
+        router.receive(call, method, message)
     }
 
     /// Carries requests and answers between loop and replica until there are none.
@@ -65,7 +65,7 @@ final class GuardedRig {
             }
             rig.settle()
             while delivered < rig.output.messages.count {
-                front.take(rig.output.messages[delivered].message)
+                router.take(rig.output.messages[delivered].message)
                 delivered += 1
                 isMoving = true
             }

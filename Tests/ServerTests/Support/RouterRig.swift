@@ -14,7 +14,7 @@ import Transport
 final class RouterRig {
     let rig: ReplicaRig
     let loop = FakeLoop()
-    let front: RequestRouter
+    let router: RequestRouter
 
     convenience init(
         limits: RouterLimits = RouterLimits(), memory: ClientMemory = ClientMemory(),
@@ -33,21 +33,21 @@ final class RouterRig {
         let context = LoopContext(
             identity: ReplicaRig.identity, limits: limits, status: rig.status, store: store,
             environment: loop, loop: 0, pages: rig.pages, memory: MemoryAccount(memory))
-        front = RequestRouter(
+        router = RequestRouter(
             context: context,
             watches: WatchHub(
                 identity: ReplicaRig.identity, status: rig.status, store: store, environment: loop,
                 loop: 0, fragmentBytesMax: 1 << 20, progressMilliseconds: 1000))
-        loop.refused = { [unowned front] ticket in
-            front.take(.failure(ticket, EtcdError.tooManyRequests.status))
+        loop.refused = { [unowned router] ticket in
+            router.take(.failure(ticket, EtcdError.tooManyRequests.status))
         }
     }
 
     /// Makes a unary call; what it sent to the replica is in `loop`.
     func call(_ method: Method, _ message: [UInt8]) -> FakeCall {
         let call = FakeCall()
-        front.start(call, method)
-        front.receive(call, method, message)
+        router.start(call, method)
+        router.receive(call, method, message)
         return call
     }
 
@@ -65,7 +65,7 @@ final class RouterRig {
             rig.take(request)
         }
         rig.settle()
-        for (place, message) in rig.output.messages where place == 0 { front.take(message) }
+        for (place, message) in rig.output.messages where place == 0 { router.take(message) }
         rig.output.clear()
         return isBusy
     }

@@ -18,7 +18,7 @@ import Transport
 enum RigTraffic {
     case message([UInt8])
     case requests([UInt8])
-    case answers([UInt8])
+    case responses([UInt8])
 }
 
 /// What the replica posted and reported, in order.
@@ -56,17 +56,17 @@ final class RecordedOutput: ReplicaOutput {
     }
 
     /// No time passes within a turn, unless a test says otherwise.
-    var turnClock: () -> (total: UInt64, silent: UInt64) = { (0, 0) }
-    var turnMilliseconds: (total: UInt64, silent: UInt64) { turnClock() }
+    var turnClock: () -> (total: UInt64, sinceSend: UInt64) = { (0, 0) }
+    var turnMilliseconds: (total: UInt64, sinceSend: UInt64) { turnClock() }
 
     func forward(_ requests: [ForwardedRequest], to member: UInt64) {
         let list = WireList(elements: requests.compactMap(ForwardedRequestFields.init))
         traffic.append((member, .requests(list.encoded())))
     }
 
-    func answer(_ answer: ForwardedAnswer, to member: UInt64) {
-        let list = WireList(elements: [ForwardedAnswerFields(answer)])
-        traffic.append((member, .answers(list.encoded())))
+    func respond(_ response: ForwardedResponse, to member: UInt64) {
+        let list = WireList(elements: [ForwardedResponseFields(response)])
+        traffic.append((member, .responses(list.encoded())))
     }
 
     /// Whose connections were to be broken.
@@ -76,7 +76,7 @@ final class RecordedOutput: ReplicaOutput {
 
     private(set) var newcomers: [(number: UInt64, content: RequestOutcome)] = []
 
-    func answer(_ content: RequestOutcome, toNewcomer number: UInt64) {
+    func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
         newcomers.append((number, content))
     }
 
@@ -86,9 +86,9 @@ final class RecordedOutput: ReplicaOutput {
     /// Nothing is begun.
     var refusesRepairs = false
 
-    func repair(_ damage: Corruption, from member: UInt64) -> Bool {
+    func repair(_ corruption: Corruption, from member: UInt64) -> Bool {
         guard !refusesRepairs else { return false }
-        repairs.append(damage)
+        repairs.append(corruption)
         repairSources.append(member)
         return true
     }
@@ -113,7 +113,7 @@ final class RecordedOutput: ReplicaOutput {
 
 /// How a call ended.
 enum Outcome: Equatable {
-    case answer([UInt8])
+    case response([UInt8])
     case failure(RPCStatus)
 }
 
@@ -122,9 +122,9 @@ extension RecordedOutput {
     var outcomes: [(ticket: CallTicket, outcome: Outcome)] {
         messages.compactMap { _, message in
             switch message {
-            case .answer(let ticket, let bytes): (ticket, .answer(bytes))
+            case .response(let ticket, let bytes): (ticket, .response(bytes))
             case .failure(let ticket, let status): (ticket, .failure(status))
-            case .readable, .subscribed, .events, .skipped, .standsStill, .published: nil
+            case .readable, .subscribed, .events, .skipped, .stalled, .published: nil
             }
         }
     }
@@ -223,7 +223,7 @@ final class ReplicaRig {
         member = try HostedMember(
             settings, on: store, in: owned, inbox: inbox,
             checkpoints: CheckpointWork(
-                pages: store.pages, log: store.log, retainedBytes: retainedBytes, tell: inbox.add,
+                pages: store.pages, log: store.log, retainedBytes: retainedBytes, notify: inbox.add,
                 report: checkpointReports.take),
             output: output)
     }
@@ -241,10 +241,10 @@ final class ReplicaRig {
     }
 
     /// The member as it is after a power loss and with a wrong byte in a page of its database file.
-    func restarted(damaging page: UInt32) throws -> ReplicaRig {
-        let damaged = disk.afterCrash(.everything)
-        damaged.flipBit("data/db", offset: Int(page - 1) * 4096 + 9)
-        let again = try ReplicaRig(disk: damaged, seed: 8)
+    func restarted(corrupting page: UInt32) throws -> ReplicaRig {
+        let corrupt = disk.afterCrash(.everything)
+        corrupt.flipBit("data/db", offset: Int(page - 1) * 4096 + 9)
+        let again = try ReplicaRig(disk: corrupt, seed: 8)
         again.start()
         again.settle()
         return again
@@ -272,7 +272,7 @@ final class ReplicaRig {
 
     func start() {
         // Tests begin with initial members that have found each other.
-        replica.confirmed()
+        replica.bootstrapConfirmed()
         member.start(on: host)
     }
 
@@ -280,13 +280,13 @@ final class ReplicaRig {
     @discardableResult
     func send(
         _ body: ReplicaRequest.Body, loop: Int32 = 0, byteCount: Int = 64,
-        by authority: Authority = .nobody
+        by authority: Principal = .anonymous
     ) -> CallTicket {
         let ticket = CallTicket(loop: loop, slot: nextSlot, generation: 0)
         nextSlot += 1
         waiting.append(
             ReplicaRequest(
-                origin: .call(ticket), body: body, byteCount: byteCount, authority: authority))
+                origin: .call(ticket), body: body, byteCount: byteCount, principal: authority))
         return ticket
     }
 
@@ -390,10 +390,10 @@ final class ReplicaRig {
     /// HashKV of the published store, at its revision if none is given.
     func hashKV(at revision: Int64 = 0) throws -> DecodedHashKV {
         let bytes = try read { (reader, view) throws(StorageError) in
-            let operation = try HashOperation.answering(
+            let operation = try HashOperation.make(
                 HashKVRequest(revision: revision), reader: reader, state: view)
             while try !operation.step() {}
-            return operation.answer(context)
+            return operation.response(context)
         }
         return try DecodedHashKV(decoding: bytes)
     }

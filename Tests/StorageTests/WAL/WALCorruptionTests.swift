@@ -70,7 +70,7 @@ struct WALCorruptionTests {
         disk.flipBit(Self.second, offset: 3 * Self.sector)
         func open(_ settled: UInt64) throws(StorageError) -> (LogStore, RecoveredLog) {
             let opened = try LogStore.open(
-                disk: disk, directory: "wal", options: WALRun.options, settled: settled)
+                disk: disk, directory: "wal", options: WALRun.options, checkpointed: settled)
             return (opened.store, opened.recovered)
         }
         #expect(throws: StorageError.self) { try open(7) }
@@ -79,8 +79,8 @@ struct WALCorruptionTests {
         #expect(recovered.hardState == whole.recovered.hardState)
         #expect(recovered.checkpointIntent == whole.recovered.checkpointIntent)
         #expect(try WALFound.readAll(store, recovered) == Array(whole.entries.dropFirst(8)))
-        guard case .corrupt(Self.second, _, _)? = recovered.damage else {
-            Issue.record("\(String(describing: recovered.damage))")
+        guard case .corrupt(Self.second, _, _)? = recovered.corruption else {
+            Issue.record("\(String(describing: recovered.corruption))")
             return
         }
         // Their files go, and then nothing is bad any more.
@@ -102,7 +102,7 @@ struct WALCorruptionTests {
         disk.flipBit(Self.first, offset: 3 * Self.sector)
         #expect(throws: StorageError.self) {
             try LogStore.open(
-                disk: disk, directory: "wal", options: WALRun.options, settled: 3)
+                disk: disk, directory: "wal", options: WALRun.options, checkpointed: 3)
         }
     }
 

@@ -251,8 +251,8 @@ struct WALFaultTests {
         disk.setCapacity(disk.usedBytes + 8192 + 3999)
         #expect(throws: StorageError.disk(.full(path: "wal"))) { try store.housekeep() }
         #expect(store.space.isFull)
-        #expect(try store.hasRoom(forSegments: 1, beside: 3999))
-        #expect(try !store.hasRoom(forSegments: 1, beside: 4000))
+        #expect(try store.hasSpace(forSegments: 1, reserving: 3999))
+        #expect(try !store.hasSpace(forSegments: 1, reserving: 4000))
         // Each vote takes a sector: the first segment has no room for all.
         for term in 2...20 as ClosedRange<UInt64> {
             let vote = try store.append([], hardState: LogHardState(term: term, vote: 1, commit: 1))
@@ -314,11 +314,11 @@ struct WALFaultTests {
         // Votes and deletions go on
         let last = try store.append([WALRun.entry(2, term: 1, bytes: 100)])
         #expect(try store.flush() == last)
-        #expect(store.space.hasGivenUp && store.space.isFull && store.space.preparedBytes > 0)
+        #expect(store.space.hasReleasedSpare && store.space.isFull && store.space.preparedBytes > 0)
         #expect(throws: StorageError.disk(.full(path: "wal"))) { try store.housekeep() }
         disk.setCapacity(1 << 20)
         try store.housekeep()
-        #expect(!store.space.hasGivenUp && !store.space.isFull)
+        #expect(!store.space.hasReleasedSpare && !store.space.isFull)
         #expect(try WALFound(disk.afterCrash(.nothing)).recovered.lastIndex == 2)
     }
 
@@ -479,8 +479,8 @@ struct WALFaultTests {
         let (disk, whole) = try WALCorruptionTests.threeSegments()
         disk.spoil(WALCorruptionTests.second, 4096..<8192)
         let (store, recovered) = try LogStore.open(
-            disk: disk, directory: "wal", options: WALRun.options, settled: 8)
-        #expect(recovered.damage == Self.unreadable(WALCorruptionTests.second))
+            disk: disk, directory: "wal", options: WALRun.options, checkpointed: 8)
+        #expect(recovered.corruption == Self.unreadable(WALCorruptionTests.second))
         #expect(recovered.firstIndex == 9)
         try store.housekeep()
         #expect(try disk.list("wal") == ["0000000000000003.wal", "0000000000000004.wal"])

@@ -84,7 +84,7 @@ final class WALRun {
         case .append, .vote, .truncate, .reset, .intent:
             var next = states[states.count - 1]
             let ticket = try retrying { () throws(StorageError) in
-                try handOver(step, store, &next)
+                try submit(step, store, &next)
             }
             states.append(next)
             precondition(Int(ticket.rawValue) == states.count - 1, "ticket \(ticket)")
@@ -101,7 +101,7 @@ final class WALRun {
         try flush(store)
     }
 
-    private func handOver(
+    private func submit(
         _ step: WALStep, _ store: LogStore, _ next: inout WALModel
     ) throws(StorageError) -> LogTicket {
         switch step {
@@ -146,13 +146,13 @@ final class WALRun {
             do throws(StorageError) {
                 return try body()
             } catch {
-                guard retriesWhenFull, error.isPassing else { throw error }
+                guard retriesWhenFull, error.isTransient else { throw error }
                 refusals += 1
                 store?.retry()
                 do throws(StorageError) {
                     try store?.housekeep()
                 } catch {
-                    guard error.isPassing else { throw error }
+                    guard error.isTransient else { throw error }
                     refusals += 1
                 }
             }

@@ -41,7 +41,7 @@ final class ClientSession {
     private(set) var streams: [Int32: ClientStream] = [:]
     private(set) var goAwayCode: UInt32?
     private(set) var goAwayText = ""
-    private(set) var pingAnswers = 0
+    private(set) var pingAcks = 0
     /// Streams whose DATA arrived, in order of arrival.
     private(set) var dataOrder: [Int32] = []
     /// Whether received bytes are given back to the server's windows.
@@ -242,7 +242,7 @@ final class ClientSession {
         }
         switch UInt32(header.type) {
         case NGHTTP2_PING.rawValue:
-            if header.flags & 1 != 0 { pingAnswers += 1 }
+            if header.flags & 1 != 0 { pingAcks += 1 }
         case NGHTTP2_GOAWAY.rawValue:
             let goAway = frame.pointee.goaway
             goAwayCode = goAway.error_code

@@ -66,9 +66,9 @@ final class Harness {
             let request = client.output()
             try feed(request)
             loop.run()
-            let answer = try take()
-            client.input(answer)
-            isSilent = request.isEmpty && answer.isEmpty
+            let response = try take()
+            client.input(response)
+            isSilent = request.isEmpty && response.isEmpty
         }
     }
 

@@ -13,7 +13,7 @@ final class RecordingRPC: RPCHandler {
         case start(Int)
         case received([UInt8])
         case halfClosed
-        case cancelled(CancelReason)
+        case canceled(CancelReason)
         case drained
         case endOfTurn
     }
@@ -47,7 +47,7 @@ final class RecordingRPC: RPCHandler {
         onReceived(call, message)
     }
 
-    func overdueStatus(of call: RPCCall) -> RPCStatus { overdue }
+    func deadlineStatus(of call: RPCCall) -> RPCStatus { overdue }
 
     func finished(_ call: RPCCall, _ code: GRPCCode) { finishedCodes.append(code) }
 
@@ -56,8 +56,8 @@ final class RecordingRPC: RPCHandler {
         onHalfClosed(call)
     }
 
-    func cancelled(_ call: RPCCall, _ reason: CancelReason) {
-        events.append(.cancelled(reason))
+    func canceled(_ call: RPCCall, _ reason: CancelReason) {
+        events.append(.canceled(reason))
     }
 
     func drained(_ call: RPCCall) {
@@ -112,6 +112,6 @@ final class EventLog: Sendable {
 let testMethods = [
     RPCMethod(path: "/test.Echo/Unary", kind: .unary),
     RPCMethod(path: "/test.Echo/List", kind: .serverStream),
-    RPCMethod(path: "/test.Echo/Chat", kind: .bidi, isEndless: true),
-    RPCMethod(path: "/test.Echo/Lock", kind: .unary, isEndless: true),
+    RPCMethod(path: "/test.Echo/Chat", kind: .bidi, isLongLived: true),
+    RPCMethod(path: "/test.Echo/Lock", kind: .unary, isLongLived: true),
 ]

@@ -22,7 +22,7 @@ final class EchoRPC: RPCHandler {
     }
 
     func halfClosed(_ call: RPCCall) { call.finish(.ok) }
-    func cancelled(_ call: RPCCall, _ reason: CancelReason) {}
+    func canceled(_ call: RPCCall, _ reason: CancelReason) {}
     func drained(_ call: RPCCall) {}
     func endOfTurn() {}
 }
@@ -39,7 +39,7 @@ final class SlowRPC: RPCHandler {
     }
 
     func halfClosed(_ call: RPCCall) {}
-    func cancelled(_ call: RPCCall, _ reason: CancelReason) {}
+    func canceled(_ call: RPCCall, _ reason: CancelReason) {}
     func drained(_ call: RPCCall) {}
     func endOfTurn() {}
 }

@@ -20,17 +20,17 @@ package enum Base64 {
         let size = (bytes.count + 2) / 3 * 4
         text.append(addingCapacity: size) { (span: inout OutputSpan<UInt8>) in
             alphabet.withUnsafeBufferPointer { alphabet in
-                var place = 0
-                while place < bytes.count {
-                    let left = bytes.count - place
-                    let first = UInt32(bytes[place]) << 16
-                    let second = left > 1 ? UInt32(bytes[place + 1]) << 8 : 0
-                    let group = first | second | (left > 2 ? UInt32(bytes[place + 2]) : 0)
+                var offset = 0
+                while offset < bytes.count {
+                    let remaining = bytes.count - offset
+                    let first = UInt32(bytes[offset]) << 16
+                    let second = remaining > 1 ? UInt32(bytes[offset + 1]) << 8 : 0
+                    let group = first | second | (remaining > 2 ? UInt32(bytes[offset + 2]) : 0)
                     span.append(alphabet[Int(group >> 18)])
                     span.append(alphabet[Int(group >> 12 & 63)])
-                    span.append(left > 1 ? alphabet[Int(group >> 6 & 63)] : UInt8(ascii: "="))
-                    span.append(left > 2 ? alphabet[Int(group & 63)] : UInt8(ascii: "="))
-                    place += 3
+                    span.append(remaining > 1 ? alphabet[Int(group >> 6 & 63)] : UInt8(ascii: "="))
+                    span.append(remaining > 2 ? alphabet[Int(group & 63)] : UInt8(ascii: "="))
+                    offset += 3
                 }
             }
         }

@@ -31,14 +31,14 @@ package struct JSONNumber {
         var power = 0
         if rest.first == UInt8(ascii: "e") || rest.first == UInt8(ascii: "E") {
             rest = rest.dropFirst()
-            let isDown = rest.first == UInt8(ascii: "-")
-            if isDown || rest.first == UInt8(ascii: "+") { rest = rest.dropFirst() }
-            let size = rest.prefix { Self.isDigit($0) }
-            guard !size.isEmpty else { return nil }
-            rest = rest.dropFirst(size.count)
+            let isNegativeExponent = rest.first == UInt8(ascii: "-")
+            if isNegativeExponent || rest.first == UInt8(ascii: "+") { rest = rest.dropFirst() }
+            let exponentDigits = rest.prefix { Self.isDigit($0) }
+            guard !exponentDigits.isEmpty else { return nil }
+            rest = rest.dropFirst(exponentDigits.count)
             // Nothing beyond fits anyway.
-            for digit in size { power = min(power * 10 + Int(digit - UInt8(ascii: "0")), 10_000) }
-            if isDown { power = -power }
+            for digit in exponentDigits { power = min(power * 10 + Int(digit - UInt8(ascii: "0")), 10_000) }
+            if isNegativeExponent { power = -power }
         }
         guard rest.isEmpty else { return nil }
         var all = Array(whole) + Array(fraction)
@@ -70,8 +70,8 @@ package struct JSONNumber {
     private var magnitude: UInt64? {
         guard exponent >= 0, digits.count + exponent <= 20 else { return nil }
         var value: UInt64 = 0
-        for place in 0..<digits.count + exponent {
-            let digit = place < digits.count ? digits[place] - UInt8(ascii: "0") : 0
+        for index in 0..<digits.count + exponent {
+            let digit = index < digits.count ? digits[index] - UInt8(ascii: "0") : 0
             let (tenfold, overflow) = value.multipliedReportingOverflow(by: 10)
             let (sum, carry) = tenfold.addingReportingOverflow(UInt64(digit))
             guard !overflow, !carry else { return nil }

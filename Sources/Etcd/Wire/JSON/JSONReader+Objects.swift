@@ -3,7 +3,7 @@
 
 extension JSONReader {
     /// Passes each member of an object to `body`, which has to read its value.
-    package mutating func eachMember(
+    package mutating func forEachMember(
         _ body: (String, inout JSONReader) throws(JSONError) -> Void
     ) throws(JSONError) {
         try open("{")

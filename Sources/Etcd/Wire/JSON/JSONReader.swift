@@ -75,7 +75,7 @@ package struct JSONReader {
         skipSpace()
         let count = word.utf8CodeUnitCount
         guard bytes.count - offset >= count else { return false }
-        for place in 0..<count where bytes[offset + place] != word.utf8Start[place] {
+        for index in 0..<count where bytes[offset + index] != word.utf8Start[index] {
             return false
         }
         offset += count
@@ -153,8 +153,8 @@ package struct JSONReader {
     }
 
     private mutating func take(raw: StaticString) -> Bool {
-        for place in 0..<raw.utf8CodeUnitCount {
-            guard offset + place < bytes.count, bytes[offset + place] == raw.utf8Start[place] else {
+        for index in 0..<raw.utf8CodeUnitCount {
+            guard offset + index < bytes.count, bytes[offset + index] == raw.utf8Start[index] else {
                 return false
             }
         }

@@ -48,8 +48,8 @@ package struct FieldDescriptor: Equatable, Sendable {
     /// The other name that is understood: without underscores, what follows one in upper case.
     package var camelName: String {
         var parts = name.split(separator: "_").map(String.init)
-        for place in parts.indices.dropFirst() {
-            parts[place] = parts[place].prefix(1).uppercased() + parts[place].dropFirst()
+        for index in parts.indices.dropFirst() {
+            parts[index] = parts[index].prefix(1).uppercased() + parts[index].dropFirst()
         }
         return parts.joined()
     }
@@ -61,10 +61,10 @@ package struct MessageDescriptor: Sendable {
     /// By ascending number.
     package let fields: [FieldDescriptor]
     /// The place of a field under either of its names.
-    package let places: [String: Int]
+    package let fieldIndexes: [String: Int]
 
     /// The place of a field.
-    package func place(number: UInt32) -> Int? {
+    package func fieldIndex(number: UInt32) -> Int? {
         fields.firstIndex { $0.number == Int(number) }
     }
 }
@@ -79,7 +79,7 @@ package struct EnumDescriptor: Sendable {
 package struct DescriptorTable: Sendable {
     package let messages: [MessageDescriptor]
     package let enums: [EnumDescriptor]
-    private let messagePlaces: [String: Int]
+    private let messageIndexes: [String: Int]
 
     /// Reads a table.
     ///
@@ -90,43 +90,43 @@ package struct DescriptorTable: Sendable {
         let lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
         let enumLines = lines.filter { $0[0].hasSuffix(":") }
         let messageLines = lines.filter { !$0[0].hasSuffix(":") }
-        let enumPlaces = Dictionary(
+        let enumIndexes = Dictionary(
             uniqueKeysWithValues: enumLines.enumerated().map { (String($1[0].dropLast()), $0) })
-        let messagePlaces = Dictionary(
+        let messageIndexes = Dictionary(
             uniqueKeysWithValues: messageLines.enumerated().map { ($1[0], $0) })
         enums = enumLines.map { EnumDescriptor(names: Array($0.dropFirst())) }
-        self.messagePlaces = messagePlaces
+        self.messageIndexes = messageIndexes
         messages = messageLines.map { line in
             let fields = line.dropFirst().map { field in
                 Self.field(field) { name in
-                    if let place = enumPlaces[name] { return .enumeration(place) }
-                    guard let place = messagePlaces[name] else {
+                    if let index = enumIndexes[name] { return .enumeration(index) }
+                    guard let index = messageIndexes[name] else {
                         preconditionFailure("\(line[0]): no type \(name)")
                     }
-                    return .message(place)
+                    return .message(index)
                 }
             }
-            return MessageDescriptor(name: line[0], fields: fields, places: Self.places(fields))
+            return MessageDescriptor(name: line[0], fields: fields, fieldIndexes: Self.indexesByName(fields))
         }
     }
 
     /// A message by its name.
     package func message(_ name: String) -> Int {
-        guard let place = messagePlaces[name] else { preconditionFailure("no message \(name)") }
-        return place
+        guard let index = messageIndexes[name] else { preconditionFailure("no message \(name)") }
+        return index
     }
 
-    private static func places(_ fields: [FieldDescriptor]) -> [String: Int] {
-        var places: [String: Int] = [:]
-        for (place, field) in fields.enumerated() {
-            places[field.name] = place
-            places[field.camelName] = place
+    private static func indexesByName(_ fields: [FieldDescriptor]) -> [String: Int] {
+        var indexesByName: [String: Int] = [:]
+        for (index, field) in fields.enumerated() {
+            indexesByName[field.name] = index
+            indexesByName[field.camelName] = index
         }
-        return places
+        return indexesByName
     }
 
     private static func field(
-        _ text: String, _ named: (String) -> FieldType
+        _ text: String, _ resolveType: (String) -> FieldType
     ) -> FieldDescriptor {
         let parts = text.split { $0 == "=" || $0 == ":" }.map(String.init)
         guard parts.count == 3, let number = Int(parts[1]) else {
@@ -137,7 +137,7 @@ package struct DescriptorTable: Sendable {
         let isRepeated = parts[2].hasPrefix("*")
         let type = isRepeated ? String(parts[2].dropFirst()) : parts[2]
         return FieldDescriptor(
-            name: name, number: number, type: scalars[type] ?? named(type), isRepeated: isRepeated,
+            name: name, number: number, type: scalars[type] ?? resolveType(type), isRepeated: isRepeated,
             oneof: names.count == 2 ? names[0] : nil, label: Array("\"\(name)\":".utf8))
     }
 

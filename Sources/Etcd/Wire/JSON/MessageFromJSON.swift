@@ -37,7 +37,7 @@ package struct MessageFromJSON {
     ) throws(JSONError) {
         guard depth <= WireLimits.messageDepthMax else { throw .tooDeep(offset: reader.offset) }
         var seen = [Bool](repeating: false, count: message.fields.count)
-        var choices: [String] = []
+        var seenOneofs: [String] = []
         try reader.open("{")
         var isFirst = true
         while try reader.hasNext("}", isFirst: isFirst) {
@@ -46,19 +46,19 @@ package struct MessageFromJSON {
             let start = reader.offset
             let name = try reader.text()
             try reader.expect(":")
-            guard let place = message.places[name] else {
+            guard let index = message.fieldIndexes[name] else {
                 try reader.skipValue()
                 continue
             }
-            let field = message.fields[place]
-            guard !seen[place] else { throw .duplicate(offset: start, field: name) }
-            seen[place] = true
+            let field = message.fields[index]
+            guard !seen[index] else { throw .duplicate(offset: start, field: name) }
+            seen[index] = true
             if reader.take(word: "null") { continue }
-            if let choice = field.oneof {
-                guard !choices.contains(choice) else {
+            if let oneof = field.oneof {
+                guard !seenOneofs.contains(oneof) else {
                     throw .oneofSetTwice(offset: start, field: name)
                 }
-                choices.append(choice)
+                seenOneofs.append(oneof)
             }
             guard field.isRepeated else {
                 try value(field, depth: depth)
@@ -85,12 +85,12 @@ package struct MessageFromJSON {
         // A field that has presence, or is one of many, is written even when it is 0 or empty.
         let keepsDefault = field.isRepeated || field.oneof != nil
         switch field.type {
-        case .message(let place):
+        case .message(let index):
             wire.open(field.number)
-            try object(table.messages[place], depth: depth + 1)
+            try object(table.messages[index], depth: depth + 1)
             wire.close()
         case .bytes:
-            guard let bytes = Base64.decode(try rawText(field)) else { throw bad(field, start) }
+            guard let bytes = Base64.decode(try rawText(field)) else { throw badValue(field, start) }
             if keepsDefault || !bytes.isEmpty { wire.bytes(field.number, bytes) }
         case .string:
             let text = try rawText(field)
@@ -100,28 +100,28 @@ package struct MessageFromJSON {
             if keepsDefault || !text.isEmpty { wire.bytes(field.number, text) }
         case .bool:
             let isTrue = reader.take(word: "true")
-            guard isTrue || reader.take(word: "false") else { throw bad(field, start) }
+            guard isTrue || reader.take(word: "false") else { throw badValue(field, start) }
             if keepsDefault || isTrue { wire.varint(field.number, isTrue ? 1 : 0) }
         case .int32, .int64, .uint32, .uint64, .enumeration:
             let number: UInt64
-            if case .enumeration(let place) = field.type, try reader.peek() == UInt8(ascii: "\"") {
+            if case .enumeration(let index) = field.type, try reader.peek() == UInt8(ascii: "\"") {
                 let name = String(decoding: try reader.rawText(), as: UTF8.self)
-                guard let known = table.enums[place].names.firstIndex(of: name) else { return }
+                guard let known = table.enums[index].names.firstIndex(of: name) else { return }
                 number = UInt64(known)
             } else {
-                guard let given = try self.number(field) else { throw bad(field, start) }
+                guard let given = try self.number(field) else { throw badValue(field, start) }
                 number = given
             }
             if keepsDefault || number != 0 { wire.varint(field.number, number) }
         }
     }
 
-    private func bad(_ field: FieldDescriptor, _ offset: Int) -> JSONError {
+    private func badValue(_ field: FieldDescriptor, _ offset: Int) -> JSONError {
         .badValue(offset: offset, type: field.type.name, field: field.name)
     }
 
     private mutating func rawText(_ field: FieldDescriptor) throws(JSONError) -> [UInt8] {
-        guard try reader.peek() == UInt8(ascii: "\"") else { throw bad(field, reader.offset) }
+        guard try reader.peek() == UInt8(ascii: "\"") else { throw badValue(field, reader.offset) }
         return try reader.rawText()
     }
 
@@ -135,7 +135,7 @@ package struct MessageFromJSON {
         } else {
             guard let first = reader.nextByte,
                 first == UInt8(ascii: "-") || (48...57).contains(first)
-            else { throw bad(field, reader.offset) }
+            else { throw badValue(field, reader.offset) }
             digits = try reader.number()
         }
         guard let number = JSONNumber(digits) else { return nil }

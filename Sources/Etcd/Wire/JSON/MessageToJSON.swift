@@ -21,7 +21,7 @@ package struct MessageToJSON {
     }
 
     /// Writes a whole message.
-    package static func whole(
+    package static func convert(
         _ bytes: [UInt8], _ message: Int, into text: inout [UInt8]
     ) throws(WireError) {
         var writer = MessageToJSON(message)
@@ -59,8 +59,8 @@ package struct MessageToJSON {
         case 5: return tag.end + 4 <= bytes.count ? tag.end + 4 : nil
         case 2:
             guard let length = varint(bytes, from: tag.end) else { return nil }
-            let left = bytes.count - length.end
-            return length.value <= UInt64(left) ? length.end + Int(length.value) : nil
+            let remaining = bytes.count - length.end
+            return length.value <= UInt64(remaining) ? length.end + Int(length.value) : nil
         // The reader, which gets all that is left, says what is wrong.
         default: return bytes.count > start ? bytes.count : nil
         }
@@ -68,11 +68,11 @@ package struct MessageToJSON {
 
     private static func varint(_ bytes: [UInt8], from start: Int) -> (value: UInt64, end: Int)? {
         var value: UInt64 = 0
-        for place in 0..<WireLimits.varintBytesMax {
-            guard start + place < bytes.count else { return nil }
-            let byte = bytes[start + place]
-            value |= UInt64(byte & 0x7f) << UInt64(7 * place)
-            if byte < 0x80 { return (value, start + place + 1) }
+        for index in 0..<WireLimits.varintBytesMax {
+            guard start + index < bytes.count else { return nil }
+            let byte = bytes[start + index]
+            value |= UInt64(byte & 0x7f) << UInt64(7 * index)
+            if byte < 0x80 { return (value, start + index + 1) }
         }
         // Too long: the reader says so.
         return (7, start + WireLimits.varintBytesMax)
@@ -83,32 +83,32 @@ package struct MessageToJSON {
         _ text: inout [UInt8]
     ) throws(WireError) {
         while let tag = try reader.nextField() {
-            guard let place = message.place(number: tag.number) else {
+            guard let index = message.fieldIndex(number: tag.number) else {
                 try reader.skip(tag)
                 continue
             }
-            let field = message.fields[place]
+            let field = message.fields[index]
             guard field.isRepeated, field.type.wireType == .varint else {
-                try write(&reader, tag, field, place, &object, &text)
+                try write(&reader, tag, field, index, &object, &text)
                 continue
             }
             var numbers: [Int32] = []
             try reader.int32s(tag, into: &numbers)
             for number in numbers {
-                try object.begin(field, place, &text)
+                try object.begin(field, index, &text)
                 scalar(UInt64(bitPattern: Int64(number)), field, &text)
             }
         }
     }
 
     private func write(
-        _ reader: inout ProtoReader, _ tag: FieldTag, _ field: FieldDescriptor, _ place: Int,
+        _ reader: inout ProtoReader, _ tag: FieldTag, _ field: FieldDescriptor, _ index: Int,
         _ object: inout OpenObject, _ text: inout [UInt8]
     ) throws(WireError) {
         let keepsDefault = field.isRepeated || field.oneof != nil
         switch field.type {
         case .message(let inner):
-            try object.begin(field, place, &text)
+            try object.begin(field, index, &text)
             let descriptor = table.messages[inner]
             var child = OpenObject(fieldCount: descriptor.fields.count)
             text.append(UInt8(ascii: "{"))
@@ -119,19 +119,19 @@ package struct MessageToJSON {
         case .bytes:
             let bytes = try reader.bytes(tag)
             guard keepsDefault || !bytes.isEmpty else { return }
-            try object.begin(field, place, &text)
+            try object.begin(field, index, &text)
             text.append(UInt8(ascii: "\""))
             bytes.withUnsafeBytes { Base64.encode($0, into: &text) }
             text.append(UInt8(ascii: "\""))
         case .string:
             let string = try reader.string(tag)
             guard keepsDefault || !string.isEmpty else { return }
-            try object.begin(field, place, &text)
+            try object.begin(field, index, &text)
             JSONText.append(string, to: &text)
         case .bool, .int32, .int64, .uint32, .uint64, .enumeration:
             let number = try reader.uint64(tag)
             guard keepsDefault || number != 0 else { return }
-            try object.begin(field, place, &text)
+            try object.begin(field, index, &text)
             scalar(number, field, &text)
         }
     }
@@ -142,9 +142,9 @@ package struct MessageToJSON {
         case .int64: text.append(contentsOf: "\"\(Int64(bitPattern: number))\"".utf8)
         case .uint64: text.append(contentsOf: "\"\(number)\"".utf8)
         case .uint32: text.append(contentsOf: "\(UInt32(truncatingIfNeeded: number))".utf8)
-        case .enumeration(let place):
+        case .enumeration(let index):
             let value = Int32(truncatingIfNeeded: number)
-            let names = table.enums[place].names
+            let names = table.enums[index].names
             guard names.indices.contains(Int(value)) else {
                 return text.append(contentsOf: "\(value)".utf8)
             }
@@ -167,18 +167,18 @@ private struct OpenObject {
 
     /// Writes what stands before a value.
     package mutating func begin(
-        _ field: FieldDescriptor, _ place: Int, _ text: inout [UInt8]
+        _ field: FieldDescriptor, _ index: Int, _ text: inout [UInt8]
     ) throws(WireError) {
-        if openList == place { return text.append(UInt8(ascii: ",")) }
-        guard !seen[place] else { throw .disordered(field: UInt32(field.number)) }
-        seen[place] = true
+        if openList == index { return text.append(UInt8(ascii: ",")) }
+        guard !seen[index] else { throw .outOfOrder(field: UInt32(field.number)) }
+        seen[index] = true
         if openList != nil { text.append(UInt8(ascii: "]")) }
         openList = nil
         if !isEmpty { text.append(UInt8(ascii: ",")) }
         isEmpty = false
         text += field.label
         if field.isRepeated {
-            openList = place
+            openList = index
             text.append(UInt8(ascii: "["))
         }
     }

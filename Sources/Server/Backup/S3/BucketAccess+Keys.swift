@@ -12,7 +12,7 @@ internal import Transport
 extension BucketAccess {
     private static let process = "credential_process"
 
-    func fetchKey(from source: CredentialSource, stopping: StopSignal) throws(S3Fault) -> AccessKey
+    func fetchKey(from source: CredentialSource, stopping: StopSignal) throws(S3Error) -> AccessKey
     {
         switch source {
         case .key(let key), .profileKey(let key): return key
@@ -33,7 +33,7 @@ extension BucketAccess {
         case .container(let url, let path, let given, let tokenFile):
             let token = tokenFile.isEmpty ? given : try token(in: tokenFile)
             let headers = token.isEmpty ? [] : [("authorization", token)]
-            let body = try ask(url, "GET", path, headers, stopping)
+            let body = try sendRequest(url, "GET", path, headers, stopping)
             return try key(inJSON: body, from: "\(url.host)", token: "Token")
         case .instance(let url): return try instanceKey(at: url, stopping)
         case .process(let command):
@@ -46,7 +46,7 @@ extension BucketAccess {
     private func assume(
         _ role: AssumedRole, _ fields: [(String, String)], signedWith signer: AccessKey?,
         _ stopping: StopSignal
-    ) throws(S3Fault) -> AccessKey {
+    ) throws(S3Error) -> AccessKey {
         let common = [
             ("Version", "2011-06-15"), ("RoleArn", role.arn), ("RoleSessionName", role.session),
         ]
@@ -62,7 +62,7 @@ extension BucketAccess {
             digest.update(Array(form.utf8))
             // Services other than S3 sign the path encoded a second time.
             let request = S3Signature.Request(
-                method: "POST", path: S3Signature.encoded("\(role.service.path)/", sparing: "/"),
+                method: "POST", path: S3Signature.encoded("\(role.service.path)/", allowing: "/"),
                 headers: headers, bodyDigest: SHA256.text(digest.finish()))
             let signature = S3Signature(
                 keyID: signer.id, secret: signer.secret, region: region, service: "sts")
@@ -70,8 +70,8 @@ extension BucketAccess {
             headers.removeAll { $0.0 == "host" }
         }
         let body: [UInt8]
-        do throws(S3Fault) {
-            body = try ask(role.service, "POST", "/", headers, body: form, isSTS: true, stopping)
+        do throws(S3Error) {
+            body = try sendRequest(role.service, "POST", "/", headers, body: form, isSTS: true, stopping)
         } catch .credentials(let reason) {
             throw .credentials("cannot assume the role \(role.arn): \(reason)")
         }
@@ -81,14 +81,14 @@ extension BucketAccess {
     }
 
     /// The key of the instance's role, by IMDSv2.
-    private func instanceKey(at url: WebURL, _ stopping: StopSignal) throws(S3Fault) -> AccessKey {
+    private func instanceKey(at url: WebURL, _ stopping: StopSignal) throws(S3Error) -> AccessKey {
         let lifetime = [("x-aws-ec2-metadata-token-ttl-seconds", "60")]
-        let session = try ask(url, "PUT", "/latest/api/token", lifetime, stopping)
+        let session = try sendRequest(url, "PUT", "/latest/api/token", lifetime, stopping)
         let headers = [("x-aws-ec2-metadata-token", Self.firstLine(of: session))]
         let path = "/latest/meta-data/iam/security-credentials/"
-        let role = Self.firstLine(of: try ask(url, "GET", path, headers, stopping))
-        let body = try ask(
-            url, "GET", path + S3Signature.encoded(role, sparing: "+=,@"), headers, stopping)
+        let role = Self.firstLine(of: try sendRequest(url, "GET", path, headers, stopping))
+        let body = try sendRequest(
+            url, "GET", path + S3Signature.encoded(role, allowing: "+=,@"), headers, stopping)
         return try key(inJSON: body, from: "\(url)", token: "Token")
     }
 
@@ -97,7 +97,7 @@ extension BucketAccess {
     }
 
     /// Read for each use, because the kubelet rotates it.
-    private func token(in path: String) throws(S3Fault) -> String {
+    private func token(in path: String) throws(S3Error) -> String {
         do throws(OfflineError) {
             return Self.firstLine(of: try InputFile.contents(of: path, bytesMax: 1 << 16))
         } catch {
@@ -105,30 +105,30 @@ extension BucketAccess {
         }
     }
 
-    private func ask(
+    private func sendRequest(
         _ url: WebURL, _ method: String, _ path: String, _ headers: [(String, String)],
         body: String = "", isSTS: Bool = false, _ stopping: StopSignal
-    ) throws(S3Fault) -> [UInt8] {
+    ) throws(S3Error) -> [UInt8] {
         var server = target(url)
         if !isSTS { server.tls?.trustedCAFile = metadataCAFile }
-        let answer: HTTPClient.Answer
+        let response: HTTPClient.Response
         do throws(ClientError) {
-            answer = try HTTPClient.ask(
+            response = try HTTPClient.request(
                 server, method, url.path + path, headers: headers, body: Array(body.utf8),
-                through: isSTS ? proxyTarget(for: server) : nil, waits: 2
-            ) { !stopping.wasGiven }
+                through: isSTS ? proxyTarget(for: server) : nil, timeoutsMax: 2
+            ) { !stopping.isTriggered }
         } catch {
-            throw stopping.wasGiven ? .stopped : .credentials("\(error)")
+            throw stopping.isTriggered ? .stopped : .credentials("\(error)")
         }
-        guard answer.status == 200 else {
-            let code = S3Bucket.element("Code", of: answer.body).map { ": \($0.prefix(100))" }
+        guard response.status == 200 else {
+            let code = S3Bucket.element("Code", of: response.body).map { ": \($0.prefix(100))" }
             throw .credentials(
-                "\(url.host):\(url.port) returned status \(answer.status)\(code ?? "")")
+                "\(url.host):\(url.port) returned status \(response.status)\(code ?? "")")
         }
-        return answer.body
+        return response.body
     }
 
-    private func key(inJSON bytes: [UInt8], from origin: String, token: String) throws(S3Fault)
+    private func key(inJSON bytes: [UInt8], from origin: String, token: String) throws(S3Error)
         -> AccessKey
     {
         let value: JSONValue
@@ -145,7 +145,7 @@ extension BucketAccess {
 
     private func key(
         from origin: String, token: String, field: (String) -> String?
-    ) throws(S3Fault) -> AccessKey {
+    ) throws(S3Error) -> AccessKey {
         var key = AccessKey(
             id: field("AccessKeyId") ?? "", secret: field("SecretAccessKey") ?? "",
             sessionToken: field(token) ?? "")

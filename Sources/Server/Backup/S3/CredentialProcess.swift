@@ -7,11 +7,11 @@ internal import Machine
 
 /// The `credential_process` of an AWS profile.
 enum CredentialProcess {
-    private static let patienceNanoseconds: UInt64 = 60_000_000_000
+    private static let timeoutNanoseconds: UInt64 = 60_000_000_000
     private static let outputBytesMax = 1 << 16
 
     /// Runs a command line with the shell, and returns its standard output; standard error may hold secrets.
-    static func run(_ command: String, stopping: StopSignal) throws(S3Fault) -> [UInt8] {
+    static func run(_ command: String, stopping: StopSignal) throws(S3Error) -> [UInt8] {
         let (pid, output) = try spawn(command)
         defer { close(output) }
         let bytes = read(output, stopping: stopping)
@@ -22,7 +22,7 @@ enum CredentialProcess {
             usleep(1000)
         }
         guard let bytes else {
-            throw stopping.wasGiven
+            throw stopping.isTriggered
                 ? .stopped
                 : .credentials("credential_process took over a minute, or printed too much")
         }
@@ -33,8 +33,8 @@ enum CredentialProcess {
         return bytes
     }
 
-    private static func spawn(_ command: String) throws(S3Fault) -> (pid: pid_t, output: Int32) {
-        func failure() -> S3Fault {
+    private static func spawn(_ command: String) throws(S3Error) -> (pid: pid_t, output: Int32) {
+        func failure() -> S3Error {
             .credentials(
                 "cannot run credential_process with /bin/sh: \(String(cString: strerror(errno)))")
         }
@@ -62,10 +62,10 @@ enum CredentialProcess {
 
     /// Reads to the end; nil if that takes too long, or is too much.
     private static func read(_ descriptor: Int32, stopping: StopSignal) -> [UInt8]? {
-        let deadline = MonotonicClock.nanoseconds + patienceNanoseconds
+        let deadline = MonotonicClock.nanoseconds + timeoutNanoseconds
         var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
         while MonotonicClock.nanoseconds < deadline, bytes.count <= outputBytesMax,
-            !stopping.wasGiven
+            !stopping.isTriggered
         {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             guard poll(&wanted, 1, 200) > 0 else { continue }

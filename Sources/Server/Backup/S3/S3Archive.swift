@@ -23,16 +23,16 @@ final class S3Archive: ArchiveStore {
         (self.bucket, self.root, self.stopping) = (bucket, root, stopping)
     }
 
-    var location: String { "\(bucket.place)\(root)" }
+    var location: String { "\(bucket.location)\(root)" }
 
     func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String] {
-        let prefix = bucket.place.prefix + root + folder
+        let prefix = bucket.location.prefix + root + folder
         var names: [String] = []
         var position = after.isEmpty ? [] : [("start-after", prefix + after)]
         while true {
             let query = [("list-type", "2"), ("prefix", prefix), ("delimiter", "/")] + position
-            let body = try asking(folder) { () throws(S3Fault) in
-                try bucket.ask("GET", nil, query, expecting: "ListBucketResult", stopping: stopping)
+            let body = try withArchiveErrors(folder) { () throws(S3Error) in
+                try bucket.sendRequest("GET", nil, query, expecting: "ListBucketResult", stopping: stopping)
                     .body
             }
             let groups = S3Bucket.elements("CommonPrefixes", of: body).compactMap {
@@ -56,15 +56,15 @@ final class S3Archive: ArchiveStore {
     }
 
     func read(_ path: String) throws(ArchiveError) -> [UInt8] {
-        try asking(path) { () throws(S3Fault) in
-            try bucket.ask("GET", root + path, stopping: stopping).body
+        try withArchiveErrors(path) { () throws(S3Error) in
+            try bucket.sendRequest("GET", root + path, stopping: stopping).body
         }
     }
 
     func createFolder(_ path: String) {}
 
     func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
-        try asking(path) { () throws(S3Fault) in
+        try withArchiveErrors(path) { () throws(S3Error) in
             try bucket.put(bytes, as: root + path, stopping: stopping)
         }
     }
@@ -72,18 +72,18 @@ final class S3Archive: ArchiveStore {
     func remove(_ path: String) throws(ArchiveError) {
         guard !path.hasSuffix("/") else { return }
         do throws(ArchiveError) {
-            _ = try asking(path) { () throws(S3Fault) in
-                try bucket.ask("DELETE", root + path, stopping: stopping)
+            _ = try withArchiveErrors(path) { () throws(S3Error) in
+                try bucket.sendRequest("DELETE", root + path, stopping: stopping)
             }
         } catch .missing {
             return
         }
     }
 
-    private func asking<Result>(
-        _ path: String, _ body: () throws(S3Fault) -> Result
+    private func withArchiveErrors<Result>(
+        _ path: String, _ body: () throws(S3Error) -> Result
     ) throws(ArchiveError) -> Result {
-        do throws(S3Fault) {
+        do throws(S3Error) {
             return try body()
         } catch .stopped {
             throw .stopped

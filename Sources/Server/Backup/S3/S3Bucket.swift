@@ -1,5 +1,5 @@
 // S3Bucket.swift: requests to a bucket, and uploading a file with them.
-// Belongs here: signing, sending and repeating requests. Never here: what is stored, and when (BackupCopies.swift,
+// Belongs here: signing, sending and repeating requests. Never here: what is stored, and when (BackupUploader.swift,
 // S3Archive.swift).
 // Source: Amazon S3 API Reference, PutObject, CreateMultipartUpload, UploadPart, CompleteMultipartUpload.
 
@@ -11,7 +11,7 @@ internal import Storage
 internal import Transport
 
 /// Why a request failed.
-enum S3Fault: Error, CustomStringConvertible {
+enum S3Error: Error, CustomStringConvertible {
     case connection(ClientError)
     /// The server's code and words, such as "AccessDenied: Access Denied".
     case refused(status: Int, reason: String, isTransient: Bool = false)
@@ -22,7 +22,7 @@ enum S3Fault: Error, CustomStringConvertible {
     case stopped
 
     /// Whether the same request may succeed a little later.
-    var isPassing: Bool {
+    var isRetryable: Bool {
         switch self {
         case .connection(let error): if case .tls = error { false } else { true }
         case .refused(_, _, let isTransient): isTransient
@@ -49,7 +49,7 @@ struct S3Bucket {
     private let root: String
     private let region: String
     private let credentials: S3Credentials
-    let place: BucketLocation
+    let location: BucketLocation
     /// Which settings are ignored, and why.
     let warnings: [String]
     /// How fast files are sent; nil for as fast as they are taken.
@@ -64,10 +64,10 @@ struct S3Bucket {
     /// The protocol's own bound.
     private static let partsMax = 10_000
 
-    init(_ place: BucketLocation, _ access: BucketAccess) {
-        (self.place, warnings) = (place, access.warnings(for: place.bucket))
+    init(_ location: BucketLocation, _ access: BucketAccess) {
+        (self.location, warnings) = (location, access.warnings(for: location.bucket))
         (region, credentials) = (access.region, S3Credentials(access))
-        let address = access.endpoint.address(of: place.bucket)
+        let address = access.endpoint.address(of: location.bucket)
         var server = access.target(access.endpoint.url)
         server.host = address.host
         (target, root) = (server, address.path)
@@ -75,20 +75,20 @@ struct S3Bucket {
     }
 
     /// Stores an object with one request.
-    func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Fault) {
-        let answer = try ask("PUT", name, body: bytes, stopping: stopping)
+    func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Error) {
+        let response = try sendRequest("PUT", name, body: bytes, stopping: stopping)
         // Else whoever listens there is no server for S3.
-        guard answer.header("etag") != nil else { throw Self.refusal(answer) }
+        guard response.header("etag") != nil else { throw Self.refusal(response) }
     }
 
     /// Whether there is an object as large as a file; false also where this may not be asked.
     func has(
         _ file: any DiskFile, as name: String, stopping: StopSignal
-    ) throws(S3Fault) -> Bool {
-        let size = try reading { () throws(DiskError) in try file.size() }
-        do throws(S3Fault) {
-            let answer = try askOnce("GET", name, isFirstByte: true, stopping: stopping)
-            return answer.header("content-range")?.hasSuffix("/\(size)") == true
+    ) throws(S3Error) -> Bool {
+        let size = try withFileErrors { () throws(DiskError) in try file.size() }
+        do throws(S3Error) {
+            let response = try sendRequestOnce("GET", name, firstByteOnly: true, stopping: stopping)
+            return response.header("content-range")?.hasSuffix("/\(size)") == true
         } catch .stopped {
             throw .stopped
         } catch {
@@ -97,22 +97,22 @@ struct S3Bucket {
     }
 
     /// Copies a file; the object is there once this returns, and not before.
-    func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Fault) {
-        let size = Int(try reading { () throws(DiskError) in try file.size() })
+    func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Error) {
+        let size = Int(try withFileErrors { () throws(DiskError) in try file.size() })
         guard size > partBytes else {
             return try put(try read(file, 0..<size), as: name, stopping: stopping)
         }
-        let begun = try ask("POST", name, [("uploads", "")], stopping: stopping)
-        guard let upload = Self.element("UploadId", of: begun.body) else {
-            throw .refused(status: begun.status, reason: "no UploadId in the response")
+        let initiation = try sendRequest("POST", name, [("uploads", "")], stopping: stopping)
+        guard let upload = Self.element("UploadId", of: initiation.body) else {
+            throw .refused(status: initiation.status, reason: "no UploadId in the response")
         }
-        do throws(S3Fault) {
+        do throws(S3Error) {
             try copyParts(of: file, size, as: name, upload: upload, stopping)
         } catch {
-            do throws(S3Fault) {
+            do throws(S3Error) {
                 // Its parts would be paid for.
-                _ = try askOnce(
-                    "DELETE", name, [("uploadId", upload)], waits: 1, stopping: StopSignal())
+                _ = try sendRequestOnce(
+                    "DELETE", name, [("uploadId", upload)], timeoutsMax: 1, stopping: StopSignal())
             } catch {
                 // The first reason says more; a rule of the bucket can remove what is left.
             }
@@ -122,7 +122,7 @@ struct S3Bucket {
 
     private func copyParts(
         of file: any DiskFile, _ size: Int, as name: String, upload: String, _ stopping: StopSignal
-    ) throws(S3Fault) {
+    ) throws(S3Error) {
         let partBytes = max(partBytes, size / Self.partsMax + 1)
         var list = "<CompleteMultipartUpload>"
         var due = MonotonicClock.nanoseconds
@@ -130,9 +130,9 @@ struct S3Bucket {
             guard stopping.pause(until: due) else { throw .stopped }
             let bytes = try read(file, start..<min(start + partBytes, size))
             let query = [("partNumber", "\(index + 1)"), ("uploadId", upload)]
-            let answer = try ask("PUT", name, query, body: bytes, stopping: stopping)
-            guard let tag = answer.header("etag") else {
-                throw .refused(status: answer.status, reason: "no ETag in the response")
+            let response = try sendRequest("PUT", name, query, body: bytes, stopping: stopping)
+            guard let tag = response.header("etag") else {
+                throw .refused(status: response.status, reason: "no ETag in the response")
             }
             list += "<Part><PartNumber>\(index + 1)</PartNumber><ETag>\(tag)</ETag></Part>"
             if let bytesPerSecond {
@@ -140,8 +140,8 @@ struct S3Bucket {
             }
         }
         list += "</CompleteMultipartUpload>"
-        do throws(S3Fault) {
-            _ = try ask(
+        do throws(S3Error) {
+            _ = try sendRequest(
                 "POST", name, [("uploadId", upload)], body: Array(list.utf8),
                 expecting: "CompleteMultipartUploadResult", stopping: stopping)
         } catch .refused(404, let reason, _) {
@@ -151,17 +151,17 @@ struct S3Bucket {
         }
     }
 
-    private func read(_ file: any DiskFile, _ range: Range<Int>) throws(S3Fault) -> [UInt8] {
-        try reading { () throws(DiskError) in
+    private func read(_ file: any DiskFile, _ range: Range<Int>) throws(S3Error) -> [UInt8] {
+        try withFileErrors { () throws(DiskError) in
             var bytes = [UInt8](repeating: 0, count: range.count)
             try file.read(into: &bytes, at: UInt64(range.lowerBound))
             return bytes
         }
     }
 
-    private func reading<Result>(
+    private func withFileErrors<Result>(
         _ body: () throws(DiskError) -> Result
-    ) throws(S3Fault) -> Result {
+    ) throws(S3Error) -> Result {
         do throws(DiskError) {
             return try body()
         } catch {
@@ -177,26 +177,26 @@ struct S3Bucket {
     ///   - name: that of an object below the prefix; nil for the bucket itself.
     ///   - result: the XML element that the response must have. A server sends status 200 before it has assembled the
     ///     parts, so a failure may leave the body without a result.
-    func ask(
+    func sendRequest(
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
         body: [UInt8] = [], expecting result: String? = nil, stopping: StopSignal
-    ) throws(S3Fault) -> HTTPClient.Answer {
-        var pause = Self.pauseNanoseconds
+    ) throws(S3Error) -> HTTPClient.Response {
+        var pause = Self.backoffNanosecondsMin
         while true {
-            do throws(S3Fault) {
-                let answer = try askOnce(
+            do throws(S3Error) {
+                let response = try sendRequestOnce(
                     method, name, query, body: body,
-                    waits: failsFast || method == "GET" ? Self.shortWaits : Self.waits,
+                    timeoutsMax: failsFast || method == "GET" ? Self.shortTimeoutsMax : Self.timeoutsMax,
                     stopping: stopping)
-                if let result, !String(decoding: answer.body, as: UTF8.self).contains("<\(result)")
+                if let result, !String(decoding: response.body, as: UTF8.self).contains("<\(result)")
                 {
-                    throw S3Fault.refused(
-                        status: answer.status, reason: "no \(result) in the response",
+                    throw S3Error.refused(
+                        status: response.status, reason: "no \(result) in the response",
                         isTransient: true)
                 }
-                return answer
+                return response
             } catch {
-                guard error.isPassing, !failsFast, pause <= Self.pauseNanosecondsMax else {
+                guard error.isRetryable, !failsFast, pause <= Self.backoffNanosecondsMax else {
                     throw error
                 }
                 guard stopping.pause(until: MonotonicClock.nanoseconds + pause) else {
@@ -207,16 +207,16 @@ struct S3Bucket {
         }
     }
 
-    private static let pauseNanoseconds: UInt64 = 500_000_000
-    private static let pauseNanosecondsMax: UInt64 = 8_000_000_000
+    private static let backoffNanosecondsMin: UInt64 = 500_000_000
+    private static let backoffNanosecondsMax: UInt64 = 8_000_000_000
 
-    private func askOnce(
+    private func sendRequestOnce(
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
-        body: [UInt8] = [], isFirstByte: Bool = false, waits: Int = S3Bucket.waits,
+        body: [UInt8] = [], firstByteOnly: Bool = false, timeoutsMax: Int = S3Bucket.timeoutsMax,
         replacementKey: AccessKey? = nil, stopping: StopSignal
-    ) throws(S3Fault) -> HTTPClient.Answer {
+    ) throws(S3Error) -> HTTPClient.Response {
         let path =
-            root + "/" + S3Signature.encoded(name.map { place.prefix + $0 } ?? "", sparing: "/")
+            root + "/" + S3Signature.encoded(name.map { location.prefix + $0 } ?? "", allowing: "/")
         let key =
             if let replacementKey { replacementKey } else {
                 try credentials.key(stopping: stopping)
@@ -242,55 +242,55 @@ struct S3Bucket {
         let request = S3Signature.Request(
             method: method, path: path, query: query, headers: headers, bodyDigest: bodyDigest)
         headers.append(("authorization", signature.authorization(of: request, at: now)))
-        if isFirstByte { headers.append(("range", "bytes=0-0")) }
-        let answer: HTTPClient.Answer
+        if firstByteOnly { headers.append(("range", "bytes=0-0")) }
+        let response: HTTPClient.Response
         do throws(ClientError) {
-            answer = try HTTPClient.ask(
+            response = try HTTPClient.request(
                 target, method, query.isEmpty ? path : "\(path)?\(S3Signature.encoded(query))",
                 headers: headers.filter { $0.0 != "host" }, body: body, through: proxy,
-                waits: waits, bytesMax: DirectoryArchive.fileBytesMax
-            ) { !stopping.wasGiven }
+                timeoutsMax: timeoutsMax, bytesMax: DirectoryArchive.fileBytesMax
+            ) { !stopping.isTriggered }
         } catch {
-            throw stopping.wasGiven ? .stopped : .connection(error)
+            throw stopping.isTriggered ? .stopped : .connection(error)
         }
         // An error that occurs after the status was sent is in the body. That of a GET is the object.
-        let hasError = method != "GET" && Self.element("Code", of: answer.body) != nil
-        guard (200..<300).contains(answer.status), !hasError else {
-            let code = Self.element("Code", of: answer.body) ?? ""
+        let hasError = method != "GET" && Self.element("Code", of: response.body) != nil
+        guard (200..<300).contains(response.status), !hasError else {
+            let code = Self.element("Code", of: response.body) ?? ""
             if Self.staleKeyCodes.contains(code), replacementKey == nil {
                 // A key that was rotated or revoked need not fail a whole upload.
                 credentials.invalidate()
                 let fresh = try credentials.key(stopping: stopping)
                 if fresh != key {
-                    return try askOnce(
-                        method, name, query, body: body, isFirstByte: isFirstByte, waits: waits,
+                    return try sendRequestOnce(
+                        method, name, query, body: body, firstByteOnly: firstByteOnly, timeoutsMax: timeoutsMax,
                         replacementKey: fresh, stopping: stopping)
                 }
             }
-            throw Self.refusal(answer, note: credentials.reloadNote)
+            throw Self.refusal(response, note: credentials.reloadNote)
         }
-        return answer
+        return response
     }
 
     /// Silences of five seconds after which no answer comes any more: a server may put many parts together.
-    private static let waits = 60
-    private static let shortWaits = 3
+    private static let timeoutsMax = 60
+    private static let shortTimeoutsMax = 3
     private static let staleKeyCodes = [
         "ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "TokenRefreshRequired",
         "SignatureDoesNotMatch",
     ]
 
-    private static func refusal(_ answer: HTTPClient.Answer, note: String = "") -> S3Fault {
-        var words = ["Code", "Message"].compactMap { element($0, of: answer.body) }
-        if let region = answer.header("x-amz-bucket-region") {
-            words.append("the bucket is in \(region)")
+    private static func refusal(_ response: HTTPClient.Response, note: String = "") -> S3Error {
+        var details = ["Code", "Message"].compactMap { element($0, of: response.body) }
+        if let region = response.header("x-amz-bucket-region") {
+            details.append("the bucket is in \(region)")
         }
-        let reason = words.isEmpty ? "no reason given" : words.joined(separator: ": ")
+        let reason = details.isEmpty ? "no reason given" : details.joined(separator: ": ")
         let isTransient =
-            answer.status >= 500 || [408, 429].contains(answer.status)
-            || transientCodes.contains(element("Code", of: answer.body) ?? "")
+            response.status >= 500 || [408, 429].contains(response.status)
+            || transientCodes.contains(element("Code", of: response.body) ?? "")
         return .refused(
-            status: answer.status, reason: String(reason.prefix(reasonLettersMax)) + note,
+            status: response.status, reason: String(reason.prefix(reasonLengthMax)) + note,
             isTransient: isTransient)
     }
 
@@ -299,7 +299,7 @@ struct S3Bucket {
         "InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown",
     ]
 
-    private static let reasonLettersMax = 300
+    private static let reasonLengthMax = 300
 
     /// The text of the first element of a name in an XML document; nil if there is none.
     static func element(_ name: String, of document: [UInt8]) -> String? {
@@ -313,8 +313,8 @@ struct S3Bucket {
         for position in document.indices where document[position] == UInt8(ascii: "<") {
             if document[position...].starts(with: open) {
                 start = position + open.count
-            } else if document[position...].starts(with: close), let begun = start.take() {
-                texts.append(String(decoding: document[begun..<position], as: UTF8.self))
+            } else if document[position...].starts(with: close), let textStart = start.take() {
+                texts.append(String(decoding: document[textStart..<position], as: UTF8.self))
             }
         }
         return texts

@@ -33,21 +33,21 @@ final class S3Credentials: Sendable {
     }
 
     /// A key that is valid now.
-    func key(stopping: StopSignal) throws(S3Fault) -> AccessKey {
+    func key(stopping: StopSignal) throws(S3Error) -> AccessKey {
         let now = WallClock.secondsSince1970
-        let known = state.withLock { $0 }
-        if let key = known.key, now < known.refreshAt { return key }
+        let cached = state.withLock { $0 }
+        if let key = cached.key, now < cached.refreshAt { return key }
         let source = reloadSource()
         // The files do not say when their key expires, so they are read for each request.
         if case .profileKey(let key) = source { return key }
-        do throws(S3Fault) {
+        do throws(S3Error) {
             let key = try access.fetchKey(from: source, stopping: stopping)
             let refreshAt = key.expiry.map { $0 - min(Self.marginSeconds, max(0, $0 - now) / 2) }
             state.withLock { ($0.key, $0.refreshAt) = (key, refreshAt ?? .max) }
             return key
         } catch {
             // The old one will do until it expires.
-            if let key = known.key, now < key.expiry ?? now { return key }
+            if let key = cached.key, now < key.expiry ?? now { return key }
             guard case .credentials(let reason) = error else { throw error }
             throw .credentials(reason + reloadNote)
         }

@@ -52,7 +52,7 @@ struct S3Signature {
     }
 
     /// Encodes all bytes but those that need none.
-    static func encoded(_ text: String, sparing spared: String = "") -> String {
-        text.percentEncoded(sparing: "-._~\(spared)")
+    static func encoded(_ text: String, allowing allowed: String = "") -> String {
+        text.percentEncoded(allowing: "-._~\(allowed)")
     }
 }

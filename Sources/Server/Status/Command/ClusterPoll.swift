@@ -25,7 +25,7 @@ struct ClusterPoll {
         func start(_ url: EndpointURL) {
             guard !urls.contains(url), urls.count < Self.urlsMax else { return }
             urls.append(url)
-            parallel.start { [endpoints] in Self.ask(url, endpoints, until: deadline) }
+            parallel.start { [endpoints] in Self.query(url, endpoints, until: deadline) }
         }
         for url in endpoints.urls + endpoints.guessedURLs { start(url) }
         let results = parallel.wait(until: deadline) { attempts in
@@ -42,7 +42,7 @@ struct ClusterPoll {
         }
     }
 
-    private static func ask(_ url: EndpointURL, _ endpoints: EndpointFlags, until deadline: UInt64)
+    private static func query(_ url: EndpointURL, _ endpoints: EndpointFlags, until deadline: UInt64)
         -> Survey.Attempt
     {
         let target = endpoints.target(url)
@@ -63,7 +63,7 @@ struct ClusterPoll {
             do throws(ClientError) {
                 let response: ClusterReport = try call(.report)
                 guard !response.reports.isEmpty else {
-                    throw .foreign(reason: "its report is empty")
+                    throw .protocolError(reason: "its report is empty")
                 }
                 return Survey.Attempt(url: url, reports: response.reports)
             } catch .refused(let status) where status.code == .unimplemented {
@@ -92,7 +92,7 @@ struct ClusterPoll {
         }
         let fault = ConnectionFault(text)
         if fault == .refused, url.port == 2379, !url.scheme.isUnix,
-            ClientTarget(host: url.host, port: 2380).takesConnections
+            ClientTarget(host: url.host, port: 2380).acceptsConnections
         {
             return
                 "\(url) is closed but the peer port 2380 is open: that member probably is in no cluster yet"
@@ -107,7 +107,7 @@ struct ClusterPoll {
         }
         guard target.tls != nil else { return "\(url) speaks TLS: use https" }
         let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])
-        if let unfit = report.unfitText, text.contains("mismatch") { return unfit }
+        if let mismatch = report.hostMismatchText, text.contains("mismatch") { return mismatch }
         if text.contains("handshake") {
             return
                 "\(url): \(text); its certificate is valid until \(Units.time(seconds: served.notAfter))"

@@ -7,7 +7,7 @@ internal import Machine
 internal import Transport
 
 /// What a client needs of a StatusResponse.
-struct StatusAnswer: WireDecodable {
+struct DecodedStatusResponse: WireDecodable {
     var header = ResponseHeader.empty
     var version = ""
     var databaseBytes: Int64 = 0
@@ -47,7 +47,7 @@ struct EtcdReport {
 
     private(set) var report: MemberReport
 
-    init(_ status: StatusAnswer) {
+    init(_ status: DecodedStatusResponse) {
         report = MemberReport(id: status.header.memberID, clusterID: status.header.clusterID)
         report.set(.partial)
         report.release = "etcd \(status.version)"
@@ -80,7 +80,7 @@ struct EtcdReport {
             target -> String in
             do throws(ClientError) {
                 return String(
-                    decoding: try HTTPClient.ask(target, "GET", "/metrics").body, as: UTF8.self)
+                    decoding: try HTTPClient.request(target, "GET", "/metrics").body, as: UTF8.self)
             } catch {
                 return ""
             }

@@ -12,7 +12,7 @@ internal import Settings
 enum StatusCommand {
     static let command = Command(
         words: ["status"],
-        form: CommandForm(
+        spec: CommandSpec(
             usage: "status", purpose: "show the cluster's health, and how to fix problems",
             summary: """
                 Shows the health of a Martlet or etcd cluster: its members, a verdict, the last leader changes, and
@@ -54,7 +54,7 @@ enum StatusCommand {
             } ?? false
         }
         addNames(to: &diagnosis, from: reached, endpoints, until: began + 88 * share)
-        Console.say(format.isJSON ? JSON(diagnosis.jsonFields).text : diagnosis.text)
+        Console.printLine(format.isJSON ? JSON(diagnosis.jsonFields).text : diagnosis.text)
         _exit(diagnosis.exitStatus)
     }
 
@@ -80,11 +80,11 @@ enum StatusCommand {
             ORDER BY requests DESC LIMIT 1
             """,
         ]
-        let asked = diagnosis.findings.enumerated().compactMap { place, finding in
-            queries[finding.kind].map { (place: place, sql: $0) }
+        let pending = diagnosis.findings.enumerated().compactMap { index, finding in
+            queries[finding.kind].map { (index: index, sql: $0) }
         }
         let member = endpoints.only(busiest.url)
-        let results = Parallel.map(asked.map(\.sql), until: deadline) { sql -> [String] in
+        let results = Parallel.map(pending.map(\.sql), until: deadline) { sql -> [String] in
             do throws(OfflineError) {
                 return try MemberConnection(member).rows(sql, isLocal: true).compactMap(
                     \.first?.plainText)
@@ -92,8 +92,8 @@ enum StatusCommand {
                 return ["Details are not available: \(error)"]
             }
         }
-        for (query, lines) in zip(asked, results) {
-            diagnosis.findings[query.place].evidence +=
+        for (query, lines) in zip(pending, results) {
+            diagnosis.findings[query.index].evidence +=
                 lines ?? ["Details need more time: raise --timeout."]
         }
     }

@@ -4,19 +4,19 @@
 
 /// Why a connection could not be used.
 enum ConnectionFault {
-    case refused, timedOut, unknownName, certificate, scheme, starting, misplaced, rejected, login,
-        ownFile,
+    case refused, timedOut, unknownName, certificate, scheme, starting, wrongMember, rejected, login,
+        localFile,
         other
 
     /// Phrases of each kind, in the order in which they are tried.
     private static let phrases: [(ConnectionFault, [String])] = [
-        (.ownFile, ["of this command cannot be used"]),
+        (.localFile, ["of this command cannot be used"]),
         (.starting, ["(busy)", "is in no cluster yet"]),
         (
             .login,
             ["user name is empty", "authentication failed", "permission denied", "auth token"]
         ),
-        (.misplaced, ["(wrongMember)"]),
+        (.wrongMember, ["(wrongMember)"]),
         (
             .rejected,
             [
@@ -57,16 +57,16 @@ enum ConnectionFault {
         case .certificate: "certificate rejected"
         case .scheme: "wrong protocol"
         case .starting: "starting or no data"
-        case .misplaced: "another member there"
+        case .wrongMember: "another member there"
         case .rejected: "rejected"
         case .login: "login needed"
-        case .ownFile, .other: "unreachable"
+        case .localFile, .other: "unreachable"
         }
     }
 
     /// Whether something does listen there.
     var isListening: Bool {
-        [.certificate, .scheme, .starting, .misplaced, .rejected, .login].contains(self)
+        [.certificate, .scheme, .starting, .wrongMember, .rejected, .login].contains(self)
     }
 
     /// What to do if a member cannot reach this one.
@@ -76,7 +76,7 @@ enum ConnectionFault {
             "On \(name), run \"systemctl restart martlet\"; \"journalctl -u martlet -e\" and \"martlet check\" show "
                 + "why it stopped. If it is running, compare --listen-peer-urls with its peer URL in "
                 + "\"etcdctl member list\"."
-        case .timedOut, .ownFile, .other:
+        case .timedOut, .localFile, .other:
             "Check that the host of \(name) is up, that the process is not stopped, and that firewalls allow its "
                 + "peer port in both directions."
         case .unknownName:
@@ -88,7 +88,7 @@ enum ConnectionFault {
         case .scheme:
             "Check with \"ss -ltnp\" that no other program has the peer port of \(name), and that its "
                 + "--listen-peer-urls matches its peer URL in \"etcdctl member list\", including http or https."
-        case .misplaced:
+        case .wrongMember:
             "Another member responds at the address of \(name). Check DNS and the peer URLs in \"etcdctl member "
                 + "list\", and whether data directories were swapped. Do not empty any of them."
         case .starting:
@@ -116,13 +116,13 @@ enum ConnectionFault {
         case .scheme:
             "Use a client URL, usually port 2379, with the right scheme: http or https. If the URL is right, the "
                 + "member may have too many connections: its log then says \"refused a connection\"."
-        case .ownFile:
+        case .localFile:
             "Run this command as root, or pass files that you can read with --cacert, --cert and --key."
         case .login: "Pass --user with a valid name and password."
         case .starting:
             "These members wait for a cluster, and \"journalctl -u martlet -e\" shows what is missing. Start the other "
                 + "members. For a new cluster from \"martlet init\", run \"martlet bootstrap\" on one of them."
-        case .misplaced, .rejected:
+        case .wrongMember, .rejected:
             "Compare --endpoints and --advertise-client-urls with \"etcdctl member list\"."
         }
     }

@@ -41,7 +41,7 @@ extension Diagnosis {
             ("peer_urls", JSON(strings: member.row.peerURLs)),
             ("client_urls", JSON(strings: member.row.clientURLs)),
         ]
-        let figures: [(String, JSON)] = [
+        let statistics: [(String, JSON)] = [
             ("release", JSON(report?.release)), ("term", JSON(report?.term)),
             ("applied_index", JSON(report?.applied)),
             ("lag", JSON(survey.lag(of: member))), ("database_bytes", JSON(report?.databaseBytes)),
@@ -54,7 +54,7 @@ extension Diagnosis {
             ("certificate_expiry", JSON(report?.certificateExpiry?.timeText)),
             ("links", JSON((report?.links ?? []).map(json))),
         ]
-        return JSON(identity + figures)
+        return JSON(identity + statistics)
     }
 
     private func json(_ archive: ArchiveProgress) -> JSON {

@@ -89,7 +89,7 @@ struct Diagnosis {
                 !isBackupFailing || !$0.evidence[0].contains("backup")
             }
         }
-        for place in all.indices { all[place].evidence = all[place].evidence.map(survey.naming) }
+        for index in all.indices { all[index].evidence = all[index].evidence.map(survey.addingMemberNames) }
         findings = [.critical, .degradation, .risk].flatMap { (impact: Finding.Impact) in
             all.filter { $0.impact == impact && !ignored.contains($0.kind) }
         }
@@ -99,8 +99,8 @@ struct Diagnosis {
         guard !survey.members.isEmpty else { return .unknown }
         guard survey.tolerance >= 0 else { return .unavailable }
         if survey.leader?.report?.alarms.isEmpty == false { return .readOnly }
-        let isWhole = survey.members.allSatisfy(survey.isFollowing)
-        return isWhole && findings.allSatisfy { $0.impact == .risk } ? .healthy : .degraded
+        let allFollow = survey.members.allSatisfy(survey.isFollowing)
+        return allFollow && findings.allSatisfy { $0.impact == .risk } ? .healthy : .degraded
     }
 
     /// One line, such as "healthy, tolerates 1 failure".

@@ -5,7 +5,7 @@ internal import Etcd
 
 extension Survey {
     var availabilityFindings: [Finding] {
-        guard !members.isEmpty else { return [nobodyResponds] }
+        guard !members.isEmpty else { return [allUnreachable] }
         var findings = [lostQuorum, differentClusters].compactMap { $0 }
         findings += members.filter { $0.report == nil && !isConnected($0) }.map(down)
         let broken = brokenLinks
@@ -20,12 +20,12 @@ extension Survey {
             }
     }
 
-    private var nobodyResponds: Finding {
+    private var allUnreachable: Finding {
         let faults = strayFailures.map(ConnectionFault.init)
         let fault = faults.first(where: \.isListening) ?? faults.first ?? .other
         return Finding(
             .unreachable, .critical, "No member could be asked.",
-            evidence: fault == .ownFile ? Array(strayFailures.prefix(1)) : strayFailures,
+            evidence: fault == .localFile ? Array(strayFailures.prefix(1)) : strayFailures,
             fix: fault.adviceForClient)
     }
 
@@ -61,10 +61,10 @@ extension Survey {
             ($0.report.lastTerm, $0.report.lastIndex) > ($1.report.lastTerm, $1.report.lastIndex)
         }
         let best = ranked.first?.name ?? "the member with the newest data"
-        evidence += ranked.enumerated().map { place, member in
+        evidence += ranked.enumerated().map { index, member in
             let report = member.report
             return
-                "\(member.name) has \(place == 0 ? "the newest data of those that responded: " : "")"
+                "\(member.name) has \(index == 0 ? "the newest data of those that responded: " : "")"
                 + "term \(report.lastTerm), index \(report.lastIndex), revision \(report.revision)."
         }
         return Finding(
@@ -82,7 +82,7 @@ extension Survey {
         let evidence = (reporting.map(\.report) + foreign).map { report in
             let name = report.members.first { $0.id == report.id }?.name ?? report.id.idText
             return "\(name) is in cluster \(report.clusterID.idText)"
-                + (isSplit ? ", incarnation \(report.lineage.idText.prefix(8))" : "")
+                + (isSplit ? ", incarnation \(report.incarnationDigest.idText.prefix(8))" : "")
                 + ", at revision \(report.revision)."
         }
         return Finding(
@@ -113,9 +113,9 @@ extension Survey {
         let faults = peers.map { ConnectionFault($0.link.failure) }
         let client = member.clientFailure.map(ConnectionFault.init)
         // A closed client port says nothing about a process that peers are connected to.
-        let silence: ConnectionFault? = links.contains(where: \.link.isConnected) ? .timedOut : nil
+        let unresponsive: ConnectionFault? = links.contains(where: \.link.isConnected) ? .timedOut : nil
         let fault =
-            faults.first(where: \.isListening) ?? silence ?? faults.first ?? client ?? .timedOut
+            faults.first(where: \.isListening) ?? unresponsive ?? faults.first ?? client ?? .timedOut
         return (
             member.row.clientURLs.isEmpty && !fault.isListening ? "never started" : fault.label,
             fault, evidence
@@ -220,10 +220,10 @@ extension Survey {
             summary =
                 "One-way partition: \(first.from) cannot connect to \(first.to), although \(first.to) can "
                 + "connect to \(first.from)."
-        } else if let mute = broken.first(where: \.link.isHalfOpen) {
-            summary = "One-way partition: packets from \(mute.from) do not reach \(mute.to)."
+        } else if let halfOpen = broken.first(where: \.link.isHalfOpen) {
+            summary = "One-way partition: packets from \(halfOpen.from) do not reach \(halfOpen.to)."
             evidence.append(
-                "\(mute.from) receives the connection attempts of \(mute.to), but its replies are lost."
+                "\(halfOpen.from) receives the connection attempts of \(halfOpen.to), but its replies are lost."
             )
         }
         let fault = ConnectionFault(first.link.failure)

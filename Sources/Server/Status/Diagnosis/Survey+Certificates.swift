@@ -11,7 +11,7 @@ extension Survey {
         + "CA. Copy them over the old files: no restart is needed."
 
     private func address(of name: String, _ report: MemberReport) -> Finding? {
-        let evidence = report.certificates.compactMap(\.unfitText)
+        let evidence = report.certificates.compactMap(\.hostMismatchText)
         guard !evidence.isEmpty else { return nil }
         return Finding(
             .certificateAddress, .degradation,
@@ -22,11 +22,11 @@ extension Survey {
     }
 
     private func file(of name: String, _ report: MemberReport) -> Finding? {
-        guard !report.fileFault.isEmpty else { return nil }
+        guard !report.fileError.isEmpty else { return nil }
         return Finding(
             .certificateFile, .risk,
             "\(name) cannot load its certificate files. It uses the previous ones, but may fail to restart.",
-            evidence: [report.fileFault],
+            evidence: [report.fileError],
             fix:
                 "Repair the file or its permissions on \(name), and verify that with \"martlet check\"."
         )
@@ -35,8 +35,8 @@ extension Survey {
     private var expiry: Finding? {
         let due = reporting.flatMap { name, report in
             // One file often has several uses.
-            report.certificates.enumerated().filter { place, certificate in
-                !report.certificates[..<place].contains { $0.file == certificate.file }
+            report.certificates.enumerated().filter { index, certificate in
+                !report.certificates[..<index].contains { $0.file == certificate.file }
             }.compactMap { _, certificate in
                 certificate.expiryText(now: report.time / 1000).map {
                     (text: "\(name): \($0)", isValid: certificate.isValid(at: report.time / 1000))

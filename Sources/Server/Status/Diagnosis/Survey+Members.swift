@@ -5,7 +5,7 @@ internal import Etcd
 
 extension Survey {
     /// A rolling restart or two stay below this.
-    private static let breaksMax: Int64 = 4
+    private static let disconnectsMax: Int64 = 4
 
     var memberFindings: [Finding] {
         members.compactMap(clone) + members.compactMap(flapping) + sharedClientURLs
@@ -28,19 +28,19 @@ extension Survey {
 
     private func flapping(_ member: Member) -> Finding? {
         guard let report = member.report, !report.has(.partial) else { return nil }
-        let broken = links(to: member).filter { $0.link.breaks >= Self.breaksMax }
+        let broken = links(to: member).filter { $0.link.disconnects >= Self.disconnectsMax }
         guard !broken.isEmpty else { return nil }
         let uptime = Units.duration(seconds: Double(max(2, report.uptimeSeconds)))
         // A member that has just started has counted nothing itself.
         let hasRestarted =
-            report.uptimeSeconds < 300 && report.links.allSatisfy { $0.breaks < Self.breaksMax }
+            report.uptimeSeconds < 300 && report.links.allSatisfy { $0.disconnects < Self.disconnectsMax }
         return Finding(
             .flapping, .risk,
             hasRestarted
                 ? "\(member.name) keeps restarting."
                 : "The connections of \(member.name) keep breaking.",
             evidence: broken.map {
-                "\($0.from) lost its connection to it \($0.link.breaks) times in the last five minutes."
+                "\($0.from) lost its connection to it \($0.link.disconnects) times in the last five minutes."
             } + ["It has been running for \(uptime)."],
             fix:
                 "Read \"journalctl -u martlet -e\" on \(member.name), and look for the OOM killer in \"dmesg\" and "
@@ -48,9 +48,9 @@ extension Survey {
     }
 
     private var sharedClientURLs: [Finding] {
-        members.indices.flatMap { place in
-            members[(place + 1)...].compactMap { other in
-                let member = members[place]
+        members.indices.flatMap { index in
+            members[(index + 1)...].compactMap { other in
+                let member = members[index]
                 // All members may advertise one load balancer, or localhost.
                 guard
                     let url = member.row.clientURLs.first(where: other.row.clientURLs.contains),

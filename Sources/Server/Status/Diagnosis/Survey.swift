@@ -37,15 +37,15 @@ struct Survey {
     init(reports: [MemberReport]) {
         var distinct: [MemberReport] = []
         for report in reports
-        where !distinct.contains(where: { $0.id == report.id && $0.isWith(report) }) {
+        where !distinct.contains(where: { $0.id == report.id && $0.isSameCluster(report) }) {
             distinct.append(report)
         }
-        func company(_ report: MemberReport) -> Int { distinct.count { $0.isWith(report) } }
-        guard let most = distinct.map(company).max(),
-            let model = distinct.first(where: { company($0) == most })
+        func agreeingCount(_ report: MemberReport) -> Int { distinct.count { $0.isSameCluster(report) } }
+        guard let most = distinct.map(agreeingCount).max(),
+            let reference = distinct.first(where: { agreeingCount($0) == most })
         else { return }
-        let own = distinct.filter { $0.isWith(model) }
-        foreign = distinct.filter { !$0.isWith(model) }
+        let own = distinct.filter { $0.isSameCluster(reference) }
+        foreign = distinct.filter { !$0.isSameCluster(reference) }
         newest = own.filter { !$0.members.isEmpty }.max { $0.applied < $1.applied }
         members = (newest?.members ?? []).map { row in
             Member(row: row, report: own.first { $0.id == row.id })
@@ -62,9 +62,9 @@ struct Survey {
                 $0.host == attempt.url.host && $0.port == attempt.url.port
             }
         }
-        for (place, member) in members.enumerated()
+        for (index, member) in members.enumerated()
         where !direct.contains(where: { $0.id == member.row.id && !foreign.contains($0) }) {
-            members[place].clientFailure = attempts.first { isAt(member, $0) }.map(failure)
+            members[index].clientFailure = attempts.first { isAt(member, $0) }.map(failure)
         }
         strayFailures = attempts.filter { attempt in
             attempt.reports.isEmpty && (attempt.isGiven || members.isEmpty)
@@ -91,7 +91,7 @@ struct Survey {
     func name(of id: UInt64) -> String { members.first { $0.row.id == id }?.name ?? id.idText }
 
     /// A message with the name after each member's ID.
-    func naming(_ text: String) -> String {
+    func addingMemberNames(_ text: String) -> String {
         members.filter { !$0.row.name.isEmpty }.reduce(text) { text, member in
             text.replacing(
                 " \(member.row.id.idText)", with: " \(member.row.id.idText) (\(member.name))")
@@ -100,9 +100,9 @@ struct Survey {
 
     /// The leader of the newest term in which anybody knows one.
     var leader: Member? {
-        let knowing = reporting.map(\.report).filter { $0.leader != 0 }.max { $0.term < $1.term }
+        let newestWithLeader = reporting.map(\.report).filter { $0.leader != 0 }.max { $0.term < $1.term }
         return members.first { member in
-            guard member.row.id == knowing?.leader else { return false }
+            guard member.row.id == newestWithLeader?.leader else { return false }
             return member.report.map { $0.leader == $0.id } ?? isConnected(member)
         }
     }
@@ -114,11 +114,11 @@ struct Survey {
 
     /// Whether a member without a report takes part all the same: it runs etcd or an older release.
     func isConnected(_ member: Member) -> Bool {
-        let isSilent = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
+        let isUnresponsive = member.clientFailure.map { ConnectionFault($0) == .timedOut } ?? false
         return reporting.contains { _, report in
             guard let link = report.link(to: member.row.id) else { return false }
             // The metrics of etcd count a frozen peer as active.
-            return link.isConnected && !link.sendsReports && !(isSilent && report.has(.partial))
+            return link.isConnected && !link.sendsReports && !(isUnresponsive && report.has(.partial))
         }
     }
 
@@ -167,8 +167,8 @@ struct Survey {
 
 extension MemberReport {
     /// Whether two members may have data of the same cluster.
-    fileprivate func isWith(_ other: MemberReport) -> Bool {
+    fileprivate func isSameCluster(_ other: MemberReport) -> Bool {
         clusterID == other.clusterID
-            && (lineage == other.lineage || lineage == 0 || other.lineage == 0)
+            && (incarnationDigest == other.incarnationDigest || incarnationDigest == 0 || other.incarnationDigest == 0)
     }
 }

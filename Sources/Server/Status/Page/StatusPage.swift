@@ -55,7 +55,7 @@ struct StatusPage {
             respond(HTTPResponse(status: 200, headers: headers, body: body))
         }
         guard path == Self.dataPath else { return send("text/html", Self.document) }
-        reporter.gather(on: loop) { [observer = reporter.observer] reports in
+        reporter.collect(on: loop) { [observer = reporter.observer] reports in
             let survey = Survey(reports: reports)
             let own: [(String, JSON)] = [
                 ("viewed_from", JSON(reports.first.map { survey.name(of: $0.id) })),
@@ -72,11 +72,11 @@ struct StatusPage {
         let step = (samples.count - 2) / pointsMax + 1
         let now = MonotonicClock.now.milliseconds
         let points = stride(from: samples.count - 1, through: step, by: -step).reversed().map {
-            place in
-            let (earlier, sample) = (samples[place - step], samples[place])
-            let seconds = max(1, Double(sample.moment - earlier.moment)) / 1000
+            index in
+            let (earlier, sample) = (samples[index - step], samples[index])
+            let seconds = max(1, Double(sample.milliseconds - earlier.milliseconds)) / 1000
             return JSON([
-                JSON((now - sample.moment) / 1000),
+                JSON((now - sample.milliseconds) / 1000),
                 JSON((sample.requests.count - earlier.requests.count) / seconds),
                 JSON(sample.requests.mean(since: earlier.requests).map { $0 * 1000 }),
                 JSON(sample.databaseBytes),

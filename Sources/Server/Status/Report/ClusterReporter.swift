@@ -9,7 +9,7 @@ internal import Synchronization
 
 /// The source of reports for all event loops.
 final class ClusterReporter: Sendable {
-    private struct Gathering {
+    private struct Round {
         let reports: EventLoopFuture<[MemberReport]>
         var ended: Tick?
     }
@@ -22,29 +22,29 @@ final class ClusterReporter: Sendable {
     let observer: MemberObserver
     /// Weak, because the network can open the client ports, which hold this.
     private weak let peers: PeerNetwork?
-    private let latest = Mutex<Gathering?>(nil)
+    private let latest = Mutex<Round?>(nil)
 
     init(_ observer: MemberObserver, peers: PeerNetwork) {
         (self.observer, self.peers) = (observer, peers)
     }
 
     /// Passes on this member's report and then those of its peers, on the caller's loop.
-    func gather(on loop: any EventLoop, _ done: @escaping ([MemberReport]) -> Void) {
-        var begun: EventLoopPromise<[MemberReport]>?
+    func collect(on loop: any EventLoop, _ done: @escaping ([MemberReport]) -> Void) {
+        var newPromise: EventLoopPromise<[MemberReport]>?
         var pause: UInt64 = 0
         let reports = latest.withLock { latest in
             if let latest, latest.ended == nil { return latest.reports }
             let age = latest?.ended.map(MonotonicClock.now.since) ?? .max
             pause = Self.pauseMilliseconds - min(age, Self.pauseMilliseconds)
             let promise = loop.makePromise(of: [MemberReport].self)
-            (begun, latest) = (promise, Gathering(reports: promise.futureResult))
+            (newPromise, latest) = (promise, Round(reports: promise.futureResult))
             return promise.futureResult
         }
-        if let begun {
+        if let newPromise {
             // This also runs if the loop shuts down first.
             loop.scheduleTask(in: .milliseconds(Int64(pause))) {}.futureResult.whenComplete {
                 [self] result in
-                if case .success = result { begin(begun, on: loop) } else { begun.succeed([]) }
+                if case .success = result { begin(newPromise, on: loop) } else { newPromise.succeed([]) }
             }
         }
         reports.hop(to: loop).assumeIsolated().whenSuccess(done)
@@ -62,6 +62,6 @@ final class ClusterReporter: Sendable {
         promise.futureResult.whenComplete { [self] _ in
             latest.withLock { $0?.ended = MonotonicClock.now }
         }
-        peers?.gatherReports(for: promise)
+        peers?.collectReports(for: promise)
     }
 }

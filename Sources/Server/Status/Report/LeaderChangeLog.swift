@@ -49,11 +49,11 @@ struct LeaderChangeLog {
     /// Takes what the replica reports.
     ///
     /// - Parameter time: milliseconds since 1970.
-    mutating func take(
+    mutating func record(
         _ event: ReplicaEvent, now: UInt64, time: Int64 = WallClock.nanosecondsSince1970 / 1_000_000
     ) {
         switch event {
-        case .handingOver(_, let reason): transfer = (now, reason)
+        case .transferringLeadership(_, let reason): transfer = (now, reason)
         case .leaderChanged(_, leader: 0): lost = lost ?? now
         case .leaderChanged(let term, let leader): follow(leader, in: term, now: now, time: time)
         case .becameLeader(let term): follow(ownID, in: term, now: now, time: time)
@@ -82,7 +82,7 @@ struct LeaderChangeLog {
         return (.missedHeartbeats, lastHeard)
     }
 
-    private func recentTransfer(before moment: UInt64) -> UInt64? {
-        transfer.flatMap { $0.began + Self.causeMilliseconds >= moment ? $0.began : nil }
+    private func recentTransfer(before time: UInt64) -> UInt64? {
+        transfer.flatMap { $0.began + Self.causeMilliseconds >= time ? $0.began : nil }
     }
 }

@@ -5,11 +5,11 @@
 struct LinkHistory {
     /// The IP address from which the member last connected.
     private(set) var address: String?
-    private var breaks: [UInt64] = []
+    private var disconnectTimes: [UInt64] = []
     private var clone: (url: String, seen: UInt64)?
 
-    private static let breakMemoryMilliseconds: UInt64 = 300_000
-    private static let cloneMemoryMilliseconds: UInt64 = 60_000
+    private static let disconnectWindowMilliseconds: UInt64 = 300_000
+    private static let cloneWindowMilliseconds: UInt64 = 60_000
 
     /// The member has connected.
     mutating func connected(from address: String) {
@@ -18,8 +18,8 @@ struct LinkHistory {
     }
 
     /// The connection to the member has closed.
-    mutating func broke(now: UInt64) {
-        breaks = breaks.suffix(99) + [now]
+    mutating func disconnected(now: UInt64) {
+        disconnectTimes = disconnectTimes.suffix(99) + [now]
     }
 
     /// A process with the member's ID was refused, because the member is connected already.
@@ -28,8 +28,8 @@ struct LinkHistory {
     }
 
     func add(to report: inout LinkReport, now: UInt64) {
-        report.breaks = Int64(breaks.count { now - $0 < Self.breakMemoryMilliseconds })
-        if let clone, now - clone.seen < Self.cloneMemoryMilliseconds {
+        report.disconnects = Int64(disconnectTimes.count { now - $0 < Self.disconnectWindowMilliseconds })
+        if let clone, now - clone.seen < Self.cloneWindowMilliseconds {
             report.cloneURL = clone.url
         }
     }

@@ -19,7 +19,7 @@ struct LoadHistory {
 
     struct Sample {
         /// Milliseconds of the monotonic clock.
-        var moment: UInt64
+        var milliseconds: UInt64
         var requests = Total()
         var fsyncs = Total()
         var databaseBytes: Int64 = 0

@@ -40,7 +40,7 @@ final class MemberObserver: Sendable {
         var halfOpenHosts: [String] = []
         var stamps: [FileStamp] = []
         var certificates: [CertificateReport] = []
-        var fileFault: String?
+        var fileError: String?
         var backups = Attempts()
         var uploads = Attempts()
         /// How many snapshots clients have fetched, and when the last one was noticed.
@@ -68,7 +68,7 @@ final class MemberObserver: Sendable {
         (self.configuration, self.identity, self.status) = (configuration, identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
         var first = State(
-            history: LoadHistory(first: LoadHistory.Sample(moment: began.milliseconds)))
+            history: LoadHistory(first: LoadHistory.Sample(milliseconds: began.milliseconds)))
         first.stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
         first.certificates = configuration.certificateReports()
         metrics.certificates.set(first.certificates)
@@ -82,7 +82,7 @@ final class MemberObserver: Sendable {
     /// Called every `LoadHistory.intervalSeconds`.
     func sample() {
         let sample = LoadHistory.Sample(
-            moment: MonotonicClock.now.milliseconds, requests: metrics.requests.total,
+            milliseconds: MonotonicClock.now.milliseconds, requests: metrics.requests.total,
             fsyncs: metrics.disk.walFsyncSeconds.total, databaseBytes: status.totalBytes,
             committed: status.committed,
             refusedConnections: metrics.network.connectionsRefused.value)
@@ -94,12 +94,12 @@ final class MemberObserver: Sendable {
     func refresh() {
         let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
         // Repairing a file's permissions does not change its stamp.
-        if state.withLock({ $0.stamps != stamps || $0.fileFault != nil }) {
+        if state.withLock({ $0.stamps != stamps || $0.fileError != nil }) {
             let (reports, fault) = (
-                configuration.certificateReports(), configuration.faultOfFiles()
+                configuration.certificateReports(), configuration.credentialFilesError()
             )
             state.withLock { state in
-                (state.stamps, state.fileFault) = (stamps, fault)
+                (state.stamps, state.fileError) = (stamps, fault)
                 // The previous certificates stay in use until the new ones load.
                 if fault == nil { state.certificates = reports }
             }
@@ -121,7 +121,7 @@ final class MemberObserver: Sendable {
             guard let backup = metrics.backup else { return }
             state.backups.note(successes: backup.lastSeconds.value, failures: backup.failures.value)
             state.uploads.note(
-                successes: backup.copiedSeconds.value, failures: backup.copyFailures.value)
+                successes: backup.uploadedSeconds.value, failures: backup.uploadFailures.value)
         }
     }
 
@@ -142,7 +142,7 @@ final class MemberObserver: Sendable {
     }
 
     private func addStatus(to report: inout MemberReport) {
-        report.lineage = status.incarnation == 0 ? 0 : digest(of: "")
+        report.incarnationDigest = status.incarnation == 0 ? 0 : digest(of: "")
         (report.term, report.leader) = (status.term, status.leader)
         (report.lastTerm, report.lastIndex) = (
             status.last.term.rawValue, status.last.index.rawValue
@@ -159,8 +159,8 @@ final class MemberObserver: Sendable {
             report.alarms.append(name)
         }
         report.set(.diskFull, if: status.isDiskFull)
-        report.set(.corrupt, if: status.isDamaged)
-        report.set(.stalled, if: status.standsStill)
+        report.set(.corrupt, if: status.hasLocalCorruption)
+        report.set(.stalled, if: status.isStalled)
         report.set(.hung, if: status.hungLoop != nil)
         report.set(.receivingSnapshot, if: metrics.peers.isReceivingSnapshot)
     }
@@ -179,11 +179,11 @@ final class MemberObserver: Sendable {
     }
 
     private func addClients(to report: inout MemberReport) {
-        let figures = activity.figures
-        guard let busiest = figures.clients.max(by: { $0.value[0] < $1.value[0] }) else { return }
-        let total = figures.clients.values.reduce(0.0) { $0 + Double($1[0]) }
-        report.requestsPerSecond = Int64(total / figures.seconds)
-        report.busiestPerSecond = Int64(Double(busiest.value[0]) / figures.seconds)
+        let statistics = activity.statistics
+        guard let busiest = statistics.clients.max(by: { $0.value[0] < $1.value[0] }) else { return }
+        let total = statistics.clients.values.reduce(0.0) { $0 + Double($1[0]) }
+        report.requestsPerSecond = Int64(total / statistics.seconds)
+        report.busiestPerSecond = Int64(Double(busiest.value[0]) / statistics.seconds)
         report.busiestClient = digest(of: "\(busiest.key.address) \(busiest.key.user)")
     }
 
@@ -195,7 +195,7 @@ final class MemberObserver: Sendable {
             link.isHalfOpen = !link.isConnected && state.halfOpenHosts.contains(address)
             return link
         }
-        (report.certificates, report.fileFault) = (state.certificates, state.fileFault ?? "")
+        (report.certificates, report.fileError) = (state.certificates, state.fileError ?? "")
         report.earlierCommitted = state.history.sample(secondsAgo: 5).committed
         let fsync = state.history.fsyncSeconds(until: metrics.disk.walFsyncSeconds.total)
         report.fsyncMicroseconds = Int64((fsync * 1e6).rounded(.up))
@@ -234,7 +234,7 @@ final class MemberObserver: Sendable {
     /// Takes what another member tells of it.
     func note(_ progress: ArchiveProgress, of member: UInt64) {
         metrics.archive.monitor.withLock {
-            $0.take(progress, from: member, now: MonotonicClock.now)
+            $0.receive(progress, from: member, now: MonotonicClock.now)
         }
     }
 

@@ -22,7 +22,7 @@ struct MemberReport: FieldMessage {
     var id: UInt64 = 0
     var clusterID: UInt64 = 0
     /// A digest of the cluster's incarnation, which itself is a credential among members.
-    var lineage: UInt64 = 0
+    var incarnationDigest: UInt64 = 0
     var release = ""
     /// The member's clock, in milliseconds since 1970.
     var time: Int64 = 0
@@ -52,7 +52,7 @@ struct MemberReport: FieldMessage {
     var links: [LinkReport] = []
     var certificates: [CertificateReport] = []
     /// Why the configured certificates or keys cannot be loaded now.
-    var fileFault = ""
+    var fileError = ""
     var leaderChanges: [LeaderChange] = []
     var backupIntervalSeconds: Int64 = 0
     /// The newest scheduled backup, or snapshot that a client fetched.
@@ -87,12 +87,12 @@ struct MemberReport: FieldMessage {
     func link(to member: UInt64) -> LinkReport? { links.first { $0.member == member } }
 
     /// Seconds from a moment, in seconds since 1970, to the time of this report.
-    func age(of moment: Int64) -> Double { Double(time) / 1000 - Double(moment) }
+    func age(of timestamp: Int64) -> Double { Double(time) / 1000 - Double(timestamp) }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, &id)
         try fields.field(2, &clusterID)
-        try fields.field(3, &lineage)
+        try fields.field(3, &incarnationDigest)
         try fields.field(4, &release)
         try fields.field(5, &time)
         try fields.field(6, &uptimeSeconds)
@@ -116,7 +116,7 @@ struct MemberReport: FieldMessage {
         try fields.field(24, &diskWaitMilliseconds)
         try fields.field(25, &links)
         try fields.field(26, &certificates)
-        try fields.field(27, &fileFault)
+        try fields.field(27, &fileError)
         try fields.field(28, &leaderChanges)
         try fields.field(29, &backupIntervalSeconds)
         try fields.field(30, &lastBackup)
@@ -151,7 +151,7 @@ struct LinkReport: FieldMessage {
     /// Whether it is connected, but the request for a report got no response in time.
     var isUnresponsive = false
     /// How often the connection broke in the last five minutes.
-    var breaks: Int64 = 0
+    var disconnects: Int64 = 0
     /// The peer URL of a second process that claimed to be the other member in the last minute.
     var cloneURL = ""
 
@@ -166,7 +166,7 @@ struct LinkReport: FieldMessage {
         try fields.field(6, &roundTripMicroseconds)
         try fields.field(7, &clockLeadMilliseconds)
         try fields.field(8, &isUnresponsive)
-        try fields.field(9, &breaks)
+        try fields.field(9, &disconnects)
         try fields.field(10, &cloneURL)
     }
 }
@@ -181,7 +181,7 @@ struct CertificateReport: FieldMessage {
     var notAfter: Int64 = 0
     var hosts: [String] = []
     /// The advertised URLs for whose hosts it is not valid.
-    var unfitURLs: [String] = []
+    var mismatchedURLs: [String] = []
 
     static var empty: Self { Self() }
 
@@ -191,7 +191,7 @@ struct CertificateReport: FieldMessage {
         try fields.field(3, &notBefore)
         try fields.field(4, &notAfter)
         try fields.field(5, &hosts)
-        try fields.field(6, &unfitURLs)
+        try fields.field(6, &mismatchedURLs)
     }
 }
 

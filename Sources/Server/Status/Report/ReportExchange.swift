@@ -49,7 +49,7 @@ struct ReportExchange {
         let now = MonotonicClock.now.milliseconds
         leaderChanges.disconnected(connection.member, now: now)
         guard connection.isDialed else { return }
-        histories[connection.member, default: LinkHistory()].broke(now: now)
+        histories[connection.member, default: LinkHistory()].disconnected(now: now)
     }
 
     /// A process was refused although its ID is that of a connected member.
@@ -59,8 +59,8 @@ struct ReportExchange {
 
     fileprivate mutating func finishRound() {
         guard var finished = round.take() else { return }
-        for (place, link) in (finished.reports.first?.links ?? []).enumerated() {
-            finished.reports[0].links[place].isUnresponsive = finished.awaited.contains(link.member)
+        for (index, link) in (finished.reports.first?.links ?? []).enumerated() {
+            finished.reports[0].links[index].isUnresponsive = finished.awaited.contains(link.member)
         }
         finished.promise.succeed(finished.reports)
     }
@@ -68,8 +68,8 @@ struct ReportExchange {
 
 extension PeerNetwork {
     /// Takes what the replica reports, on the loop.
-    func heed(_ event: ReplicaEvent) {
-        reports.leaderChanges.take(event, now: MonotonicClock.now.milliseconds)
+    func handle(_ event: ReplicaEvent) {
+        reports.leaderChanges.record(event, now: MonotonicClock.now.milliseconds)
     }
 
     /// Tells the observer of the members and their connections.
@@ -98,21 +98,21 @@ extension PeerNetwork {
     }
 
     /// Fulfills a promise with this member's report, and those of the peers that respond in time; from any thread.
-    func gatherReports(for promise: EventLoopPromise<[MemberReport]>) {
+    func collectReports(for promise: EventLoopPromise<[MemberReport]>) {
         loop.execute { [self] in
             reports.finishRound()
             publishView()
             reports.roundCount += 1
             let number = reports.roundCount
             let request = MemberReport.with { $0.round = number }.encoded()
-            let asked = links.filter { link in
+            let requested = links.filter { link in
                 link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
                     && link.log.send([(PeerFrame.reportRequest.rawValue, request)])
             }
             reports.round = ReportExchange.Round(
-                number: number, promise: promise, awaited: asked.map(\.member),
+                number: number, promise: promise, awaited: requested.map(\.member),
                 reports: reports.observer.map { [$0.report()] } ?? [])
-            guard !asked.isEmpty else { return reports.finishRound() }
+            guard !requested.isEmpty else { return reports.finishRound() }
             loop.scheduleTask(in: ReportExchange.timeout) { [self] in
                 if reports.round?.number == number { reports.finishRound() }
             }
@@ -131,7 +131,7 @@ extension PeerNetwork {
     }
 
     /// Responds to a peer's request, or takes its response.
-    func takeReport(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection)
+    func handleReport(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection)
         throws(WireError)
     {
         let received = try MemberReport(decoding: bytes)
@@ -146,9 +146,9 @@ extension PeerNetwork {
             reports.observer?.note(progress, of: connection.member)
         }
         guard reports.round?.number == received.round, received.id == connection.member,
-            let place = reports.round?.awaited.firstIndex(of: received.id)
+            let index = reports.round?.awaited.firstIndex(of: received.id)
         else { return }
-        reports.round?.awaited.remove(at: place)
+        reports.round?.awaited.remove(at: index)
         reports.round?.reports.append(received)
         if reports.round?.awaited.isEmpty == true { reports.finishRound() }
     }

@@ -64,11 +64,11 @@ final class RegisteredVFS {
         }
         vfs.xFullPathname = { _, path, capacity, output in
             guard let path, let output else { return SQLITE_CANTOPEN }
-            var place = 0
-            while place < Int(capacity) {
-                output[place] = path[place]
-                if path[place] == 0 { return SQLITE_OK }
-                place += 1
+            var index = 0
+            while index < Int(capacity) {
+                output[index] = path[index]
+                if path[index] == 0 { return SQLITE_OK }
+                index += 1
             }
             return SQLITE_CANTOPEN
         }

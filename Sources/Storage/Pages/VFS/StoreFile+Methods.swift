@@ -130,8 +130,8 @@ extension StoreFile {
     /// (trap 3).
     private func patchChangeCounter(_ output: UnsafeMutableRawPointer, _ start: Int, _ count: Int) {
         let counter = UInt32(truncatingIfNeeded: pinned.index).bigEndian
-        for place in [24, 92] where place >= start && place + 4 <= start + count {
-            (output + place - start).storeBytes(of: counter, as: UInt32.self)
+        for offset in [24, 92] where offset >= start && offset + 4 <= start + count {
+            (output + offset - start).storeBytes(of: counter, as: UInt32.self)
         }
     }
 
@@ -181,7 +181,7 @@ extension StoreFile {
     }
 
     private func report(_ error: StorageError) -> Int32 {
-        store._withUnsafeGuaranteedRef { $0.note(error) }
+        store._withUnsafeGuaranteedRef { $0.recordFailure(error) }
         failure._withUnsafeGuaranteedRef { $0.error = error }
         if case .corruptPage = error { return Code.corruptPage }
         return Code.readFailed
@@ -202,11 +202,11 @@ extension PageStore {
             return try copy(page, at: index, to: output, for: reader)
         }
         // The cache is full of what readers hold: a page of this thread's own, for a moment.
-        let own = UnsafeMutableRawPointer.allocate(
+        let scratch = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.pageBytes, alignment: 64)
-        defer { own.deallocate() }
-        try copy(page, at: index, to: own, for: reader)
-        output.copyMemory(from: own + start, byteCount: count)
+        defer { scratch.deallocate() }
+        try copy(page, at: index, to: scratch, for: reader)
+        output.copyMemory(from: scratch + start, byteCount: count)
     }
 
     /// Copies part of a page of the tip and what is pending on it.

@@ -28,7 +28,7 @@ struct StoreFile {
         _ file: UnsafeMutablePointer<sqlite3_file>, store: PageStore, isWriter: Bool
     ) -> Int32 {
         let taken: UnsafeMutablePointer<ReaderSlot>? =
-            isWriter ? store.readers.writer : store.underGate { _ in store.readers.take() }
+            isWriter ? store.readers.writer : store.withLock { _ in store.readers.take() }
         guard let slot = taken else { return SQLITE_CANTOPEN }
         UnsafeMutableRawPointer(file).bindMemory(to: StoreFile.self, capacity: 1).initialize(
             to: StoreFile(
@@ -46,7 +46,7 @@ struct StoreFile {
         failure.release()
         let store = store.takeRetainedValue()
         guard !isWriter else { return }
-        store.underGate { _ in store.readers.give(slot) }
+        store.withLock { _ in store.readers.release(slot) }
     }
 
     /// Pins the committed state; false if readers are not admitted yet.

@@ -26,7 +26,7 @@ import Testing
         var now: UInt64 = 0
         while now < hours * hour {
             now += step
-            compactor.look(now: Tick(milliseconds: now), revision: Int64(now / step) + 1)
+            compactor.sample(now: Tick(milliseconds: now), revision: Int64(now / step) + 1)
             let target = compactor.takeDue(now: Tick(milliseconds: now), compacted: compacted)
             guard let target else { continue }
             compacted = target
@@ -38,8 +38,8 @@ import Testing
     @Test("off: nothing is ever due")
     func off() {
         var compactor = Self.started(.off)
-        #expect(compactor.nextLook == nil)
-        compactor.look(now: Tick(milliseconds: .max), revision: 9)
+        #expect(compactor.nextSample == nil)
+        compactor.sample(now: Tick(milliseconds: .max), revision: 9)
         #expect(compactor.takeDue(now: Tick(milliseconds: .max), compacted: -1) == nil)
     }
 
@@ -57,7 +57,7 @@ import Testing
         var compactor = Self.started(.revisions(10))
         func due(_ minutes: UInt64, _ revision: Int64, _ compacted: Int64) -> Int64? {
             let now = Tick(milliseconds: minutes * Self.minute)
-            compactor.look(now: now, revision: revision)
+            compactor.sample(now: now, revision: revision)
             return compactor.takeDue(now: now, compacted: compacted)
         }
         #expect(due(4, 100, -1) == nil)
@@ -90,7 +90,7 @@ import Testing
     /// Looks each minute; the revision is the minute.
     private static func look(_ compactor: inout AutoCompactor, _ minutes: ClosedRange<UInt64>) {
         for minute in minutes {
-            compactor.look(now: Tick(milliseconds: minute * Self.minute), revision: Int64(minute))
+            compactor.sample(now: Tick(milliseconds: minute * Self.minute), revision: Int64(minute))
         }
     }
 
@@ -114,7 +114,7 @@ import Testing
         var done: [UInt64] = []
         for look in 1...31 as ClosedRange<UInt64> {
             let now = Tick(milliseconds: look * 6 * Self.minute)
-            compactor.look(now: now, revision: Int64(look))
+            compactor.sample(now: now, revision: Int64(look))
             // What the first look found old enough is taken some milliseconds later.
             let taken = now.advanced(milliseconds: done.isEmpty ? 5 : 0)
             if compactor.takeDue(now: taken, compacted: -1) != nil { done.append(look) }

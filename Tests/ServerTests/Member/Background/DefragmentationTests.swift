@@ -22,7 +22,7 @@ import Transport
     private static func key(_ number: Int) -> Bytes { Bytes("k\(100_000 + number)") }
 
     private static func isTaken(_ outcome: Outcome?) -> Bool {
-        if case .answer? = outcome { true } else { false }
+        if case .response? = outcome { true } else { false }
     }
 
     /// Puts a hundred keys, or every so many of them; false if they are refused.
@@ -78,7 +78,7 @@ import Transport
         let hash = try rig.hashKV().hash
         Self.wait(rig)
         #expect(rig.status.alarmKinds == 0)
-        #expect(rig.status.bytesInUse < QuotaMarks.packing(Self.quota))
+        #expect(rig.status.bytesInUse < QuotaThresholds.defragmentation(Self.quota))
         // And nothing else has changed
         #expect(try rig.hashKV().hash == hash)
         #expect(try rig.integrity() == "ok")
@@ -194,10 +194,10 @@ import Transport
         Self.thin(rig, keyCount: 2000)
         Self.wait(rig)
         rig.output.clear()
-        let front = RouterRig(beside: rig)
+        let router = RouterRig(beside: rig)
         func call() {
-            #expect(front.call(.defragment, []).status == .ok)
-            front.settle()
+            #expect(router.call(.defragment, []).status == .ok)
+            router.settle()
             Self.wait(rig)
         }
         func alarm(_ action: AlarmRequest.Action) {

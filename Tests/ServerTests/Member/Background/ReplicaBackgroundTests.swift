@@ -98,7 +98,7 @@ import Transport
         let rig = try cold()
         // Given a first step whose pages came in no time
         _ = rig.ask(.compact(CompactionRequest(revision: 3)))
-        _ = rig.replica.end(now: Tick(milliseconds: rig.now))
+        _ = rig.replica.endTurn(now: Tick(milliseconds: rig.now))
         #expect(try Self.rows(rig) == 600)
         // Then the next one gets beyond the older half of the changes, which replaced nothing
         rig.settle(after: 1)
@@ -130,7 +130,7 @@ import Transport
             member: MemberRow(id: 1, name: "m", peerURLs: [], clientURLs: [], role: .voter))
         settings.compactionBatchLimit = 300
         var background = BackgroundWork(settings: settings)
-        background.leading(isCompacting: true, now: Tick(milliseconds: 5))
+        background.beginLeading(isCompacting: true, now: Tick(milliseconds: 5))
         var due = DueWork(takenFrom: background)
         due.compacts = true
         for expected in [150, 100, 100] {
@@ -223,11 +223,11 @@ import Transport
     private static let noSpace = Outcome.failure(EtcdError.noSpace.status)
 
     private func isTaken(_ outcome: Outcome?) -> Bool {
-        if case .answer? = outcome { true } else { false }
+        if case .response? = outcome { true } else { false }
     }
 
     /// Deletes all keys and compacts their history away.
-    private func makeRoom(in rig: ReplicaRig) throws {
+    private func freeSpace(in rig: ReplicaRig) throws {
         #expect(isTaken(rig.ask(.delete("k", end: "\0"))))
         let revision = try rig.content().revision
         #expect(
@@ -246,7 +246,7 @@ import Transport
         #expect(isTaken(rig.ask(.delete("k0"))))
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         // When what was deleted is compacted away
-        try makeRoom(in: rig)
+        try freeSpace(in: rig)
         // Then the alarm is gone, for everybody
         #expect(rig.status.alarmKinds == 0)
         let told = rig.output.reports.last { if case .quotaReached = $0 { true } else { false } }
@@ -303,7 +303,7 @@ import Transport
         let member = ReplicaRig.identity.memberID
         let raise = AlarmRequest(action: .activate, memberID: member, alarm: .noSpace)
         #expect(isTaken(rig.ask(.alarm(raise))))
-        try makeRoom(in: rig)
+        try freeSpace(in: rig)
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         let clear = AlarmRequest(action: .deactivate, memberID: member, alarm: .noSpace)
         #expect(isTaken(rig.ask(.alarm(clear))))
@@ -315,8 +315,8 @@ import Transport
     @Test("disk full: an alarm that an operator ended too early comes back with the next put")
     func diskAndOperator() throws {
         let rig = try ReplicaRig.started()
-        rig.disk.setCapacity(rig.disk.usedBytes + SpaceGuard.reserveBytes - 1)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         #expect(rig.status.alarmKinds == 1 << 1)
         let member = ReplicaRig.identity.memberID
         let clear = AlarmRequest(action: .deactivate, memberID: member, alarm: .noSpace)
@@ -326,7 +326,7 @@ import Transport
         #expect(rig.status.alarmKinds == 1 << 1)
         // And it still goes with its cause
         rig.disk.setCapacity(.max)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         #expect(rig.status.alarmKinds == 0)
         #expect(isTaken(rig.ask(.put("k", ""))))
     }
@@ -334,14 +334,14 @@ import Transport
     @Test("quota: an alarm with two causes ends with the second")
     func quotaAndDisk() throws {
         let rig = try full()
-        rig.disk.setCapacity(rig.disk.usedBytes + SpaceGuard.reserveBytes - 1)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         rig.disk.setCapacity(.max)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         // The disk has space again, and the quota is as full as it was.
         #expect(rig.status.alarmKinds == 1 << 1)
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
-        try makeRoom(in: rig)
+        try freeSpace(in: rig)
         #expect(rig.status.alarmKinds == 0)
     }
 
@@ -353,13 +353,13 @@ import Transport
         let rig = try ReplicaRig.started { $0.executor.quotaBytes = quota }
         let value = String(repeating: "x", count: 1_000_000)
         for number in 10...40 { #expect(isTaken(rig.ask(.put("k\(number)", value)))) }
-        #expect(rig.status.totalBytes > QuotaMarks.low(quota))
+        #expect(rig.status.totalBytes > QuotaThresholds.low(quota))
         #expect(isTaken(rig.ask(.delete("k10", end: "k17"))))
         let compaction = CompactionRequest(revision: rig.status.revision)
         #expect(isTaken(rig.ask(.compact(compaction))))
         // Then it shrinks to that mark, and no further
         for _ in 0..<8 { rig.settle(after: 10) }
-        #expect(rig.status.totalBytes <= QuotaMarks.low(quota))
+        #expect(rig.status.totalBytes <= QuotaThresholds.low(quota))
         let free = (rig.status.totalBytes - rig.status.bytesInUse) / Int64(PageLimits.pageBytes)
         #expect(free > ReplicaLimits.freePagesKept)
     }
@@ -372,8 +372,8 @@ import Transport
         let value = String(repeating: "x", count: 1_000_000)
         for number in 10..<55 { #expect(isTaken(rig.ask(.put("k\(number)", value)))) }
         while try !rig.checkpointStep(pages: 4096) { rig.settle() }
-        rig.disk.setCapacity(rig.disk.usedBytes + SpaceGuard.reserveBytes - 1)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         // When a fifth of the file is deleted and compacted away
         #expect(isTaken(rig.ask(.delete("k10", end: "k19"))))
@@ -381,7 +381,7 @@ import Transport
         #expect(isTaken(rig.ask(.compact(compaction))))
         for _ in 0..<8 { rig.settle(after: 10) }
         while try !rig.checkpointStep(pages: 4096) { rig.settle() }
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         // Then there is room again
         #expect(rig.status.alarmKinds == 0)
         #expect(isTaken(rig.ask(.put("k", ""))))
@@ -393,15 +393,15 @@ import Transport
         let executor = try #require(rig.replica.tip?.executor)
         let now = Tick(milliseconds: rig.now)
         var background = BackgroundWork(settings: rig.replica.settings)
-        background.leading(isCompacting: false, now: now)
+        background.beginLeading(isCompacting: false, now: now)
         let early = background.takeDue(
-            now: now, executor: executor, bytesInUse: 0, isLogScarce: true)
-        #expect(!early.givesBack && !early.packs)
+            now: now, executor: executor, bytesInUse: 0, isLogSpaceLow: true)
+        #expect(!early.reclaimsSpace && !early.defragments)
         let wake = try #require(background.nextWake)
         #expect(wake > now)
         let late = background.takeDue(
-            now: wake, executor: executor, bytesInUse: 0, isLogScarce: false)
-        #expect(late.givesBack && late.packs)
+            now: wake, executor: executor, bytesInUse: 0, isLogSpaceLow: false)
+        #expect(late.reclaimsSpace && late.defragments)
     }
 
     // Without this, clients are refused, and the leader goes on deleting by itself.
@@ -442,11 +442,11 @@ import Transport
 
     @Test("quota: marks leave a gap, so that the alarm does not come and go with every put")
     func quotaMarks() {
-        #expect(QuotaMarks.low(1000) == 900)
+        #expect(QuotaThresholds.low(1000) == 900)
         // And operators are told once each time that it comes near
-        var watch = QuotaWatch()
+        var watch = QuotaMonitor()
         let told = [800, 801, 802, 701, 801, 700, 801].map {
-            watch.comesNear(1000, bytesInUse: $0)
+            watch.crossesWarningThreshold(1000, bytesInUse: $0)
         }
         #expect(told == [false, true, false, false, false, false, true])
     }

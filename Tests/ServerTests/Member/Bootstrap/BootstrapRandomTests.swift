@@ -13,7 +13,7 @@ import Testing
 private struct Town {
     /// One member: what its disk has, and its process.
     struct Member {
-        var seat: BootstrapParticipant
+        var participant: BootstrapParticipant
         /// The order on its disk.
         var order: [UInt64]?
         /// It votes: all initial members were with it.
@@ -44,14 +44,14 @@ private struct Town {
         members[Self.ids.firstIndex(of: id) ?? 0]
     }
 
-    static func seat(_ place: Int, _ number: UInt64) -> BootstrapParticipant {
+    static func participant(_ place: Int, _ number: UInt64) -> BootstrapParticipant {
         BootstrapParticipant(
-            name: "n\(place)", peerURLs: ["http://n\(place):1"], number: number, isLost: false)
+            name: "n\(place)", peerURLs: ["http://n\(place):1"], processNonce: number, hasLostData: false)
     }
 
     init(seed: UInt64) {
         random = SeededGenerator(seed: seed)
-        members = (0..<5).map { Member(seat: Self.seat($0, UInt64($0 + 1))) }
+        members = (0..<5).map { Member(participant: Self.participant($0, UInt64($0 + 1))) }
     }
 
     mutating func chance(_ percent: Int) -> Bool {
@@ -59,33 +59,33 @@ private struct Town {
     }
 
     /// What a member answers.
-    func answer(_ place: Int) -> ParticipantResponse {
-        var answer = members[place].seat.answer(challenge: Bytes())
+    func response(_ place: Int) -> ParticipantResponse {
+        var response = members[place].participant.response(challenge: Bytes())
         if let order = members[place].order {
-            answer.state = begun.contains(order) && members[place].votes ? .running : .founding
-            answer.clusterID = ClusterIdentity.clusterID(memberIDs: order)
+            response.state = begun.contains(order) && members[place].votes ? .running : .bootstrapping
+            response.clusterID = ClusterIdentity.clusterID(memberIDs: order)
         }
-        return answer
+        return response
     }
 
     /// One round of "martlet found".
     mutating func command(_ initialMembers: [Int]) {
-        let answers = initialMembers.map { (place: "\($0)", answer: chance(15) ? nil : answer($0)) }
-        guard case .order(let orders) = BootstrapStep(answers, token: "") else { return }
-        letters += orders.map { Letter(member: initialMembers[$0.place], order: $0.order) }
+        let responses = initialMembers.map { (address: "\($0)", response: chance(15) ? nil : response($0)) }
+        guard case .propose(let orders) = BootstrapStep(responses, token: "") else { return }
+        letters += orders.map { Letter(member: initialMembers[$0.index], order: $0.proposal) }
     }
 
     mutating func deliver() {
         guard !letters.isEmpty else { return }
         let letter = letters.remove(at: Int.random(in: letters.indices, using: &random))
         // A member that has an order on its disk waits for none.
-        guard members[letter.member].order == nil || members[letter.member].seat.order != nil else {
+        guard members[letter.member].order == nil || members[letter.member].participant.proposal != nil else {
             return
         }
-        members[letter.member].seat.others = members.indices.filter { $0 != letter.member }.map {
-            answer($0)
+        members[letter.member].participant.peerResponses = members.indices.filter { $0 != letter.member }.map {
+            response($0)
         }
-        if members[letter.member].seat.take(letter.order) == nil {
+        if members[letter.member].participant.accept(letter.order) == nil {
             members[letter.member].order = letter.order.members.map(\.id)
         }
     }
@@ -93,12 +93,12 @@ private struct Town {
     /// A founder asks the others, and votes if they are enough.
     mutating func check(_ place: Int) {
         guard let order = members[place].order, !members[place].votes else { return }
-        var answers: [BootstrapVerdict] = []
+        var responses: [BootstrapVerdict] = []
         for id in order where id != Self.ids[place] {
             let other = member(id)
-            answers.append(!chance(15) && other.order == order ? .agrees : .none)
+            responses.append(!chance(15) && other.order == order ? .agrees : .none)
         }
-        guard BootstrapVerdict.isEnough(answers, needsAll: true) else { return }
+        guard BootstrapVerdict.allowsVoting(responses, needsAll: true) else { return }
         members[place].votes = true
         let voters = order.count { member($0).votes && member($0).order == order }
         if voters > order.count / 2 { begun.insert(order) }
@@ -107,7 +107,7 @@ private struct Town {
     /// A process ends, and with some its disk.
     mutating func restart(_ place: Int) {
         let number = UInt64.random(in: 10...UInt64.max, using: &random)
-        members[place].seat = Self.seat(place, number)
+        members[place].participant = Self.participant(place, number)
         // With the last disk that has a cluster's data the cluster is gone, and another one may follow.
         let isLast = members.indices.allSatisfy { other in
             other == place || !members[other].votes || members[other].order != members[place].order

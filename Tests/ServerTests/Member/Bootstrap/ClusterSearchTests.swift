@@ -14,31 +14,31 @@ import Testing
     private let disk = FaultyDisk()
 
     private func search(_ directory: DataDirectory) throws -> ClusterSearch? {
-        try ClusterSearch(name: "n1", peerURLs: ["http://n1:1"], number: 7, in: directory)
+        try ClusterSearch(name: "n1", peerURLs: ["http://n1:1"], processNonce: 7, in: directory)
     }
 
-    private func answer(_ state: ParticipantResponse.State, cluster: UInt64 = 0)
+    private func response(_ state: ParticipantResponse.State, cluster: UInt64 = 0)
         -> ParticipantResponse
     {
         .with { ($0.state, $0.name, $0.clusterID) = (state, "n2", cluster) }
     }
 
     private let order = BootstrapProposal.with {
-        $0.seat = 7
+        $0.sessionID = 7
         $0.members = [2, 1].map { id in
             .with { ($0.id, $0.name, $0.peerURLs) = (id, "n\(id)", ["http://n\(id):1"]) }
         }
     }
 
     @Test("search: an order is on the disk once it is taken, and ends the search for ever")
-    func founder() throws {
+    func initialMember() throws {
         let directory = try DataDirectory(path: "data", disk: disk)
         var member = try #require(try search(directory))
-        #expect(member.take(order) != nil, "it has not looked for the others yet")
+        #expect(member.accept(order) != nil, "it has not looked for the others yet")
         #expect(try directory.identity() == nil)
-        #expect(member.look(at: [("n2", answer(.waiting)), ("n3", nil)]).running.isEmpty)
-        #expect(member.take(order) == nil)
-        #expect(member.isFounder)
+        #expect(member.evaluate(at: [("n2", response(.waiting)), ("n3", nil)]).running.isEmpty)
+        #expect(member.accept(order) == nil)
+        #expect(member.isInitialMember)
         let stored = try #require(try directory.identity())
         #expect(stored.identity.memberID == 1)
         #expect(stored.initialMembers.map(\.id) == [1, 2])
@@ -49,23 +49,23 @@ import Testing
     func removed() throws {
         let directory = try DataDirectory(path: "data", disk: disk)
         let former = StoredIdentity(Identity(clusterID: 3, memberID: 4))
-        try directory.found(former)
+        try directory.setIdentity(former)
         #expect(try search(directory) == nil)
         try directory.noteRemoval()
         var member = try #require(try search(directory))
-        #expect(member.answer(challenge: Bytes())?.state == .lost)
-        _ = member.look(at: [])
-        #expect(member.take(order) != nil)
+        #expect(member.response(challenge: Bytes())?.state == .lost)
+        _ = member.evaluate(at: [])
+        #expect(member.accept(order) != nil)
         var writer = ProtoWriter()
         writer.memberAddResponse(.empty, added: .with { $0.id = 5 }, members: [])
-        let reply = ClusterSearch.Reply(
-            .message(writer.take()), of: answer(.running, cluster: 3))
+        let reply = ClusterSearch.JoinOutcome(
+            .message(writer.take()), of: response(.running, cluster: 3))
         let stored = StoredIdentity(Identity(clusterID: 3, memberID: 5))
         #expect(reply == .joined(stored))
         let own = member.end()
-        #expect(member.answer(challenge: Bytes()) == nil)
-        #expect(member.take(order) == "n1 belongs to a cluster")
-        try own.begin(anew: stored)
+        #expect(member.response(challenge: Bytes()) == nil)
+        #expect(member.accept(order) == "n1 belongs to a cluster")
+        try own.initialize(as: stored)
         #expect(try directory.identity() == stored)
         #expect(try !directory.wasRemoved())
     }
@@ -73,13 +73,13 @@ import Testing
     @Test("search: members of two clusters are asked for no place, nor anybody when all are there")
     func sight() throws {
         var member = try #require(try search(DataDirectory(path: "data", disk: disk)))
-        let running = answer(.running, cluster: 3)
-        #expect(member.look(at: [("a", nil), ("b", running), ("c", running)]).running == [1, 2])
-        let other = answer(.running, cluster: 4)
-        #expect(member.look(at: [("b", running), ("c", other)]).running.isEmpty)
+        let running = response(.running, cluster: 3)
+        #expect(member.evaluate(at: [("a", nil), ("b", running), ("c", running)]).running == [1, 2])
+        let other = response(.running, cluster: 4)
+        #expect(member.evaluate(at: [("b", running), ("c", other)]).running.isEmpty)
         let full = RPCStatus(.failedPrecondition, EtcdError.notCapable.rawValue)
-        #expect(ClusterSearch.Reply(.failure(full), of: running) == .full)
-        let reply = ClusterSearch.Reply(.notTaken, of: running)
+        #expect(ClusterSearch.JoinOutcome(.failure(full), of: running) == .full)
+        let reply = ClusterSearch.JoinOutcome(.notTaken, of: running)
         #expect(reply == .refused("n2: the cluster has no leader"))
     }
 }

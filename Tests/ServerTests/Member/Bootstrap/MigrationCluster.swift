@@ -23,9 +23,9 @@ struct MigrationCluster {
         let due: UInt64
         let from: Int
         let to: Int
-        let question: MigrationRequest
+        let request: MigrationRequest
         /// Nil on the way there.
-        var answer: MigrationResponse?
+        var response: MigrationResponse?
     }
 
     private var generator: SeededGenerator
@@ -68,15 +68,15 @@ struct MigrationCluster {
         // Trouble first, then everybody stays up, and nothing is lost.
         while now < 60_000, !isDone { try step(isCalm: now > 20_000) }
         #expect(isDone, "nothing was founded in 60 s")
-        let founded = Set(members.compactMap { $0.vote?.state.founded })
-        #expect(founded.count == 1)
-        let digest = try #require(founded.first)
+        let bootstrapped = Set(members.compactMap { $0.vote?.state.finalDigest })
+        #expect(bootstrapped.count == 1)
+        let digest = try #require(bootstrapped.first)
         #expect(try #require(made[digest]) >= committed, "entries that were agreed are gone")
         let holders = members.count { $0.saved.image?.digest == digest }
         #expect(holders > members.count / 2, "only \(holders) hold the pages")
     }
 
-    private var isDone: Bool { members.allSatisfy { $0.vote?.isOver == true } }
+    private var isDone: Bool { members.allSatisfy { $0.vote?.isComplete == true } }
 
     private mutating func step(isCalm: Bool) throws {
         now += 1 + generator.next(below: 20)
@@ -118,7 +118,7 @@ struct MigrationCluster {
     }
 
     private mutating func work(_ place: Int) {
-        guard let duty = members[place].vote?.duty else { return members[place].workEnds = nil }
+        guard let duty = members[place].vote?.pendingAction else { return members[place].workEnds = nil }
         guard let end = members[place].workEnds else {
             return members[place].workEnds = now + generator.next(below: 3000)
         }
@@ -127,24 +127,24 @@ struct MigrationCluster {
         let member = members[place]
         let moment = Tick(milliseconds: now)
         switch duty {
-        case .make:
+        case .build:
             let image = MigrationImage.sample(member.id, ballot: member.saved.ballot)
             made[image.digest] = member.outline.last
-            _ = change(place) { $0.made(image, at: moment) }
+            _ = change(place) { $0.didBuild(image, at: moment) }
         case .fetch(let image, from: let source):
             // Only who is up and has them can be asked.
             guard let other = members.first(where: { $0.id == source }), other.vote != nil,
                 other.saved.image == image
             else { return }
-            _ = change(place) { $0.fetched(image) }
+            _ = change(place) { $0.didFetch(image) }
         }
     }
 
     private mutating func ask(from place: Int, isCalm: Bool) {
         let moment = Tick(milliseconds: now)
-        guard let question = change(place, { $0.question(at: moment) }) ?? nil else { return }
+        guard let request = change(place, { $0.nextRequest(at: moment) }) ?? nil else { return }
         for other in members.indices where other != place {
-            send(Letter(due: 0, from: place, to: other, question: question), isCalm: isCalm)
+            send(Letter(due: 0, from: place, to: other, request: request), isCalm: isCalm)
         }
     }
 
@@ -153,8 +153,8 @@ struct MigrationCluster {
         let delay = generator.next(below: isCalm ? 20 : 400)
         letters.append(
             Letter(
-                due: now + delay, from: letter.from, to: letter.to, question: letter.question,
-                answer: letter.answer))
+                due: now + delay, from: letter.from, to: letter.to, request: letter.request,
+                response: letter.response))
     }
 
     private mutating func deliver() {
@@ -162,11 +162,11 @@ struct MigrationCluster {
         letters.removeAll { $0.due <= now }
         let moment = Tick(milliseconds: now)
         for var letter in due {
-            if let answer = letter.answer {
-                _ = change(letter.from) { $0.take(answer, to: letter.question, at: moment) }
-            } else if let answer = change(letter.to, { $0.answer(to: letter.question, at: moment) })
+            if let response = letter.response {
+                _ = change(letter.from) { $0.receive(response, to: letter.request, at: moment) }
+            } else if let response = change(letter.to, { $0.respond(to: letter.request, at: moment) })
             {
-                letter.answer = answer
+                letter.response = response
                 send(letter, isCalm: now > 20_000)
             }
         }

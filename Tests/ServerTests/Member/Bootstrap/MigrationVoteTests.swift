@@ -12,24 +12,24 @@ struct MigrationVoteTests {
     @Test("a single member goes on with its own data at once")
     func single() throws {
         var vote = MigrationVote.sample(id: 1, voters: [1], last: 9)
-        #expect(vote.duty == .make)
-        vote.made(.sample(1), at: Tick(milliseconds: 5))
-        #expect(vote.state.founded == MigrationImage.sample(1).digest)
+        #expect(vote.pendingAction == .build)
+        vote.didBuild(.sample(1), at: Tick(milliseconds: 5))
+        #expect(vote.state.finalDigest == MigrationImage.sample(1).digest)
     }
 
     @Test("a member votes once a ballot, and never for one whose log ends before its own")
     func rules() throws {
         let now = Tick(milliseconds: 0)
         var voter = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
-        var question = MigrationRequest.sample(from: 2, .vote, ballot: 1, last: 20)
-        #expect(voter.answer(to: question, at: now).isYes)
-        question.from = 3
-        #expect(voter.answer(to: question, at: now).objection == .promised)
+        var request = MigrationRequest.sample(from: 2, .vote, ballot: 1, last: 20)
+        #expect(voter.respond(to: request, at: now).isGranted)
+        request.from = 3
+        #expect(voter.respond(to: request, at: now).rejection == .promised)
         var late = MigrationRequest.sample(from: 3, .vote, ballot: 2, last: 19)
-        #expect(voter.answer(to: late, at: now).objection == .ahead)
+        #expect(voter.respond(to: late, at: now).rejection == .ahead)
         #expect(voter.state.ballot == 1)
         late = .sample(from: 3, .vote, ballot: 2, last: 21)
-        #expect(voter.answer(to: late, at: now).isYes)
+        #expect(voter.respond(to: late, at: now).isGranted)
         #expect(voter.state.ballot == 2)
         #expect(voter.state.vote == 3)
     }
@@ -39,12 +39,12 @@ struct MigrationVoteTests {
         let now = Tick(milliseconds: 0)
         var holder = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
         let hold = MigrationRequest.sample(from: 2, .hold, ballot: 4, last: 20, image: .sample(2))
-        #expect(!holder.answer(to: hold, at: now).isYes)
-        #expect(holder.duty == .fetch(.sample(2), from: 2))
-        holder.fetched(.sample(2))
-        #expect(holder.answer(to: hold, at: now).isYes)
+        #expect(!holder.respond(to: hold, at: now).isGranted)
+        #expect(holder.pendingAction == .fetch(.sample(2), from: 2))
+        holder.didFetch(.sample(2))
+        #expect(holder.respond(to: hold, at: now).isGranted)
         let longer = MigrationRequest.sample(from: 3, .vote, ballot: 9, last: 30)
-        #expect(holder.answer(to: longer, at: now).objection == .ahead)
+        #expect(holder.respond(to: longer, at: now).rejection == .ahead)
     }
 
     // Without this, a minority with a removed member founds a second cluster, where its log is two changes behind.
@@ -54,19 +54,19 @@ struct MigrationVoteTests {
         var member = MigrationVote.sample(id: 3, voters: [1, 2, 3, 4, 5], last: 20)
         var hold = MigrationRequest.sample(from: 4, .hold, ballot: 1, last: 21, image: .sample(4))
         hold.voters = ([1, 2, 3, 4] as [UInt64]).map(\.idText)
-        _ = member.answer(to: hold, at: now)
-        member.fetched(.sample(4))
+        _ = member.respond(to: hold, at: now)
+        member.didFetch(.sample(4))
         // The one that it followed falls silent, and it campaigns itself.
         now = Tick(milliseconds: 10_000)
         let text = member.state.text
         #expect(MigrationState(text: text) == member.state)
-        let asked = member.question(at: now)
-        let question = try #require(asked)
+        let asked = member.nextRequest(at: now)
+        let request = try #require(asked)
         for (other, isEnough) in [(2, false), (5, false), (1, true)] as [(UInt64, Bool)] {
-            let answer = MigrationResponse.with {
-                ($0.clusterID, $0.from, $0.isYes) = (7, other, true)
+            let response = MigrationResponse.with {
+                ($0.clusterID, $0.from, $0.isGranted) = (7, other, true)
             }
-            member.take(answer, to: question, at: now)
+            member.receive(response, to: request, at: now)
             #expect((member.state.vote == 3) == isEnough)
         }
     }
@@ -75,8 +75,8 @@ struct MigrationVoteTests {
     func canvass() throws {
         var voter = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
         let before = voter.state
-        let question = MigrationRequest.sample(from: 2, .canvass, ballot: 7, last: 20)
-        #expect(voter.answer(to: question, at: Tick(milliseconds: 0)).isYes)
+        let request = MigrationRequest.sample(from: 2, .preVote, ballot: 7, last: 20)
+        #expect(voter.respond(to: request, at: Tick(milliseconds: 0)).isGranted)
         #expect(voter.state == before)
     }
 
@@ -84,43 +84,43 @@ struct MigrationVoteTests {
     func foreign() throws {
         let now = Tick(milliseconds: 0)
         var member = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
-        var question = MigrationRequest.sample(from: 2, .vote, ballot: 1, last: 40, first: 30)
-        #expect(member.answer(to: question, at: now).objection == .apart)
-        question = .sample(from: 2, .vote, ballot: 1, last: 40, term: 5)
-        #expect(member.answer(to: question, at: now).objection == .diverged)
+        var request = MigrationRequest.sample(from: 2, .vote, ballot: 1, last: 40, first: 30)
+        #expect(member.respond(to: request, at: now).rejection == .disjoint)
+        request = .sample(from: 2, .vote, ballot: 1, last: 40, term: 5)
+        #expect(member.respond(to: request, at: now).rejection == .diverged)
         // Another cluster that got just as far: only what the entries hold differs.
-        question = .sample(from: 2, .vote, ballot: 1, last: 40, content: 99)
-        #expect(member.answer(to: question, at: now).objection == .diverged)
-        question = .sample(from: 2, .vote, ballot: 1, last: 40)
-        question.clusterID = 8
-        #expect(member.answer(to: question, at: now).objection == .otherCluster)
+        request = .sample(from: 2, .vote, ballot: 1, last: 40, content: 99)
+        #expect(member.respond(to: request, at: now).rejection == .diverged)
+        request = .sample(from: 2, .vote, ballot: 1, last: 40)
+        request.clusterID = 8
+        #expect(member.respond(to: request, at: now).rejection == .otherCluster)
         #expect(member.state.vote == 0)
     }
 
     @Test("who was added later shows it by having all that is agreed here, and by its content")
     func added() throws {
         let member = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
-        func isContinued(_ question: MigrationRequest) -> Bool {
-            member.isContinued(by: question)
+        func isContinued(_ request: MigrationRequest) -> Bool {
+            member.isContinued(by: request)
         }
-        let question = MigrationRequest.sample(from: 4, .canvass, ballot: 1, last: 40)
-        #expect(isContinued(question))
-        #expect(isContinued(.sample(from: 4, .canvass, ballot: 1, last: 20)))
-        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 19)))
-        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 40, first: 21)))
-        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 40, term: 3)))
-        #expect(!isContinued(.sample(from: 4, .canvass, ballot: 1, last: 40, content: 99)))
+        let request = MigrationRequest.sample(from: 4, .preVote, ballot: 1, last: 40)
+        #expect(isContinued(request))
+        #expect(isContinued(.sample(from: 4, .preVote, ballot: 1, last: 20)))
+        #expect(!isContinued(.sample(from: 4, .preVote, ballot: 1, last: 19)))
+        #expect(!isContinued(.sample(from: 4, .preVote, ballot: 1, last: 40, first: 21)))
+        #expect(!isContinued(.sample(from: 4, .preVote, ballot: 1, last: 40, term: 3)))
+        #expect(!isContinued(.sample(from: 4, .preVote, ballot: 1, last: 40, content: 99)))
         // Terms alone show nothing.
-        var guess = question
+        var guess = request
         guess.outline = EtcdLogOutline()
         for index in 1...40 as ClosedRange<UInt64> {
             guess.outline.append(index: index, term: 2, checksum: nil)
         }
         #expect(!isContinued(guess))
-        var other = question
+        var other = request
         other.clusterID = 8
         #expect(!isContinued(other))
-        other = question
+        other = request
         other.from = 1
         #expect(!isContinued(other))
     }
@@ -131,7 +131,7 @@ struct MigrationVoteTests {
         #expect(MigrationState(text: state.text) == state)
         (state.ballot, state.vote) = (7, .max)
         (state.image, state.imageBallot) = (.sample(3), 6)
-        state.founded = MigrationImage.sample(3).digest
+        state.finalDigest = MigrationImage.sample(3).digest
         #expect(MigrationState(text: state.text) == state)
         #expect(MigrationState(text: "martlet takeover 2\n") == nil)
         #expect(MigrationState(text: state.text + "something else\n") == nil)
@@ -183,11 +183,11 @@ extension MigrationRequest {
         from: UInt64, _ kind: Kind, ballot: UInt64, last: UInt64, first: UInt64 = 1,
         term: UInt64 = 2, content: UInt32 = 0, image: MigrationImage? = nil
     ) -> MigrationRequest {
-        var question = MigrationRequest()
-        (question.clusterID, question.from, question.ballot) = (7, from, ballot)
-        question.kindNumber = kind.rawValue
-        question.image = image
-        question.outline = .sample(last: last, first: first, term: term, content: content)
-        return question
+        var request = MigrationRequest()
+        (request.clusterID, request.from, request.ballot) = (7, from, ballot)
+        request.kindNumber = kind.rawValue
+        request.image = image
+        request.outline = .sample(last: last, first: first, term: term, content: content)
+        return request
     }
 }

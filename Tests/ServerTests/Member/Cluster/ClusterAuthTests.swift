@@ -12,12 +12,12 @@ import Testing
 @Suite struct ClusterAuthTests {
     private static let digest = Bytes([UInt8](repeating: 7, count: AuthLimits.digestBytes))
 
-    private func user(_ name: String, _ revision: UInt64 = 99) -> Authority {
+    private func user(_ name: String, _ revision: UInt64 = 99) -> Principal {
         .user(Caller(name: Array(name.utf8), revision: revision))
     }
 
-    private func isAnswered(_ outcome: Outcome?) -> Bool {
-        if case .answer? = outcome { return true }
+    private func hasResponse(_ outcome: Outcome?) -> Bool {
+        if case .response? = outcome { return true }
         return false
     }
 
@@ -38,7 +38,7 @@ import Testing
         // From every member in turn: what changes users is forwarded as everything else is.
         for (number, command) in commands.enumerated() {
             let outcome = cluster.ask((leader + number) % 3, .auth(command))
-            #expect(isAnswered(outcome), "\(command)")
+            #expect(hasResponse(outcome), "\(command)")
         }
         cluster.run(milliseconds: 200)
         return cluster
@@ -56,9 +56,9 @@ import Testing
         let cluster = try guarded()
         let denied = Outcome.failure(EtcdError.permissionDenied.status)
         for place in 0..<3 {
-            #expect(isAnswered(cluster.ask(place, .put("u", "1"), by: user("u"))))
+            #expect(hasResponse(cluster.ask(place, .put("u", "1"), by: user("u"))))
             #expect(cluster.ask(place, .put("v", "1"), by: user("u")) == denied)
-            #expect(isAnswered(cluster.ask(place, .put("v", "1"), by: user("root"))))
+            #expect(hasResponse(cluster.ask(place, .put("v", "1"), by: user("root"))))
             #expect(
                 cluster.ask(place, .put("u", "1"))
                     == .failure(EtcdError.userNameEmpty.status))
@@ -79,14 +79,14 @@ import Testing
         let cluster = try guarded()
         let leader = try #require(cluster.leader)
         let follower = (leader + 1) % 3
-        #expect(isAnswered(cluster.ask(follower, .leaseLeases, by: user("u"))))
+        #expect(hasResponse(cluster.ask(follower, .leaseLeases, by: user("u"))))
         let grant = LeaseGrantRequest(ttl: 1000, id: 5)
-        #expect(isAnswered(cluster.ask(follower, .leaseGrant(grant), by: user("root"))))
-        #expect(isAnswered(cluster.ask(follower, .put("v", "1", lease: 5), by: user("root"))))
+        #expect(hasResponse(cluster.ask(follower, .leaseGrant(grant), by: user("root"))))
+        #expect(hasResponse(cluster.ask(follower, .put("v", "1", lease: 5), by: user("root"))))
         #expect(
             cluster.ask(follower, .leaseLeases, by: user("u"))
                 == .failure(EtcdError.permissionDenied.status))
-        #expect(isAnswered(cluster.ask(follower, .leaseLeases, by: user("root"))))
+        #expect(hasResponse(cluster.ask(follower, .leaseLeases, by: user("root"))))
     }
 
     @Test("failover: a new leader checks by the same users, and a former one once it is back")
@@ -95,10 +95,10 @@ import Testing
         let leader = try #require(cluster.leader)
         cluster.kill(leader)
         let next = try #require(cluster.awaitLeader(not: leader))
-        #expect(isAnswered(cluster.ask(next, .put("u", "2"), by: user("u"))))
+        #expect(hasResponse(cluster.ask(next, .put("u", "2"), by: user("u"))))
         #expect(cluster.ask(next, .put("u", "2")) == .failure(EtcdError.userNameEmpty.status))
         let command = AuthCommand.revokeRole(AuthUserRoleRequest(user: "u", role: "r"))
-        #expect(isAnswered(cluster.ask(next, .auth(command), by: user("root"))))
+        #expect(hasResponse(cluster.ask(next, .auth(command), by: user("root"))))
         try cluster.start(leader, initialMembers: 3)
         cluster.run(milliseconds: 2000)
         #expect(
@@ -121,9 +121,9 @@ import Testing
         let cluster = try guarded()
         let leader = try #require(cluster.leader)
         let login = LoginRequest(name: "u", hash: Bytes(), digest: Self.digest)
-        let answer = cluster.ask((leader + 1) % 3, .auth(.login(login)))
-        guard case .answer(let bytes)? = answer else {
-            Issue.record("\(answer as Any)")
+        let response = cluster.ask((leader + 1) % 3, .auth(.login(login)))
+        guard case .response(let bytes)? = response else {
+            Issue.record("\(response as Any)")
             return
         }
         let index = try LoginResponse(decoding: bytes).index
@@ -137,7 +137,7 @@ import Testing
         let used = ReplicaRequest.Body.loginUsed(LoginUsedRequest(digest: Self.digest))
         for _ in 0..<4 {
             cluster.run(milliseconds: 6000)
-            #expect(isAnswered(cluster.ask((leader + 2) % 3, used)))
+            #expect(hasResponse(cluster.ask((leader + 2) % 3, used)))
         }
         #expect(try logins(cluster, leader) == 1)
         cluster.kill(leader)

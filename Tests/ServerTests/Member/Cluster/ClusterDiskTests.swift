@@ -27,7 +27,7 @@ import TestSupport
 
     private func put(_ key: String) -> Bool {
         let outcome = cluster.ask(leader, .put(key, "1"), within: 9000)
-        if case .answer? = outcome { return true }
+        if case .response? = outcome { return true }
         return false
     }
 
@@ -102,7 +102,7 @@ import TestSupport
         _ = cluster.ask(leader, .put("k", "v"))
         let reader = try #require(try store.checkOut())
         var rounds = 0
-        while cluster[leader].replica.part.leadership?.heldUpSince == nil, rounds < 100 {
+        while cluster[leader].replica.role.leadership?.blockedByReaderSince == nil, rounds < 100 {
             _ = cluster.ask(leader, .put("k", "v"), within: 500)
             for place in 0..<3 {
                 while try !cluster[place].checkpointStep(pages: 1024) { cluster.settle() }
@@ -110,7 +110,7 @@ import TestSupport
             rounds += 1
         }
         let next = try #require(cluster.awaitLeader(not: leader))
-        guard case .answer? = cluster.ask(next, .put("k", "v")) else {
+        guard case .response? = cluster.ask(next, .put("k", "v")) else {
             Issue.record("no answer after \(rounds) rounds")
             return
         }
@@ -133,7 +133,7 @@ import TestSupport
         _ = try #require(cluster.awaitLeader(not: leader))
         cluster.run(milliseconds: 500)
         for ticket in [begun, waiting] {
-            guard case .answer? = asked.output.outcome(of: ticket) else {
+            guard case .response? = asked.output.outcome(of: ticket) else {
                 Issue.record("\(String(describing: asked.output.outcome(of: ticket)))")
                 return
             }
@@ -151,7 +151,7 @@ import TestSupport
         #expect(put("b"), "to be away is no reason by itself")
         #expect(cluster[leader].status.alarmKinds == 0)
         let disk = cluster[(leader + 2) % 3].disk
-        disk.setCapacity(disk.usedBytes + SpaceGuard.reserveBytes - 1)
+        disk.setCapacity(disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
         cluster.run(milliseconds: 2000)
         #expect(cluster.ask(leader, .put("c", "1")) == .failure(EtcdError.noSpace.status))
         #expect(cluster[leader].status.alarmKinds == 1 << 1)

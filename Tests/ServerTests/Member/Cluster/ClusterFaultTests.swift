@@ -55,7 +55,7 @@ import Transport
         for place in 0..<3 {
             let reports = cluster[place].output.reports
             #expect(reports.contains { if case .otherIncarnation = $0 { true } else { false } })
-            #expect(!reports.contains { if case .damaged = $0 { true } else { false } })
+            #expect(!reports.contains { if case .corrupt = $0 { true } else { false } })
         }
     }
 
@@ -68,7 +68,7 @@ import Transport
         let (cluster, leader) = try cluster()
         let full = (leader + 1) % 3
         let disk = cluster[full].disk
-        disk.setCapacity(disk.usedBytes + SpaceGuard.reserveBytes - 1)
+        disk.setCapacity(disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
         cluster.run(milliseconds: 1000)
         _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(full)))
         cluster.run(milliseconds: 3000)
@@ -86,7 +86,7 @@ import Transport
         _ = cluster.ask(leader, .put("a", "1"))
         for place in 0..<3 where place != leader {
             let disk = cluster[place].disk
-            disk.setCapacity(disk.usedBytes + SpaceGuard.reserveBytes - 1)
+            disk.setCapacity(disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
         }
         cluster.run(milliseconds: 2000)
         #expect(cluster.leader == leader)
@@ -120,12 +120,12 @@ import Transport
     func staleRenewal() throws {
         let (cluster, leader) = try cluster()
         let grant = ReplicaRequest.Body.leaseGrant(LeaseGrantRequest(ttl: 60, id: 5))
-        guard case .answer? = cluster.ask(leader, grant) else {
+        guard case .response? = cluster.ask(leader, grant) else {
             Issue.record("no lease")
             return
         }
         let renewal = ReplicaRequest.Body.leaseKeepAlive(LeaseKeepAliveRequest(id: 5))
-        guard case .answer? = cluster.ask(leader, renewal) else {
+        guard case .response? = cluster.ask(leader, renewal) else {
             Issue.record("a leader that is heard did not renew the lease")
             return
         }
@@ -145,7 +145,7 @@ import Transport
         cluster.isolate(leader)
         let ticket = cluster[leader].send(.leaseLeases)
         cluster.settle()
-        guard case .answer(let message)? = cluster[leader].output.outcome(of: ticket) else {
+        guard case .response(let message)? = cluster[leader].output.outcome(of: ticket) else {
             Issue.record("no list")
             return
         }
@@ -160,7 +160,7 @@ import Transport
             cluster[leader].send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         }
         cluster.settle()
-        #expect(cluster[leader].replica.reads.gather.last == 20)
+        #expect(cluster[leader].replica.reads.coalescer.last == 20)
     }
 
     // A follower's request proves that the leader led when it was sent. The leader may stall, and its answer come after
@@ -174,14 +174,14 @@ import Transport
         let follower = cluster[place]
         let renewal = ReplicaRequest.Body.leaseKeepAlive(LeaseKeepAliveRequest(id: 5))
         let ticket = follower.send(renewal)
-        let late = try cluster.holdAnswers(of: leader, to: place)
+        let late = try cluster.holdResponses(of: leader, to: place)
         #expect(late.count == 1, "the leader answers at once: the request proves that it leads")
         cluster.isolate(leader)
         _ = try #require(cluster.awaitLeader(not: leader))
         // The next leader was asked as well: its answer is the only one.
         cluster.run(milliseconds: 100)
         #expect(follower.output.outcome(of: ticket) != nil)
-        late.forEach(follower.replica.answered)
+        late.forEach(follower.replica.receivedResponse)
         follower.turn(at: cluster.now)
         #expect(follower.output.outcomes.count { $0.ticket == ticket } == 1)
     }
@@ -243,7 +243,7 @@ import Transport
         #expect(cluster.snapshotFetches.contains { $0.member == behind })
         #expect(cluster[next].replica.failure == nil)
         let isTold = cluster[next].output.reports.contains {
-            if case .logDamaged = $0 { true } else { false }
+            if case .logCorrupt = $0 { true } else { false }
         }
         #expect(isTold)
     }
@@ -312,22 +312,22 @@ import Transport
         let renewal = follower.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         let late = follower.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 6)))
         let write = follower.send(.put("k", "v"))
-        func answer(ttl: Int64) -> [UInt8] {
+        func response(ttl: Int64) -> [UInt8] {
             var writer = ProtoWriter()
             writer.leaseKeepAliveResponse(.empty, id: 5, ttl: ttl)
             return writer.take()
         }
-        var answers = [answer(ttl: 60), answer(ttl: 0), []].makeIterator()
+        var responses = [response(ttl: 60), response(ttl: 0), []].makeIterator()
         follower.turn(at: cluster.now)
         for case (_, .requests(let bytes)) in follower.output.takeTraffic() {
             for request in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
-                follower.replica.answered(
-                    ForwardedAnswer(
+                follower.replica.receivedResponse(
+                    ForwardedResponse(
                         sequence: request.sequence, index: follower.status.applied + 9,
-                        content: .message(answers.next() ?? [])))
+                        content: .message(responses.next() ?? [])))
             }
         }
-        #expect(follower.output.outcome(of: renewal) == .answer(answer(ttl: 60)))
+        #expect(follower.output.outcome(of: renewal) == .response(response(ttl: 60)))
         #expect(follower.output.outcome(of: late) == nil, "its keys are still here")
         #expect(follower.output.outcome(of: write) == nil)
     }
@@ -342,11 +342,11 @@ import Transport
         let asked = (leader + 1) % 3
         let renewal = cluster[asked].send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         cluster.run(milliseconds: 3500)
-        guard case .answer(let bytes)? = cluster[asked].output.outcome(of: renewal) else {
+        guard case .response(let bytes)? = cluster[asked].output.outcome(of: renewal) else {
             Issue.record("\(String(describing: cluster[asked].output.outcome(of: renewal)))")
             return
         }
-        #expect(try DecodedLease(decoding: bytes).ttl == 5)
+        #expect(try DecodedLeaseResponse(decoding: bytes).ttl == 5)
     }
 
     @Test("lag: answers that can't be given yet count as what is under way, until they expire")
@@ -358,7 +358,7 @@ import Transport
         #expect(table.take(sequence) != nil)
         let bytes = [UInt8](repeating: 0, count: ReplicaLimits.forwardedBytesMax)
         table.hold(
-            ForwardedAnswer(sequence: sequence, index: 9, content: .message(bytes)), to: request)
+            ForwardedResponse(sequence: sequence, index: 9, content: .message(bytes)), to: request)
         #expect(!table.admits(Self.request("b")))
         #expect(table.release(applied: 8).isEmpty)
         #expect(table.takeExpired(now: Tick(milliseconds: 99)).isEmpty)
@@ -383,7 +383,7 @@ import Transport
         cluster.refusesRequests = false
         cluster.run(milliseconds: 1000)
         // Then it is known under the new one
-        let row = cluster[leader].replica.memberBook.rows.first { $0.id == ClusterWorld.id(late) }
+        let row = cluster[leader].replica.publishedMembers.rows.first { $0.id == ClusterWorld.id(late) }
         #expect(row?.clientURLs == ["http://127.0.0.1:9999"])
     }
 
@@ -403,24 +403,24 @@ import Transport
         #expect(frames.allSatisfy { $0.frame.payload.count < PeerLimits().frameBytesMax.forward })
 
         let huge = [UInt8](repeating: 9, count: 50 << 20)
-        let answers = [huge, [1], large, [2]].enumerated().map { number, bytes in
-            ForwardedAnswer(sequence: UInt64(number), index: 1, content: .message(bytes))
+        let responses = [huge, [1], large, [2]].enumerated().map { number, bytes in
+            ForwardedResponse(sequence: UInt64(number), index: 1, content: .message(bytes))
         }
-        let parts = AnswerParts()
-        var found: [ForwardedAnswerFields] = []
-        for frame in ForwardFrames.frames(of: answers) {
+        let parts = ResponseAssembler()
+        var found: [ForwardedResponseFields] = []
+        for frame in ForwardFrames.frames(of: responses) {
             #expect(frame.payload.count < PeerLimits().frameBytesMax.forward)
-            guard frame.kind == PeerFrame.answers.rawValue else {
+            guard frame.kind == PeerFrame.responses.rawValue else {
                 try parts.add(frame.payload)
                 continue
             }
-            found += try WireList<ForwardedAnswerFields>(
+            found += try WireList<ForwardedResponseFields>(
                 decoding: parts.join(frame.payload)
             ).elements
         }
-        #expect(found == answers.map(ForwardedAnswerFields.init))
+        #expect(found == responses.map(ForwardedResponseFields.init))
         #expect(throws: WireError.tooManyItems) {
-            for _ in 0...64 { try AnswerParts.full(parts, with: large) }
+            for _ in 0...64 { try ResponseAssembler.full(parts, with: large) }
         }
     }
 
@@ -430,17 +430,17 @@ import Transport
     )
     func shortened() {
         let sizes = [ClientMemory.smallBytesMax, ClientMemory.smallBytesMax + 1]
-        let answers = sizes.map { size in
-            ForwardedAnswer(
+        let responses = sizes.map { size in
+            ForwardedResponse(
                 sequence: 7, index: 3, content: .message([UInt8](repeating: 1, count: size)))
-        }.map(ForwardFrames.shortened)
-        #expect(answers[0].byteCount == sizes[0])
-        guard case .failure(let status) = answers[1].content else {
+        }.map(ForwardFrames.droppingIfLarge)
+        #expect(responses[0].byteCount == sizes[0])
+        guard case .failure(let status) = responses[1].content else {
             Issue.record("a large answer was kept")
             return
         }
         #expect(status == EtcdError.responseDropped.status)
-        #expect(answers[1].sequence == 7 && answers[1].index == 3)
+        #expect(responses[1].sequence == 7 && responses[1].index == 3)
     }
 
     @Test("codec: a release that does not know the news of a commit takes it for an append")
@@ -482,9 +482,9 @@ import Transport
     }
 }
 
-extension AnswerParts {
+extension ResponseAssembler {
     /// Adds a part many times over.
-    fileprivate static func full(_ parts: AnswerParts, with part: [UInt8]) throws {
+    fileprivate static func full(_ parts: ResponseAssembler, with part: [UInt8]) throws {
         for _ in 0..<8 { try parts.add(part) }
     }
 }

@@ -29,7 +29,7 @@ import TestSupport
         let place = cluster.rigs.count
         let request = MemberAddRequest(
             peerURLs: ClusterWorld.row(place).peerURLs, isLearner: isLearner)
-        guard case .answer(let bytes)? = cluster.ask(leader, .memberAdd(request, nonce: 9)) else {
+        guard case .response(let bytes)? = cluster.ask(leader, .memberAdd(request, nonce: 9)) else {
             let seen = cluster[leader].output.outcomes.last
             throw StorageError.busy(what: "the member was not added: \(String(describing: seen))")
         }
@@ -49,8 +49,8 @@ import TestSupport
         _ = try #require(cluster.awaitLeader())
         cluster.run(milliseconds: 1000)
         for rig in cluster.rigs.compactMap({ $0 }) {
-            #expect(rig.replica.memberBook.rows.count == 3)
-            for (place, row) in rig.replica.memberBook.rows.enumerated() {
+            #expect(rig.replica.publishedMembers.rows.count == 3)
+            for (place, row) in rig.replica.publishedMembers.rows.enumerated() {
                 #expect(row.clientURLs == ["http://127.0.0.1:\(3380 + place)"])
             }
         }
@@ -67,20 +67,20 @@ import TestSupport
         for _ in 0..<400 where cluster.leader == nil { cluster.run(milliseconds: 25) }
         let new = try #require(cluster.leader)
         let identity = Identity(clusterID: 0xc1, memberID: ClusterWorld.id(new))
-        let rows = cluster[new].replica.memberBook.rows
+        let rows = cluster[new].replica.publishedMembers.rows
         let directory = PeerDirectory(
-            rows, ownID: identity.memberID, isFounding: false, status: cluster[new].status)
+            rows, ownID: identity.memberID, isBootstrapping: false, status: cluster[new].status)
         directory.set(rows, removed: [])
-        #expect(directory.answer(to: BootstrapRequest(), by: identity)?.mayBeOld == true)
+        #expect(directory.respond(to: BootstrapRequest(), by: identity)?.mayBeStale == true)
         #expect(cluster.awaitLeader() == new)
-        #expect(directory.answer(to: BootstrapRequest(), by: identity)?.mayBeOld == false)
+        #expect(directory.respond(to: BootstrapRequest(), by: identity)?.mayBeStale == false)
     }
 
     @Test("K2, K6: a learner gets everything and has no vote, until it is promoted")
     func learner() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
-        guard case .answer? = cluster.ask(leader, .put("before", "1")) else {
+        guard case .response? = cluster.ask(leader, .put("before", "1")) else {
             Issue.record("no answer")
             return
         }
@@ -89,7 +89,7 @@ import TestSupport
         #expect(try cluster[place].content().keys["before"] != nil)
         #expect(Self.voters(cluster[place]) == 3)
         let outcome = cluster.ask((leader + 1) % 3, .memberPromote(MemberPromoteRequest(id: id)))
-        guard case .answer? = outcome else {
+        guard case .response? = outcome else {
             Issue.record("the promotion failed: \(String(describing: outcome))")
             return
         }
@@ -104,21 +104,21 @@ import TestSupport
         let leader = try #require(cluster.leader)
         let gone = (leader + 1) % 3
         let request = MemberRemoveRequest(id: ClusterWorld.id(gone))
-        guard case .answer? = cluster.ask(leader, .memberRemove(request)) else {
+        guard case .response? = cluster.ask(leader, .memberRemove(request)) else {
             Issue.record("the removal failed")
             return
         }
         cluster.run(milliseconds: 500)
         #expect(cluster[gone].output.reports.contains(.removed))
         #expect(Self.voters(cluster[leader]) == 2)
-        guard case .answer? = cluster.ask(leader, .put("after", "1")) else {
+        guard case .response? = cluster.ask(leader, .put("after", "1")) else {
             Issue.record("no answer")
             return
         }
     }
 
     /// Has the leader hand over to another member.
-    private static func handOver(_ cluster: ClusterWorld, to next: Int) throws {
+    private static func transferLeadership(_ cluster: ClusterWorld, to next: Int) throws {
         let leader = try #require(cluster.leader)
         _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(next)))
         #expect(cluster.leader == next)
@@ -130,10 +130,10 @@ import TestSupport
         let old = try #require(cluster.leader)
         cluster.kill((old + 1) % 3)
         let next = (old + 2) % 3
-        try Self.handOver(cluster, to: next)
+        try Self.transferLeadership(cluster, to: next)
         let remove = ReplicaRequest.Body.memberRemove(MemberRemoveRequest(id: ClusterWorld.id(old)))
         #expect(cluster.ask(next, remove) == .failure(EtcdError.unhealthy.status))
-        guard case .answer? = cluster.ask(next, .put("after", "1")) else {
+        guard case .response? = cluster.ask(next, .put("after", "1")) else {
             Issue.record("no answer")
             return
         }
@@ -144,11 +144,11 @@ import TestSupport
         let cluster = try Self.settled(4)
         let old = try #require(cluster.leader)
         let next = (old + 1) % 4
-        try Self.handOver(cluster, to: next)
+        try Self.transferLeadership(cluster, to: next)
         for gone in [(old + 2) % 4, old] {
             if gone == old { cluster.kill(old) }
             let request = MemberRemoveRequest(id: ClusterWorld.id(gone))
-            guard case .answer? = cluster.ask(next, .memberRemove(request)) else {
+            guard case .response? = cluster.ask(next, .memberRemove(request)) else {
                 Issue.record("\(cluster[next].output.outcomes)")
                 return
             }
@@ -160,14 +160,14 @@ import TestSupport
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
         let request = MemberRemoveRequest(id: ClusterWorld.id(leader))
-        guard case .answer? = cluster.ask((leader + 1) % 3, .memberRemove(request)) else {
+        guard case .response? = cluster.ask((leader + 1) % 3, .memberRemove(request)) else {
             Issue.record("the removal failed")
             return
         }
         let next = try #require(cluster.awaitLeader(not: leader))
         #expect(Self.voters(cluster[next]) == 2)
         #expect(cluster[leader].output.reports.contains(.removed))
-        guard case .answer? = cluster.ask(next, .put("after", "1")) else {
+        guard case .response? = cluster.ask(next, .put("after", "1")) else {
             Issue.record("no answer")
             return
         }
@@ -182,7 +182,7 @@ import TestSupport
         cluster.run(milliseconds: 1000)
         #expect(!cluster[0].status.readsLocally)
         #expect(Self.voters(cluster[place]) == 2)
-        guard case .answer? = cluster.ask(place, .put("two", "1")) else {
+        guard case .response? = cluster.ask(place, .put("two", "1")) else {
             Issue.record("no answer")
             return
         }
@@ -196,8 +196,8 @@ import TestSupport
         let leader = try #require(cluster.awaitLeader())
         cluster.kill((leader + 1) % 3)
         let request = MemberAddRequest(peerURLs: ClusterWorld.row(3).peerURLs)
-        guard case .answer(let bytes)? = cluster.ask(leader, .memberAdd(request, nonce: 9)),
-            case .answer? = cluster.ask(leader, .put("meanwhile", "1"))
+        guard case .response(let bytes)? = cluster.ask(leader, .memberAdd(request, nonce: 9)),
+            case .response? = cluster.ask(leader, .put("meanwhile", "1"))
         else {
             Issue.record("\(cluster[leader].output.outcomes)")
             return
@@ -217,7 +217,7 @@ import TestSupport
         cluster.kill(lost)
         cluster.run(milliseconds: 4000)
         let request = MemberReplaceRequest(oldID: ClusterWorld.id(lost), name: "m\(lost)")
-        guard case .answer(let bytes)? = cluster.ask(leader, .memberReplace(request, nonce: 3))
+        guard case .response(let bytes)? = cluster.ask(leader, .memberReplace(request, nonce: 3))
         else {
             Issue.record("the replacement failed: \(cluster[leader].output.outcomes)")
             return
@@ -231,7 +231,7 @@ import TestSupport
     }
 
     @Test("damage: a page that can't be applied is asked for, and nothing more is applied")
-    func damage() throws {
+    func corruption() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
         let sick = (leader + 1) % 3
@@ -245,24 +245,24 @@ import TestSupport
         for number in 0..<50 { _ = cluster.ask(leader, .put("k\(number)", "new")) }
         cluster.run(milliseconds: 1500)
         let rig = cluster[sick]
-        guard case .pages(let found)? = rig.replica.damage else {
-            Issue.record("\(String(describing: rig.replica.damage)), \(rig.output.reports)")
+        guard case .pages(let found)? = rig.replica.corruption else {
+            Issue.record("\(String(describing: rig.replica.corruption)), \(rig.output.reports)")
             return
         }
         #expect(!found.isEmpty)
         // An alarm of this member alone: CORRUPT would end the writes of all.
-        #expect(rig.status.isDamaged && rig.status.alarmKinds == 0)
-        #expect(!cluster[leader].status.isDamaged)
+        #expect(rig.status.hasLocalCorruption && rig.status.alarmKinds == 0)
+        #expect(!cluster[leader].status.hasLocalCorruption)
         #expect(rig.output.repairs.contains(.pages(found)))
         #expect(rig.replica.failure == nil)
         // The others are not held up.
-        guard case .answer? = cluster.ask(leader, .put("on", "1")) else {
+        guard case .response? = cluster.ask(leader, .put("on", "1")) else {
             Issue.record("no answer")
             return
         }
         // What was not applied meanwhile takes a new start.
-        rig.replica.mended(Set(found), left: [])
-        #expect(rig.output.reports.contains(.mended(startsAnew: true)))
+        rig.replica.pagesRepaired(Set(found), remaining: [])
+        #expect(rig.output.reports.contains(.repaired(restarts: true)))
     }
 
     @Test("damage: a member whose pages are whole again goes on as before")
@@ -271,20 +271,20 @@ import TestSupport
         let leader = try #require(cluster.leader)
         let rig = cluster[(leader + 1) % 3]
         let error = StorageError.corruptPage(page: 3, reason: "test")
-        rig.replica.found(.pages([3, 9]), because: error)
+        rig.replica.noteCorruption(.pages([3, 9]), because: error)
         // 12 was found beside them, and the one asked had no good copy of it.
-        rig.replica.mended([9, 200], left: [3, 12])
-        #expect(rig.replica.damage == .pages([3, 12]) && rig.status.isDamaged)
-        rig.replica.mended([3, 12], left: [])
-        #expect(rig.replica.damage == nil && !rig.status.isDamaged)
-        #expect(rig.output.reports.contains(.mended(startsAnew: false)))
+        rig.replica.pagesRepaired([9, 200], remaining: [3, 12])
+        #expect(rig.replica.corruption == .pages([3, 12]) && rig.status.hasLocalCorruption)
+        rig.replica.pagesRepaired([3, 12], remaining: [])
+        #expect(rig.replica.corruption == nil && !rig.status.hasLocalCorruption)
+        #expect(rig.output.reports.contains(.repaired(restarts: false)))
         let asked = rig.output.repairs.count
         cluster.run(milliseconds: 3000)
         #expect(rig.output.repairs.count == asked)
         // Nobody knows where the difference is, so no page settles it.
-        rig.replica.found(.everything, because: error)
-        rig.replica.mended([3], left: [])
-        #expect(rig.replica.damage == .everything)
+        rig.replica.noteCorruption(.everything, because: error)
+        rig.replica.pagesRepaired([3], remaining: [])
+        #expect(rig.replica.corruption == .everything)
     }
 
     /// Of scenario corruption, seed 8000056: without this, each second attempt comes too soon after the last to be
@@ -295,15 +295,15 @@ import TestSupport
         let error = StorageError.corruptPage(page: 3, reason: "test")
         for place in 0..<2 {
             cluster[place].output.refusesRepairs = true
-            cluster[place].replica.found(.pages([3]), because: error)
+            cluster[place].replica.noteCorruption(.pages([3]), because: error)
         }
         cluster.run(milliseconds: 20_000)
         #expect(cluster.leader == 2)
         let rig = cluster[0]
-        let handedOver = rig.output.reports.count {
-            if case .handingOver = $0 { true } else { false }
+        let transferCount = rig.output.reports.count {
+            if case .transferringLeadership = $0 { true } else { false }
         }
-        #expect(handedOver <= 2)
+        #expect(transferCount <= 2)
         // What was not begun is no attempt.
         #expect(rig.replica.repair.attempts == 0)
         rig.output.refusesRepairs = false
@@ -315,10 +315,10 @@ import TestSupport
     func damageAlone() throws {
         let rig = try ReplicaRig.started()
         let error = StorageError.corruptPage(page: 3, reason: "test")
-        rig.replica.found(.pages([3]), because: error)
+        rig.replica.noteCorruption(.pages([3]), because: error)
         rig.settle(after: 100)
-        #expect(rig.output.reports.contains(.damaged(error)))
-        #expect(rig.status.isDamaged)
+        #expect(rig.output.reports.contains(.corrupt(error)))
+        #expect(rig.status.hasLocalCorruption)
         #expect(rig.ask(.put("k", "v")) == .failure(EtcdError.corrupt.status))
     }
 
@@ -349,7 +349,7 @@ import TestSupport
         again.start()
         again.settle()
         #expect(again.replica.failure == nil)
-        #expect(again.replica.damage == .everything)
+        #expect(again.replica.corruption == .everything)
     }
 
     // Without this, it stalls, says that it is ready, and serves what was true at the last checkpoint.
@@ -401,9 +401,9 @@ import TestSupport
             _ = cluster.ask(leader, .put("after", "\(page)"))
             cluster.run(milliseconds: 500)
             #expect(cluster[sick].replica.failure == nil, "page \(page + 1)")
-            if let damage = cluster[sick].replica.damage {
+            if let corruption = cluster[sick].replica.corruption {
                 found += 1
-                #expect(damage == .pages([UInt32(page) + 1]))
+                #expect(corruption == .pages([UInt32(page) + 1]))
             }
             cluster.disk(of: sick).flipBit("data/db", offset: page * 4096 + 9)
         }
@@ -424,11 +424,11 @@ import TestSupport
         cluster.disk(of: sick).flipBit("data/db", offset: Int(page - 1) * 4096 + 9)
         try cluster.start(sick, initialMembers: 3)
         cluster.run(milliseconds: 500)
-        #expect(cluster[sick].replica.damage == nil)
-        let source = try cluster[sick].pages.openSnapshotSource(for: .nothing)
+        #expect(cluster[sick].replica.corruption == nil)
+        let source = try cluster[sick].pages.openSnapshotSource(for: .empty)
         #expect(throws: StorageError.self) { while try source.next(bytesMax: 1 << 20) != nil {} }
         cluster.run(milliseconds: 500)
-        #expect(cluster[sick].replica.damage == .pages([page]))
+        #expect(cluster[sick].replica.corruption == .pages([page]))
         #expect(cluster[sick].output.repairs.contains(.pages([page])))
     }
 
@@ -450,14 +450,14 @@ import TestSupport
         #expect(rig.pages.statistics().freePages > 10)
         var takenUnread = 0
         for page in 2...rig.pages.committedState.pageCount {
-            let again = try rig.restarted(damaging: page)
-            guard again.replica.damage == nil else { continue }
+            let again = try rig.restarted(corrupting: page)
+            guard again.replica.corruption == nil else { continue }
             let outcome = again.ask(.put("new", String(repeating: "n", count: 20_000)))
             guard outcome == .failure(EtcdError.corrupt.status) else { continue }
             let error = StorageError.corruptPage(
                 page: page, reason: "the file's bytes do not match their checksum")
-            #expect(again.replica.damage == .pages([page]))
-            #expect(again.output.reports.contains(.damaged(error)))
+            #expect(again.replica.corruption == .pages([page]))
+            #expect(again.output.reports.contains(.corrupt(error)))
             if again.output.reports.contains(.requestFailed(error)) { takenUnread += 1 }
         }
         #expect(takenUnread > 0)

@@ -41,11 +41,11 @@ import TestSupport
     func replication() throws {
         let cluster = try cluster()
         for place in 0..<3 {
-            guard case .answer(let bytes)? = cluster.ask(place, .put("k\(place)", "v")) else {
+            guard case .response(let bytes)? = cluster.ask(place, .put("k\(place)", "v")) else {
                 Issue.record("member \(place) did not answer")
                 return
             }
-            let header = try AnsweringMember(decoding: bytes)
+            let header = try RespondingMember(decoding: bytes)
             #expect(header.memberID == ClusterWorld.id(place))
         }
         cluster.run(milliseconds: 200)
@@ -65,7 +65,7 @@ import TestSupport
         let before = cluster.now
         let next = try #require(cluster.awaitLeader(not: leader))
         #expect(cluster.now - before < 100)
-        guard case .answer? = cluster.ask(next, .put("b", "2")) else {
+        guard case .response? = cluster.ask(next, .put("b", "2")) else {
             Issue.record("the new leader did not answer")
             return
         }
@@ -156,8 +156,8 @@ import TestSupport
         leader.send(.put("k", "1"))
         leader.turn()
         let end = Tick(milliseconds: leader.now + 2 * timeout)
-        #expect(leader.replica.end(now: end))
-        #expect(leader.replica.saves.newestAsked == end)
+        #expect(leader.replica.endTurn(now: end))
+        #expect(leader.replica.saves.newestRequestedAt == end)
     }
 
     @Test("failover: requests that wait for a leader are carried out by the next one")
@@ -169,7 +169,7 @@ import TestSupport
         cluster.run(milliseconds: 50)
         let ticket = cluster[other].send(.put("w", "1"))
         cluster.run(milliseconds: 4000)
-        guard case .answer? = cluster[other].output.outcome(of: ticket) else {
+        guard case .response? = cluster[other].output.outcome(of: ticket) else {
             Issue.record("\(String(describing: cluster[other].output.outcome(of: ticket)))")
             return
         }
@@ -188,8 +188,8 @@ import TestSupport
         #expect(cluster.leader == next)
         for case (_, .requests(let bytes)) in sent {
             for request in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
-                cluster[asked].replica.answered(
-                    ForwardedAnswer(sequence: request.sequence, index: 0, content: .notTaken))
+                cluster[asked].replica.receivedResponse(
+                    ForwardedResponse(sequence: request.sequence, index: 0, content: .notTaken))
             }
         }
         cluster.settle()
@@ -205,13 +205,13 @@ import TestSupport
         let ticket = cluster[leader].send(.put("retried", "1"))
         let next = try #require(cluster.awaitLeader(not: leader))
         #expect(cluster[leader].output.outcome(of: ticket) == nil)
-        guard case .answer? = cluster.ask(next, .put("kept", "1")) else {
+        guard case .response? = cluster.ask(next, .put("kept", "1")) else {
             Issue.record("no answer")
             return
         }
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 1000)
-        guard case .answer? = cluster[leader].output.outcome(of: ticket) else {
+        guard case .response? = cluster[leader].output.outcome(of: ticket) else {
             Issue.record("no answer")
             return
         }
@@ -226,7 +226,7 @@ import TestSupport
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
         let follower = (leader + 1) % 3
-        cluster.cuts.insert(ClusterWorld.Way(from: leader, to: follower))
+        cluster.cuts.insert(ClusterWorld.Link(from: leader, to: follower))
         #expect(cluster.ask(leader, .put("r", "1")) != nil)
         let ticket = cluster[follower].send(.readIndex)
         cluster.run(milliseconds: 100)
@@ -255,18 +255,18 @@ import TestSupport
         }
         // Then the third request waits for that moment, and no longer
         #expect(leader.replica.inFlight.count == 2)
-        let patience = ReplicaLimits.batchPatienceMilliseconds
+        let patience = ReplicaLimits.extraBatchDelayMilliseconds
         #expect(leader.replica.nextWake == Tick(milliseconds: leader.now + patience))
         leader.turn(after: patience - 1)
         #expect(leader.replica.inFlight.count == 2)
         leader.turn(after: 1)
         #expect(leader.replica.inFlight.count == 3)
         // And at the bound for an answer
-        for number in 0..<ReplicaLimits.batchesInFlightFarMax {
+        for number in 0..<ReplicaLimits.batchesInFlightHighLatencyMax {
             leader.send(.put("k", "\(number)"))
             leader.turn(after: patience)
         }
-        #expect(leader.replica.inFlight.count == ReplicaLimits.batchesInFlightFarMax)
+        #expect(leader.replica.inFlight.count == ReplicaLimits.batchesInFlightHighLatencyMax)
         #expect(leader.replica.backlog.count == 3)
         let wake = try #require(leader.replica.nextWake)
         #expect(wake > Tick(milliseconds: leader.now))
@@ -304,7 +304,7 @@ import TestSupport
         let leader = try #require(cluster.leader)
         let followers = [(leader + 1) % 3, (leader + 2) % 3]
         for follower in followers {
-            cluster.cuts.insert(ClusterWorld.Way(from: leader, to: follower))
+            cluster.cuts.insert(ClusterWorld.Link(from: leader, to: follower))
         }
         // When it is asked for two puts, and for three by another member
         for number in 0..<2 { cluster[leader].send(.put("l\(number)", "v")) }
@@ -376,10 +376,10 @@ import TestSupport
         let writes = (0..<3).map { place in (place, cluster[place].send(.put("m\(place)", "1"))) }
         let move = cluster[leader].send(.moveLeader(to: ClusterWorld.id(target)))
         cluster.run(milliseconds: 500)
-        #expect(cluster[leader].output.outcome(of: move) == .answer([]))
+        #expect(cluster[leader].output.outcome(of: move) == .response([]))
         #expect(cluster.leader == target)
         for (place, ticket) in writes {
-            guard case .answer? = cluster[place].output.outcome(of: ticket) else {
+            guard case .response? = cluster[place].output.outcome(of: ticket) else {
                 Issue.record("member \(place): the write failed")
                 continue
             }
@@ -404,8 +404,8 @@ import TestSupport
         cluster.run(milliseconds: 500)
         #expect(cluster.leader == target)
         let outcomes = tickets.map { cluster[leader].output.outcome(of: $0) }
-        #expect(outcomes[0] == .answer([]))
-        #expect(outcomes[1] == .answer([]))
+        #expect(outcomes[0] == .response([]))
+        #expect(outcomes[1] == .response([]))
         #expect(outcomes[2] == .failure(EtcdError.leaderTransferTimeout.status))
     }
 
@@ -426,7 +426,7 @@ import TestSupport
     func restartOfAll() throws {
         let cluster = try cluster()
         for number in 0..<10 {
-            guard case .answer? = cluster.ask(number % 3, .put("k\(number)", "v")) else {
+            guard case .response? = cluster.ask(number % 3, .put("k\(number)", "v")) else {
                 Issue.record("no answer")
                 return
             }
@@ -441,7 +441,7 @@ import TestSupport
 }
 
 /// A response's header, whatever the response.
-private struct AnsweringMember: WireDecodable {
+private struct RespondingMember: WireDecodable {
     var memberID: UInt64 = 0
 
     static var empty: Self { Self() }

@@ -21,16 +21,16 @@ import Testing
     @Test("shape: the last names leave, as people count, and nobody without a number")
     func beyond() {
         let names = ["n-10", "n-2", "n-0", "n-1", "n-9"]
-        #expect(shape(names, declared: 3).beyond.map(\.name) == ["n-10", "n-9"])
-        #expect(shape(names, declared: 5).beyond.isEmpty)
-        #expect(shape(names).beyond.isEmpty)
+        #expect(shape(names, declared: 3).surplus.map(\.name) == ["n-10", "n-9"])
+        #expect(shape(names, declared: 5).surplus.isEmpty)
+        #expect(shape(names).surplus.isEmpty)
         // One that was added by hand and has not started is the first to go.
-        #expect(shape(["a", "", "b"], declared: 2).beyond.map(\.name) == [""])
+        #expect(shape(["a", "", "b"], declared: 2).surplus.map(\.name) == [""])
         // With a gap members whose number is below the declared one stay.
         for gap in 0..<5 {
             let left = (0..<5).filter { $0 != gap }.map { "n-\($0)" }
             for declared in 1...5 {
-                for name in shape(left, declared: declared).beyond.map(\.name) {
+                for name in shape(left, declared: declared).surplus.map(\.name) {
                     #expect(Int(name.dropFirst(2)).map { $0 >= declared } == true)
                 }
             }
@@ -40,23 +40,23 @@ import Testing
     @Test("shape: a pod that is not to run is beyond, however few members there are")
     func stoppedPods() {
         let gap = shape(["n-0", "n-2"], learners: ["n-4"], declared: 2, pods: 0..<2)
-        #expect(gap.beyond.map(\.name) == ["n-4", "n-2"])
-        #expect(gap.promotion(among: [3]) == nil)
-        #expect(gap.isBeyond(newcomer: "n-3") && !gap.isBeyond(newcomer: "n-1"))
+        #expect(gap.surplus.map(\.name) == ["n-4", "n-2"])
+        #expect(gap.nextToPromote(among: [3]) == nil)
+        #expect(gap.isSurplus(joining: "n-3") && !gap.isSurplus(joining: "n-1"))
         // The pods of this one begin with number 1.
-        #expect(shape(["n-1", "n-3"], declared: 3, pods: 1..<4).beyond.isEmpty)
+        #expect(shape(["n-1", "n-3"], declared: 3, pods: 1..<4).surplus.isEmpty)
         let moved = shape(["n-0", "n-1", "n-2"], declared: 3, pods: 1..<4)
-        #expect(moved.beyond.map(\.name) == ["n-0"])
+        #expect(moved.surplus.map(\.name) == ["n-0"])
         // One that was added by hand has no number, and goes only if there are too many.
-        #expect(shape(["n-0", ""], declared: 2, pods: 0..<2).beyond.isEmpty)
-        #expect(shape(["n-0", "n-1", ""], declared: 2, pods: 0..<2).beyond.map(\.name) == [""])
+        #expect(shape(["n-0", ""], declared: 2, pods: 0..<2).surplus.isEmpty)
+        #expect(shape(["n-0", "n-1", ""], declared: 2, pods: 0..<2).surplus.map(\.name) == [""])
     }
 
     @Test("shape: who is down leaves first, a voter that runs once nobody is about to vote")
     func leaving() {
         func next(_ shape: DesiredMembership, down: [UInt64] = [], heard: [UInt64] = []) -> String?
         {
-            shape.leaving(down: down, heard: heard)?.name
+            shape.nextToRemove(down: down, responsive: heard)?.name
         }
         let five = shape(["n-0", "n-1", "n-2", "n-3", "n-4"], declared: 3)
         #expect(next(five) == "n-4")
@@ -78,33 +78,33 @@ import Testing
     @Test("shape: a newcomer is beyond by its own name")
     func newcomers() {
         let three = shape(["n-0", "n-1", "n-4"], declared: 3)
-        #expect(!three.isBeyond(newcomer: "n-2"))
-        #expect(three.isBeyond(newcomer: "n-5"))
-        #expect(!shape(["n-0"]).isBeyond(newcomer: "n-7"))
+        #expect(!three.isSurplus(joining: "n-2"))
+        #expect(three.isSurplus(joining: "n-5"))
+        #expect(!shape(["n-0"]).isSurplus(joining: "n-7"))
         // One that is down has that name: it has to go first.
-        #expect(shape(["n-0", "n-1", "n-2"], declared: 3).isBeyond(newcomer: "n-2"))
+        #expect(shape(["n-0", "n-1", "n-2"], declared: 3).isSurplus(joining: "n-2"))
     }
 
     @Test("shape: the pods of a StatefulSet are told from members of others")
     func statefulSets() {
-        #expect(shape(["etcd-0", "etcd-12", ""]).isOf(statefulSet: "etcd"))
+        #expect(shape(["etcd-0", "etcd-12", ""]).matches(statefulSet: "etcd"))
         for name in ["etcd", "etcd-a", "etcd-a-0", "x-0", "etcd0"] {
-            #expect(!shape(["etcd-0", name]).isOf(statefulSet: "etcd"), "\(name)")
+            #expect(!shape(["etcd-0", name]).matches(statefulSet: "etcd"), "\(name)")
         }
     }
 
     @Test("shape: voters stay odd in number, and a learner votes as soon as that keeps it so")
     func promotion() {
-        #expect(shape(["a", "b", "c"], learners: ["d"]).promotion(among: [4]) == nil)
-        #expect(shape(["a", "b", "c"], learners: ["d", "e"]).promotion(among: [4, 5]) == 4)
-        #expect(shape(["a", "b", "c", "d"], learners: ["e"]).promotion(among: [5]) == 5)
-        #expect(shape(["a", "b"], learners: ["d"]).promotion(among: [3]) == 3)
-        #expect(shape(["a"], learners: ["b"]).promotion(among: [2]) == nil)
+        #expect(shape(["a", "b", "c"], learners: ["d"]).nextToPromote(among: [4]) == nil)
+        #expect(shape(["a", "b", "c"], learners: ["d", "e"]).nextToPromote(among: [4, 5]) == 4)
+        #expect(shape(["a", "b", "c", "d"], learners: ["e"]).nextToPromote(among: [5]) == 5)
+        #expect(shape(["a", "b"], learners: ["d"]).nextToPromote(among: [3]) == 3)
+        #expect(shape(["a"], learners: ["b"]).nextToPromote(among: [2]) == nil)
         // A voter that has to leave needs somebody to hand over to.
-        #expect(shape(["b"], learners: ["a"], declared: 1).promotion(among: [2]) == 2)
+        #expect(shape(["b"], learners: ["a"], declared: 1).nextToPromote(among: [2]) == 2)
         // Nobody votes who is about to leave.
         #expect(
-            shape(["a", "b", "c"], learners: ["d", "e"], declared: 3).promotion(among: [4, 5])
+            shape(["a", "b", "c"], learners: ["d", "e"], declared: 3).nextToPromote(among: [4, 5])
                 == nil)
     }
 }

@@ -23,8 +23,8 @@ import Testing
     @Test("snapshot: a file that contradicts what comes is not relied on any more")
     func doubts() {
         var plan = FetchPlan()
-        #expect(plan.doubting(nil) == nil && plan.doubting(.pages([3])) == .pages([3]))
+        #expect(plan.untrustedPages(nil) == nil && plan.untrustedPages(.pages([3])) == .pages([3]))
         plan.ended(.corrupt(file: "db", offset: 0, reason: "test"), now: Self.tick(0))
-        #expect(plan.doubting(nil) == .everything && plan.doubting(.pages([3])) == .everything)
+        #expect(plan.untrustedPages(nil) == .everything && plan.untrustedPages(.pages([3])) == .everything)
     }
 }

@@ -36,14 +36,14 @@ import Testing
         let place = (leader + 1) % 3
         let follower = cluster[place]
         let ticket = follower.send(Self.renewal)
-        let late = try cluster.holdAnswers(of: leader, to: place)
+        let late = try cluster.holdResponses(of: leader, to: place)
         #expect(late.count == 1)
         // When the answer comes before the next leader is heard
         vote(follower, for: (leader + 2) % 3)
-        late.forEach(follower.replica.answered)
+        late.forEach(follower.replica.receivedResponse)
         #expect(follower.output.outcome(of: ticket) == nil)
         cluster.run(milliseconds: 5000)
-        guard case .answer? = follower.output.outcome(of: ticket) else {
+        guard case .response? = follower.output.outcome(of: ticket) else {
             Issue.record("\(String(describing: follower.output.outcome(of: ticket)))")
             return
         }
@@ -59,12 +59,12 @@ import Testing
                 origin: .member(ClusterWorld.id((leader + 1) % 3), sequence: 7), body: Self.renewal,
                 byteCount: 8))
         rig.turn(at: cluster.now)
-        #expect(try rig.output.takeAnswers().isEmpty)
+        #expect(try rig.output.takeResponses().isEmpty)
         vote(rig, for: (leader + 2) % 3)
-        let answers = try rig.output.takeAnswers()
-        #expect(answers.map(\.sequence) == [7])
-        guard case .notTaken? = answers.first?.content else {
-            Issue.record("\(answers)")
+        let responses = try rig.output.takeResponses()
+        #expect(responses.map(\.sequence) == [7])
+        guard case .notTaken? = responses.first?.content else {
+            Issue.record("\(responses)")
             return
         }
     }

@@ -24,34 +24,34 @@ import Testing
 
     @Test("K10: only an initial member without data reports that it has none")
     func beforeFounding() throws {
-        let founder = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 1, isFounding: true, status: SharedStatus())
-        let answer = try #require(founder.answer(to: BootstrapRequest(), by: Self.identity))
-        #expect(answer.isFounding && answer.members.isEmpty && answer.clusterID == 0xc1)
+        let initialMember = PeerDirectory(
+            [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: true, status: SharedStatus())
+        let response = try #require(initialMember.respond(to: BootstrapRequest(), by: Self.identity))
+        #expect(response.isBootstrapping && response.members.isEmpty && response.clusterID == 0xc1)
         let joining = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 2, isFounding: false, status: SharedStatus())
-        #expect(joining.answer(to: BootstrapRequest(), by: Self.identity) == nil)
+            [Self.row(1), Self.row(2)], ownID: 2, isBootstrapping: false, status: SharedStatus())
+        #expect(joining.respond(to: BootstrapRequest(), by: Self.identity) == nil)
     }
 
     // Of scenario elections with --short, seed 9300440: two of four initial members have voted and are restarted.
     // Without this, the other two wait forever for a quorum to bootstrap.
     @Test("K10: initial members restarted after a vote count only once all respond")
     func undecided() throws {
-        let founder = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 1, isFounding: false, isUndecided: true,
+        let initialMember = PeerDirectory(
+            [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, isUndecided: true,
             status: SharedStatus())
-        let answer = try #require(founder.answer(to: BootstrapRequest(), by: Self.identity))
-        #expect(answer.isFounding && answer.isUndecided)
-        guard case .undecided = BootstrapVerdict(answer, to: Self.identity) else {
-            Issue.record("\(answer)")
+        let response = try #require(initialMember.respond(to: BootstrapRequest(), by: Self.identity))
+        #expect(response.isBootstrapping && response.isUndecided)
+        guard case .undecided = BootstrapVerdict(response, to: Self.identity) else {
+            Issue.record("\(response)")
             return
         }
-        #expect(BootstrapVerdict.isEnough([.agrees, .undecided, .undecided]))
-        #expect(BootstrapVerdict.isEnough([.agrees, .agrees, .none]))
-        #expect(!BootstrapVerdict.isEnough([.agrees, .undecided, .none]))
-        #expect(!BootstrapVerdict.isEnough([.undecided, .none]))
-        founder.set([Self.row(1)], removed: [])
-        #expect(founder.answer(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
+        #expect(BootstrapVerdict.allowsVoting([.agrees, .undecided, .undecided]))
+        #expect(BootstrapVerdict.allowsVoting([.agrees, .agrees, .none]))
+        #expect(!BootstrapVerdict.allowsVoting([.agrees, .undecided, .none]))
+        #expect(!BootstrapVerdict.allowsVoting([.undecided, .none]))
+        initialMember.set([Self.row(1)], removed: [])
+        #expect(initialMember.respond(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
     }
 
     /// What a founder without data makes of a member's word, as it comes over the wire.
@@ -59,7 +59,7 @@ import Testing
         of directory: PeerDirectory, to id: UInt64
     ) throws -> BootstrapVerdict {
         let response = try #require(
-            directory.answer(to: BootstrapRequest(memberID: id), by: identity))
+            directory.respond(to: BootstrapRequest(memberID: id), by: identity))
         return BootstrapVerdict(
             try BootstrapResponse(decoding: response.encoded()),
             to: Identity(clusterID: 0xc1, memberID: id))
@@ -68,9 +68,9 @@ import Testing
     /// Whether a founder without data is taken for one whose disk was lost.
     private static func isRefused(_ id: UInt64, by directory: PeerDirectory) throws -> Bool {
         switch try word(of: directory, to: id) {
-        case .agrees, .runs: return false
-        case .knowsPast:
-            #expect(BootstrapError(.knowsPast, to: id) == .alreadyBootstrapped(id))
+        case .agrees, .running: return false
+        case .alreadyParticipated:
+            #expect(BootstrapError(.alreadyParticipated, to: id) == .alreadyBootstrapped(id))
             return true
         case let other:
             Issue.record("\(other)")
@@ -84,24 +84,24 @@ import Testing
     func tableOfThePast() throws {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [1, 2, 3].map(Self.row), ownID: 1, isFounding: false, status: status)
+            [1, 2, 3].map(Self.row), ownID: 1, isBootstrapping: false, status: status)
         directory.set([1, 2, 3].map(Self.row), removed: [])
-        #expect(try Self.word(of: directory, to: 3) == .runs)
+        #expect(try Self.word(of: directory, to: 3) == .running)
         // It was elected, but its table is still the old one.
         (status.term, status.leader) = (2, 1)
-        #expect(try Self.word(of: directory, to: 3) == .runs)
+        #expect(try Self.word(of: directory, to: 3) == .running)
         var state = StoreState.empty
         state.term = 2
         status.publish(state, freePages: 0)
         #expect(try Self.word(of: directory, to: 3) == .admits)
         #expect(
-            !BootstrapVerdict.isEnough([.runs, .none])
-                && !BootstrapVerdict.isEnough([.runs, .runs]))
+            !BootstrapVerdict.allowsVoting([.running, .none])
+                && !BootstrapVerdict.allowsVoting([.running, .running]))
         // Nor do two that both lost their disks confirm each other beside one that has its data.
-        #expect(!BootstrapVerdict.isEnough([.runs, .agrees]))
+        #expect(!BootstrapVerdict.allowsVoting([.running, .agrees]))
         // Who comes late to a cluster that serves needs nobody else.
-        #expect(BootstrapVerdict.isEnough([.admits, .none]))
-        #expect(BootstrapVerdict.isEnough([.runs, .admits, .none, .none]))
+        #expect(BootstrapVerdict.allowsVoting([.admits, .none]))
+        #expect(BootstrapVerdict.allowsVoting([.running, .admits, .none, .none]))
     }
 
     private static func message(from id: UInt64, _ body: Message.Body) -> Message {
@@ -126,7 +126,7 @@ import Testing
         let rows = [1, 2, 3].map(Self.row)
         for (body, takesPart) in bodies {
             let directory = PeerDirectory(
-                rows, ownID: 1, isFounding: true, status: SharedStatus())
+                rows, ownID: 1, isBootstrapping: true, status: SharedStatus())
             directory.note(Self.message(from: 2, body))
             #expect(try Self.isRefused(2, by: directory) == takesPart, "founding: \(body)")
             #expect(try !Self.isRefused(3, by: directory))
@@ -140,12 +140,12 @@ import Testing
         "K10: who took part is noted of members only, and by one that has data and no tables, too")
     func participantsOfRestarted() throws {
         let rows = [1, 2].map(Self.row)
-        let directory = PeerDirectory(rows, ownID: 1, isFounding: false, status: SharedStatus())
+        let directory = PeerDirectory(rows, ownID: 1, isBootstrapping: false, status: SharedStatus())
         for id: UInt64 in 2...9 {
             directory.note(Self.message(from: id, .voteAnswer(granted: true)))
         }
         #expect(try Self.isRefused(2, by: directory))
-        #expect(directory.answer(to: BootstrapRequest(memberID: 3), by: Self.identity) == nil)
+        #expect(directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity) == nil)
         // Once all initial members have published their URLs the table tells, and nothing is noted any more.
         let published = [1, 2, 3].map { (id: UInt64) -> MemberRow in
             var row = Self.row(id)
@@ -154,21 +154,21 @@ import Testing
         }
         directory.set(published, removed: [])
         directory.note(Self.message(from: 3, .voteAnswer(granted: true)))
-        let answer = directory.answer(to: BootstrapRequest(memberID: 3), by: Self.identity)
-        #expect(answer?.hasTakenPart == false)
+        let response = directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity)
+        #expect(response?.hasParticipated == false)
         #expect(try Self.isRefused(3, by: directory))
     }
 
     @Test("K5, K10: a newcomer is told the members, and whether its id was removed")
-    func answers() throws {
+    func responses() throws {
         let directory = PeerDirectory(
-            [Self.row(1)], ownID: 1, isFounding: true, status: SharedStatus())
+            [Self.row(1)], ownID: 1, isBootstrapping: true, status: SharedStatus())
         directory.set([Self.row(1), Self.row(3)], removed: [2])
         let told = try #require(
-            directory.answer(to: BootstrapRequest(memberID: 3), by: Self.identity))
+            directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity))
         #expect(told.members.map(\.id) == [1, 3])
-        #expect(told.clusterID == 0xc1 && told.answererID == 1 && !told.isRemoved)
-        let gone = directory.answer(to: BootstrapRequest(memberID: 2), by: Self.identity)
+        #expect(told.clusterID == 0xc1 && told.responderID == 1 && !told.isRemoved)
+        let gone = directory.respond(to: BootstrapRequest(memberID: 2), by: Self.identity)
         #expect(gone?.isRemoved == true)
         #expect(directory.members.map(\.id) == [1, 3])
     }
@@ -179,13 +179,13 @@ import Testing
     func oldList() throws {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [Self.row(1)], ownID: 1, isFounding: false, status: status)
+            [Self.row(1)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [])
         for (leader, mayBeOld) in [(0, true), (2, true), (1, false)] as [(UInt64, Bool)] {
             status.leader = leader
-            let answer = try #require(
-                directory.answer(to: BootstrapRequest(), by: Self.identity))
-            #expect(try BootstrapResponse(decoding: answer.encoded()).mayBeOld == mayBeOld)
+            let response = try #require(
+                directory.respond(to: BootstrapRequest(), by: Self.identity))
+            #expect(try BootstrapResponse(decoding: response.encoded()).mayBeStale == mayBeOld)
         }
     }
 
@@ -207,7 +207,7 @@ import Testing
     func strangers() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 1, isFounding: true, status: status)
+            [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: true, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [7])
         status.leader = 2
         #expect(directory.admits(Self.hello(3)) != .accept)
@@ -228,16 +228,16 @@ import Testing
         // Nor does one with older data know of members that this one does not.
         #expect(directory.admits(Self.hello(3, last: 8)) != .accept)
         #expect(directory.admits(Self.hello(3)) == .accept)
-        #expect(directory.isStranger(3) && directory.reachable.map(\.id) == [1, 2, 3])
+        #expect(directory.isProvisionalPeer(3) && directory.reachable.map(\.id) == [1, 2, 3])
         #expect(directory.members.map(\.id) == [1, 2])
         #expect(directory.admits(Self.hello(7)) != .accept)
         // It leads: an older table that lacks it does not cut it off, and it may connect again.
         status.leader = 3
         directory.set([Self.row(1)], removed: [2, 7])
-        #expect(directory.isStranger(3) && directory.admits(Self.hello(3)) == .accept)
+        #expect(directory.isProvisionalPeer(3) && directory.admits(Self.hello(3)) == .accept)
         // Once it is in the table it is none any more.
         directory.set([Self.row(1), Self.row(3)], removed: [2, 7])
-        #expect(!directory.isStranger(3) && directory.reachable.map(\.id) == [1, 3])
+        #expect(!directory.isProvisionalPeer(3) && directory.reachable.map(\.id) == [1, 3])
     }
 
     /// If a member is down while another moves, it finds nobody at the old address, and without this it does not answer
@@ -246,7 +246,7 @@ import Testing
     func moved() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [Self.row(1), Self.row(2), Self.row(3)], ownID: 1, isFounding: false, status: status)
+            [Self.row(1), Self.row(2), Self.row(3)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2), Self.row(3)], removed: [])
         status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func urls(_ id: UInt64) -> [String] {
@@ -255,13 +255,13 @@ import Testing
         let old = urls(2)
         // Nor is an old copy believed before there is an incarnation, in the midst of an upgrade.
         #expect(directory.admits(Self.hello(2, incarnation: 0, last: 7, port: 9000)) == .accept)
-        #expect(urls(2) == old && !directory.isStranger(2))
+        #expect(urls(2) == old && !directory.isProvisionalPeer(2))
         status.incarnation = 0xF1
         // An old copy of one that moved, which may still start, knows nothing newer.
         #expect(directory.admits(Self.hello(2, last: 7, port: 9000)) == .accept)
-        #expect(urls(2) == old && !directory.isStranger(2))
+        #expect(urls(2) == old && !directory.isProvisionalPeer(2))
         #expect(directory.admits(Self.hello(2, port: 9000)) == .accept)
-        #expect(urls(2) == old + ["http://127.0.0.1:9000"] && directory.isStranger(2))
+        #expect(urls(2) == old + ["http://127.0.0.1:9000"] && directory.isProvisionalPeer(2))
         #expect(directory.members.first { $0.id == 2 }?.peerURLs == old)
         // It leads, and an older table does not cut it off.
         status.leader = 2
@@ -271,22 +271,22 @@ import Testing
         var row = Self.row(2)
         row.peerURLs = ["http://127.0.0.1:9000"]
         directory.set([Self.row(1), row], removed: [3])
-        #expect(urls(2) == row.peerURLs && !directory.isStranger(2))
+        #expect(urls(2) == row.peerURLs && !directory.isProvisionalPeer(2))
     }
 
     @Test("K7: a member is elsewhere at a URL where it is not looked for, unless it was removed")
     func elsewhere() {
         let directory = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 1, isFounding: false, status: SharedStatus())
+            [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: SharedStatus())
         directory.set([Self.row(1), Self.row(2)], removed: [7])
-        #expect(!directory.isElsewhere(Self.hello(2)))
-        #expect(!directory.isElsewhere(Self.hello(7)))
-        #expect(directory.isElsewhere(Self.hello(3)))
+        #expect(!directory.hasUnknownURL(Self.hello(2)))
+        #expect(!directory.hasUnknownURL(Self.hello(7)))
+        #expect(directory.hasUnknownURL(Self.hello(3)))
         let moved = Self.hello(2, port: 9000)
-        #expect(directory.isElsewhere(moved))
+        #expect(directory.hasUnknownURL(moved))
         // Once it was met there it is looked for.
         #expect(directory.admits(moved) == .accept)
-        #expect(!directory.isElsewhere(moved))
+        #expect(!directory.hasUnknownURL(moved))
     }
 
     // Of scenario members, seed 4005517: the tables of a member that repeats the log from its beginning lack one that
@@ -297,16 +297,16 @@ import Testing
     func joining() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [1, 2, 4, 5].map(Self.row), ownID: 5, isFounding: false, status: status)
+            [1, 2, 4, 5].map(Self.row), ownID: 5, isBootstrapping: false, status: status)
         status.leader = 2
         #expect(directory.admits(Self.hello(4)) == .accept)
         // As the cluster was before 4 and 5 were added, and 3 was removed.
         directory.set([1, 2, 3].map(Self.row), removed: [])
-        #expect(directory.admits(Self.hello(4)) == .accept && !directory.isStranger(4))
+        #expect(directory.admits(Self.hello(4)) == .accept && !directory.isProvisionalPeer(4))
         #expect(directory.admits(Self.hello(6)) != .accept)
         #expect(directory.reachable.map(\.id) == [1, 2, 3, 4, 5])
         #expect(directory.members.map(\.id) == [1, 2, 3])
-        #expect(directory.answer(to: BootstrapRequest(), by: Self.identity) == nil)
+        #expect(directory.respond(to: BootstrapRequest(), by: Self.identity) == nil)
         // One that was removed before this member joined is let go, whoever told of it.
         directory.set([1, 3].map(Self.row), removed: [2])
         #expect(directory.admits(Self.hello(2)) != .accept)
@@ -315,14 +315,14 @@ import Testing
         directory.set([1, 5].map(Self.row), removed: [2, 3])
         #expect(directory.admits(Self.hello(4)) != .accept)
         #expect(directory.reachable.map(\.id) == [1, 5])
-        #expect(directory.answer(to: BootstrapRequest(), by: Self.identity)?.members.count == 2)
+        #expect(directory.respond(to: BootstrapRequest(), by: Self.identity)?.members.count == 2)
     }
 
     @Test("K5: a removed id is told so by all that share its beginning, and nobody else is")
     func removal() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 1, isFounding: false, status: status)
+            [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [7])
         status.incarnation = 0xF1
         #expect(directory.removal(of: Self.hello(7))?.contains("member 7 was removed") == true)
@@ -330,7 +330,7 @@ import Testing
         #expect(directory.removal(of: Self.hello(7, channel: .bootstrap)) == nil)
         #expect(directory.removal(of: Self.hello(2)) == nil)
         // Nor is one that is not known taken for a new member by this question.
-        #expect(directory.removal(of: Self.hello(3)) == nil && !directory.isStranger(3))
+        #expect(directory.removal(of: Self.hello(3)) == nil && !directory.isProvisionalPeer(3))
     }
 
     // If the leader has gone on writing while the other was down, it never answers the other again without this, and
@@ -339,12 +339,12 @@ import Testing
     func wrongURL() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [1, 2, 3].map(Self.row), ownID: 1, isFounding: false, status: status)
+            [1, 2, 3].map(Self.row), ownID: 1, isBootstrapping: false, status: status)
         status.incarnation = 0xF1
         status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func isMet(_ id: UInt64) -> Bool {
             directory.admits(Self.hello(id, last: 7, port: 9000)) == .accept
-                && directory.isStranger(id)
+                && directory.isProvisionalPeer(id)
         }
         // Of three, two could lose by an old copy what the third and the real one had committed.
         directory.set([1, 2, 3].map(Self.row), removed: [])

@@ -30,17 +30,17 @@ import Testing
     }
 
     /// A member that has just bootstrapped a cluster of its own.
-    private static func alone(_ change: (inout Supersession.Own) -> Void = { _ in })
-        -> Supersession.Own
+    private static func alone(_ change: (inout Supersession.LocalState) -> Void = { _ in })
+        -> Supersession.LocalState
     {
-        var own = Supersession.Own(
+        var own = Supersession.LocalState(
             identity: identity, members: [row(1)], isSoleInitialMember: true, beganEmpty: true,
-            incarnation: 0xB, leadsAlone: true)
+            incarnation: 0xB, leadsAsSoleVoter: true)
         change(&own)
         return own
     }
 
-    private func evidence(_ hello: PeerHello, _ own: Supersession.Own) -> Supersession.Evidence? {
+    private func evidence(_ hello: PeerHello, _ own: Supersession.LocalState) -> Supersession.Evidence? {
         Supersession(hello, to: own)?.evidence
     }
 
@@ -88,17 +88,17 @@ import Testing
     func forgotten() {
         let hello = Self.hello(incarnation: 0xB)
         #expect(evidence(hello, Self.alone { $0.isSoleInitialMember = false }) == .forgottenMember)
-        #expect(evidence(hello, Self.alone { $0.leadsAlone = false }) == nil)
+        #expect(evidence(hello, Self.alone { $0.leadsAsSoleVoter = false }) == nil)
     }
 
     @Test("a single-node cluster stops for a member with etcd's data under its cluster id")
     func etcdData() {
-        var question = MigrationRequest()
-        (question.clusterID, question.from) = (0xc1, 2)
-        #expect(Supersession(question, to: Self.alone())?.evidence == .etcdData)
-        #expect(Supersession(question, to: Self.alone { $0.isSoleInitialMember = false }) == nil)
-        question.clusterID = 0xc2
-        #expect(Supersession(question, to: Self.alone()) == nil)
+        var request = MigrationRequest()
+        (request.clusterID, request.from) = (0xc1, 2)
+        #expect(Supersession(request, to: Self.alone())?.evidence == .etcdData)
+        #expect(Supersession(request, to: Self.alone { $0.isSoleInitialMember = false }) == nil)
+        request.clusterID = 0xc2
+        #expect(Supersession(request, to: Self.alone()) == nil)
     }
 
     @Test("a copy of a member is refused, and a member that moved is not")
@@ -116,9 +116,9 @@ import Testing
         ]
         for item in cases {
             var hello = Self.hello(url: item.url)
-            hello.history.isUnreached = item.state > 0
+            hello.history.hasNoInboundPeer = item.state > 0
             hello.history.isURLUnconfirmed = item.state > 1
-            let check = CallerCheck(
+            let check = CloneCheck(
                 listedURLs: [listed], connectedFrom: item.open, isOnlyOtherVoter: item.isPair)
             #expect((check.refusal(of: hello) != nil) == item.isRefused, "\(item)")
         }
@@ -128,7 +128,7 @@ import Testing
     func migrations() {
         let status = SharedStatus()
         let directory = PeerDirectory(
-            [Self.row(1), Self.row(2)], ownID: 1, isFounding: false, status: status)
+            [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: status)
         status.migration = 5
         var hello = Self.hello()
         for (migration, isAdmitted) in [(0, true), (5, true), (6, false)] as [(UInt64, Bool)] {
@@ -193,11 +193,11 @@ import Testing
         var old = Self.vote(1, try #require(MigrationState(text: migrated.text)))
         var asking = Self.vote(2, MigrationState(log))
         var told = asking
-        let (asked, said) = (asking.question(at: now), old.question(at: now))
-        let question = try #require(asked)
-        asking.take(old.answer(to: question, at: now), to: question, at: now)
-        _ = told.answer(to: try #require(said), at: now)
-        return [asking.isOver, told.isOver]
+        let (asked, said) = (asking.nextRequest(at: now), old.nextRequest(at: now))
+        let request = try #require(asked)
+        asking.receive(old.respond(to: request, at: now), to: request, at: now)
+        _ = told.respond(to: try #require(said), at: now)
+        return [asking.isComplete, told.isComplete]
     }
 
     @Test("a restored database is related only to the same restore")
@@ -228,7 +228,7 @@ import Testing
     func outdatedPages() throws {
         // This member lagged, and the pages were made of a longer log.
         var state = MigrationState(Self.log(through: 10))
-        state.founded = String(repeating: "a", count: 64)
+        state.finalDigest = String(repeating: "a", count: 64)
         state.source = MigrationSource(term: 2, index: 20)
         #expect(try joins(Self.log(through: 20), state) == [true, true])
         #expect(try joins(Self.log(through: 21), state) == [false, false])
@@ -246,12 +246,12 @@ import Testing
             members: [Self.row(1), Self.row(2), Self.row(3, hasStarted: false)])
         let response = try BootstrapResponse(decoding: waiting.response.encoded())
         #expect(response.isMigrating)
-        let answers = [2, 3].map { (id: UInt64) in
+        let responses = [2, 3].map { (id: UInt64) in
             BootstrapVerdict(response, to: Identity(clusterID: 0xc1, memberID: id))
         }
-        #expect(answers == [.knowsPast, .runs])
-        let seat = try ParticipantResponse(decoding: waiting.seat.encoded())
-        guard case .noQuorum = BootstrapStep([(place: "m1", answer: seat)], token: "") else {
+        #expect(responses == [.alreadyParticipated, .running])
+        let participant = try ParticipantResponse(decoding: waiting.participantResponse.encoded())
+        guard case .noQuorum = BootstrapStep([(address: "m1", response: participant)], token: "") else {
             Issue.record("martlet found would claim success")
             return
         }
@@ -261,13 +261,13 @@ import Testing
     func contested() {
         var gate = ClientGate()
         for reason in [.known, .published, .contested] as [ClientGate.Reason] { gate.allow(reason) }
-        _ = gate.look(now: Tick(milliseconds: 0))
-        guard case .wait = gate.look(now: Tick(milliseconds: 60_000)) else {
+        _ = gate.check(now: Tick(milliseconds: 0))
+        guard case .wait = gate.check(now: Tick(milliseconds: 60_000)) else {
             Issue.record("it serves without a quorum")
             return
         }
         gate.allow(.readable)
-        guard case .open = gate.look(now: Tick(milliseconds: 60_001)) else {
+        guard case .open = gate.check(now: Tick(milliseconds: 60_001)) else {
             Issue.record("it does not serve with a quorum")
             return
         }

@@ -102,7 +102,7 @@ import Testing
         #expect(outcome { () throws(EtcdError) in try three.checkRemoving(3) } == .unhealthy)
         // The other's machine is gone, and its connection stands for some seconds more.
         var view = three.view
-        view.peers = [.init(id: 2, contact: .silent, match: 0)]
+        view.peers = [.init(id: 2, contact: .unresponsive, match: 0)]
         let gone = ReconfigurationRules(members: three.members, view: view, ownID: three.ownID)
         #expect(outcome { () throws(EtcdError) in try gone.checkRemoving(3) } == .unhealthy)
     }

@@ -30,9 +30,9 @@ import TestSupport
         cluster[place].pages.committedState.header.revision - revision
     }
 
-    private func isAnswered(_ ticket: CallTicket, on place: Int) -> Bool {
+    private func hasResponse(_ ticket: CallTicket, on place: Int) -> Bool {
         let outcomes = cluster[place].output.outcomes.filter { $0.ticket == ticket }
-        guard outcomes.count == 1, case .answer = outcomes[0].outcome else { return false }
+        guard outcomes.count == 1, case .response = outcomes[0].outcome else { return false }
         return true
     }
 
@@ -67,14 +67,14 @@ import TestSupport
     func committed() throws {
         let ticket = forwardPut(unheardBy: [asked])
         try killLeader()
-        #expect(isAnswered(ticket, on: asked) && executions(on: asked) == 1)
+        #expect(hasResponse(ticket, on: asked) && executions(on: asked) == 1)
     }
 
     @Test("a request that the next leader's log lacks is sent again")
     func lost() throws {
         let ticket = forwardPut(unheardBy: [asked, other])
         try killLeader()
-        #expect(isAnswered(ticket, on: asked) && executions(on: asked) == 1)
+        #expect(hasResponse(ticket, on: asked) && executions(on: asked) == 1)
     }
 
     @Test("a request whose entry comes without receipts is not sent again")
@@ -108,7 +108,7 @@ import TestSupport
         let delayed = cluster[asked].output.takeTraffic()
         _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.id(other)))
         _ = cluster.ask(other, .moveLeader(to: ClusterWorld.id(leader)))
-        #expect(cluster.leader == leader && isAnswered(ticket, on: asked))
+        #expect(cluster.leader == leader && hasResponse(ticket, on: asked))
         #expect(try deliver(delayed) == 1 && executions(on: leader) == 1)
     }
 
@@ -134,7 +134,7 @@ import TestSupport
         let delayed = cluster[asked].output.takeTraffic()
         cluster[asked].replica.forwardLost(to: ClusterWorld.id(leader))
         cluster.run(milliseconds: 200)
-        #expect(cluster.leader == leader && isAnswered(ticket, on: asked))
+        #expect(cluster.leader == leader && hasResponse(ticket, on: asked))
         #expect(try deliver(delayed) == 1 && executions(on: leader) == 1)
     }
 
@@ -144,7 +144,7 @@ import TestSupport
         cluster.cuts = []
         cluster[asked].replica.forwardLost(to: ClusterWorld.id(leader))
         cluster.run(milliseconds: 600)
-        #expect(isAnswered(ticket, on: asked) && executions(on: asked) == 1)
+        #expect(hasResponse(ticket, on: asked) && executions(on: asked) == 1)
     }
 
     @Test("a deposed leader's own keep-alive and put are answered by the next leader")
@@ -158,23 +158,23 @@ import TestSupport
         _ = try #require(cluster.awaitLeader(not: leader))
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 1000)
-        #expect(tickets.allSatisfy { isAnswered($0, on: leader) } && executions(on: leader) == 1)
+        #expect(tickets.allSatisfy { hasResponse($0, on: leader) } && executions(on: leader) == 1)
         #expect(cluster[leader].replica.begunCalls.isEmpty)
     }
 
     @Test("only a request that may have changed something has a receipt, and responses are bounded")
     func receipts() {
-        func answer(_ sequence: UInt64, bytes: Int, changed: Bool = true) -> ProposedBatch.Answer {
-            ProposedBatch.Answer(
+        func response(_ sequence: UInt64, bytes: Int, changed: Bool = true) -> ProposedBatch.Response {
+            ProposedBatch.Response(
                 to: .member(5, sequence: sequence), .message(Array(repeating: 1, count: bytes)),
                 mayHaveChangedState: changed)
         }
         let limit = ReplicaLimits.receiptBytesPerEntryMax
-        let answers = [
-            answer(1, bytes: limit - 1), answer(2, bytes: 1, changed: false), answer(3, bytes: 2),
-            answer(4, bytes: 1),
+        let responses = [
+            response(1, bytes: limit - 1), response(2, bytes: 1, changed: false), response(3, bytes: 2),
+            response(4, bytes: 1),
         ]
-        let all = EntryReceipts(of: .zero, answers: answers)
+        let all = EntryReceipts(of: .zero, responses: responses)
         #expect(all.receipts(of: 5)?.map(\.sequence) == [1, 3, 4])
         #expect(all.receipts(of: 5)?.map(\.omitsResponse) == [false, true, false])
         #expect(all.receipts(of: 6) == [])

@@ -23,7 +23,7 @@ import Testing
 
     private func ask(_ rig: ReplicaRig, for version: UInt64) throws -> FormatResponse {
         let outcome = rig.ask(.format(.with { $0.version = version }))
-        guard case .answer(let bytes)? = outcome else {
+        guard case .response(let bytes)? = outcome else {
             throw StorageError.busy(what: "\(outcome as Any)")
         }
         return try FormatResponse(decoding: bytes)
@@ -149,7 +149,7 @@ import Testing
     func forwarded() throws {
         let request = ForwardedRequest(
             sequence: 1, body: .format(.with { $0.version = 2 }), byteCount: 4,
-            encoded: [8, 5, 16, 2], authority: .nobody, isModest: false)
+            encoded: [8, 5, 16, 2], principal: .anonymous, isLightlyLoaded: false)
         var fields = try ForwardedRequestFields(
             decoding: try #require(ForwardedRequestFields(request)).encoded())
         guard case .format(let asked) = try fields.body() else { throw WireError.tooManyItems }

@@ -28,7 +28,7 @@ import Testing
     }
 
     private func servedCount(_ tickets: [CallTicket], on rig: ReplicaRig) -> Int {
-        tickets.count { if case .answer = rig.output.outcome(of: $0) { true } else { false } }
+        tickets.count { if case .response = rig.output.outcome(of: $0) { true } else { false } }
     }
 
     @Test("responses that wait for a quorum are bounded", arguments: [list, writeThatReads])
@@ -73,7 +73,7 @@ import Testing
 
     private static func put(_ bytes: Int, isBurst: Bool = false) -> ReplicaRequest {
         var request = ReplicaRequest(origin: .replica, body: .put("k", "v"), byteCount: bytes)
-        (request.isModest, request.isBurst) = (true, isBurst)
+        (request.isLightlyLoaded, request.isBurst) = (true, isBurst)
         return request
     }
 
@@ -143,26 +143,26 @@ import Testing
     @Test("light requests are forwarded although a burst has filled the window")
     func window() throws {
         var table = ForwardTable(seed: 1)
-        table.aim(at: 1)
+        table.setTarget(to: 1)
         let (burst, light) = (Self.put(1, isBurst: true), Self.put(1))
         let fields = try #require(ForwardedRequestFields(table.add(burst, leader: 1)))
         #expect(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2).isBurst)
         while table.admits(burst) { _ = table.add(burst, leader: 1) }
         var passed: [UInt64] = []
-        while table.admits(light, isPassing: true) {
-            passed.append(table.add(light, leader: 1, isPassing: true).sequence)
+        while table.admits(light, bypassesWindow: true) {
+            passed.append(table.add(light, leader: 1, bypassesWindow: true).sequence)
         }
         try #require(passed.count == 64)
         _ = table.take(passed[0])
-        #expect(table.admits(light, isPassing: true))
+        #expect(table.admits(light, bypassesWindow: true))
     }
 
     @Test("light requests that pass do not keep a large one out")
     func largeRequest() {
         var table = ForwardTable(seed: 1)
-        table.aim(at: 1)
+        table.setTarget(to: 1)
         table.windowBytes = 1 << 20
-        for _ in 0..<64 { _ = table.add(Self.put(16_000), leader: 1, isPassing: true) }
+        for _ in 0..<64 { _ = table.add(Self.put(16_000), leader: 1, bypassesWindow: true) }
         #expect(table.admits(Self.put(1_000_000)))
     }
 

@@ -21,7 +21,7 @@ import Testing
     }
 
     private func isServed(_ outcome: Outcome?) -> Bool {
-        if case .answer = outcome { true } else { false }
+        if case .response = outcome { true } else { false }
     }
 
     @Test("the smallest member limits a deletion, also while it is down", arguments: [false, true])
@@ -79,7 +79,7 @@ import Testing
         let entry = EntryID(term: Term(1), index: LogIndex(5))
         var batch = OversizedBatch(entry, commit: LogIndex(6), now: Tick(milliseconds: 0))
         func decide() -> OversizedBatch.Decision {
-            batch.decide(now: Tick(milliseconds: 9000), patience: 1000)
+            batch.decide(now: Tick(milliseconds: 9000), electionTimeout: 1000)
         }
         batch.noteUselessSnapshot()
         #expect(decide() == .fetchSnapshot)

@@ -71,9 +71,9 @@ import Testing
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
         account.charge(percent << 20)
         let sacrificed = [
-            account.isShort, !account.admits(request: 100_000, isModest: true),
+            account.isUnderPressure, !account.admits(request: 100_000, isLightlyLoaded: true),
             !account.admits(response: 2000), !account.admits(result: 2000),
-            !account.admits(request: 2000, isModest: true),
+            !account.admits(request: 2000, isLightlyLoaded: true),
         ]
         #expect(sacrificed == (0..<5).map { $0 < steps })
     }
@@ -81,9 +81,9 @@ import Testing
     @Test("a resident size near the limit holds large messages back, but never all of them")
     func backstop() {
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
-        account.memory.note(freeBytes: -1 << 20)
+        account.memory.update(freeBytes: -1 << 20)
         #expect(account.admitsLarge(20 << 20) && !account.admitsLarge(30 << 20))
-        account.memory.note(freeBytes: 1 << 30)
+        account.memory.update(freeBytes: 1 << 30)
         #expect(account.admitsLarge(79 << 20))
     }
 }

@@ -9,21 +9,21 @@ import Testing
 @testable import Member
 
 @Suite struct BatchesInFlightTests {
-    private static func batch(_ index: UInt64, term: UInt64 = 1, answers: Int = 1) -> ProposedBatch
+    private static func batch(_ index: UInt64, term: UInt64 = 1, responses: Int = 1) -> ProposedBatch
     {
         ProposedBatch(
             index: index, term: term, byteCount: 10,
-            answers: (0..<answers).map { _ in answer(index) }, events: [],
+            responses: (0..<responses).map { _ in response(index) }, events: [],
             header: StateHeader(revision: 1, compactedRevision: -1), changesMembers: false)
     }
 
     /// Known by the number of its asker.
-    private static func answer(_ number: UInt64) -> ProposedBatch.Answer {
-        ProposedBatch.Answer(to: .newcomer(number), .message([]))
+    private static func response(_ number: UInt64) -> ProposedBatch.Response {
+        ProposedBatch.Response(to: .joiner(number), .message([]))
     }
 
-    private static func askers(_ answers: [ProposedBatch.Answer]) -> [RequestOrigin] {
-        answers.map(\.origin)
+    private static func askers(_ responses: [ProposedBatch.Response]) -> [RequestOrigin] {
+        responses.map(\.origin)
     }
 
     @Test("answers: they leave with the commit of their batch, the oldest first")
@@ -42,13 +42,13 @@ import Testing
         var batches = BatchesInFlight()
         batches.add(Self.batch(3))
         batches.add(Self.batch(5))
-        let areHeld = [4, 6].map { batches.hold([Self.answer(100)], until: $0) }
+        let areHeld = [4, 6].map { batches.hold([Self.response(100)], until: $0) }
         #expect(areHeld == [true, false])
-        #expect(batches.answerCounts == [1, 2])
+        #expect(batches.responseCounts == [1, 2])
         let first = batches.takeCommitted(through: 5)
-        #expect(Self.askers(first?.answers ?? []) == [.newcomer(3)])
+        #expect(Self.askers(first?.responses ?? []) == [.joiner(3)])
         let second = batches.takeCommitted(through: 5)
-        #expect(Self.askers(second?.answers ?? []) == [.newcomer(5), .newcomer(100)])
+        #expect(Self.askers(second?.responses ?? []) == [.joiner(5), .joiner(100)])
     }
 
     @Test("window: two at once, and where others vote one more 20 ms after the last")
@@ -57,16 +57,16 @@ import Testing
         let begun = Tick(milliseconds: 100)
         batches.begin(now: begun)
         for index in 1...2 as ClosedRange<UInt64> {
-            #expect(batches.hasWindow(isAlone: true, now: begun))
-            #expect(batches.hasWindow(isAlone: false, now: begun))
+            #expect(batches.hasWindow(isSoleVoter: true, now: begun))
+            #expect(batches.hasWindow(isSoleVoter: false, now: begun))
             batches.add(Self.batch(index))
         }
         let later = Tick(milliseconds: 120)
-        #expect(!batches.hasWindow(isAlone: true, now: later))
-        #expect(!batches.hasWindow(isAlone: false, now: Tick(milliseconds: 119)))
-        #expect(batches.hasWindow(isAlone: false, now: later) && batches.nextWindow == later)
+        #expect(!batches.hasWindow(isSoleVoter: true, now: later))
+        #expect(!batches.hasWindow(isSoleVoter: false, now: Tick(milliseconds: 119)))
+        #expect(batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == later)
         for index in 3...16 as ClosedRange<UInt64> { batches.add(Self.batch(index)) }
-        #expect(!batches.hasWindow(isAlone: false, now: later) && batches.nextWindow == nil)
+        #expect(!batches.hasWindow(isSoleVoter: false, now: later) && batches.nextWindow == nil)
     }
 
     @Test("orphans: an entry at their index decides them, and so does any entry of a later term")
@@ -85,7 +85,7 @@ import Testing
         #expect(decided(term: 1, index: 2).isEmpty)
         #expect(decided(term: 1, index: 3) == [3])
         #expect(decided(term: 3, index: 4) == [4, 5])
-        #expect(Self.askers(batches.takeAnswers()) == [.newcomer(5)])
-        #expect(batches.takeAnswers().isEmpty)
+        #expect(Self.askers(batches.takeResponses()) == [.joiner(5)])
+        #expect(batches.takeResponses().isEmpty)
     }
 }

@@ -8,7 +8,7 @@ import Testing
 @Suite struct ClientGateTests {
     /// What a look came to, in a word.
     private static func look(_ gate: inout ClientGate, at time: UInt64) -> String {
-        switch gate.look(now: Tick(milliseconds: time)) {
+        switch gate.check(now: Tick(milliseconds: time)) {
         case .open: "open"
         case .openWithoutQuorum: "alone"
         case .wait(let end, let isOverdue): "\(end.milliseconds)\(isOverdue ? " overdue" : "")"

@@ -11,36 +11,36 @@ import Testing
 @Suite struct ClusterDiskSpaceTests {
     private static let members = (1...3).map { MemberID($0) }
 
-    private static func room() -> ClusterDiskSpace {
-        ClusterDiskSpace(of: members[0], SpaceGuard(disk: FaultyDisk(), directory: "d"))
+    private static func diskSpace() -> ClusterDiskSpace {
+        ClusterDiskSpace(of: members[0], DiskSpaceMonitor(disk: FaultyDisk(), directory: "d"))
     }
 
     @Test("disk: a quorum needs voters that have space; who is away counts once one has none")
     func quorum() {
-        var room = Self.room()
+        var diskSpace = Self.diskSpace()
         func canCommit(away: Int? = nil) -> Bool {
-            _ = room.decide(by: Self.members) { $0.rawValue == away.map(UInt64.init) }
-            #expect(room.isFull == !room.canCommit)
-            return room.canCommit
+            _ = diskSpace.decide(by: Self.members) { $0.rawValue == away.map(UInt64.init) }
+            #expect(diskSpace.isFull == !diskSpace.canCommit)
+            return diskSpace.canCommit
         }
         #expect(canCommit(away: 2))
-        room.note(Self.members[2], isFull: true)
-        #expect(room.isFull(Self.members[2]) && !room.isShort)
+        diskSpace.note(Self.members[2], isFull: true)
+        #expect(diskSpace.isFull(Self.members[2]) && !diskSpace.isLocalDiskFull)
         #expect(canCommit() && canCommit(away: 3) && !canCommit(away: 2))
-        room.note(Self.members[1], isFull: true)
+        diskSpace.note(Self.members[1], isFull: true)
         #expect(!canCommit())
-        for member in Self.members { room.note(member, isFull: false) }
+        for member in Self.members { diskSpace.note(member, isFull: false) }
         #expect(canCommit(away: 2))
     }
 
     @Test("disk: what was decided is news once")
     func decide() {
-        var room = Self.room()
+        var diskSpace = Self.diskSpace()
         let isNews = [0, 2, 2].map { fullCount in
-            for member in Self.members.suffix(fullCount) { room.note(member, isFull: true) }
-            return room.decide(by: Self.members) { _ in false }
+            for member in Self.members.suffix(fullCount) { diskSpace.note(member, isFull: true) }
+            return diskSpace.decide(by: Self.members) { _ in false }
         }
-        #expect(isNews == [false, true, false] && room.isFull)
+        #expect(isNews == [false, true, false] && diskSpace.isFull)
     }
 
     private static let entry = Entry(
@@ -49,34 +49,34 @@ import Testing
     @Test("following: it lacks entries that there was no room for, until there is")
     func refused() {
         var following = FollowerState()
-        #expect(following.ask(for: [], commit: LogIndex(9)) == 0)
+        #expect(following.bytesNeeded(for: [], commit: LogIndex(9)) == 0)
         #expect(!following.lacksEntries(applied: 7))
-        let bytes = following.ask(for: [Self.entry], commit: LogIndex(9))
+        let bytes = following.bytesNeeded(for: [Self.entry], commit: LogIndex(9))
         #expect(bytes == Self.entry.byteCount && following.lacksEntries(applied: 7))
         // The next question is about what was refused
-        #expect(following.ask(for: [], commit: LogIndex(9)) == bytes)
+        #expect(following.bytesNeeded(for: [], commit: LogIndex(9)) == bytes)
         // It has all that is committed
         #expect(!following.lacksEntries(applied: 9))
-        following.taken()
+        following.noteAccepted()
         #expect(!following.lacksEntries(applied: 7))
     }
 
     @Test("following: to fetch a snapshot is to get on, unless the disk is full")
     func snapshot() {
         var following = FollowerState()
-        following.offered(reaching: LogIndex(9), isDiskFull: false)
+        following.noteSnapshotOffer(reaching: LogIndex(9), isDiskFull: false)
         #expect(!following.lacksEntries(applied: 1))
-        following.offered(reaching: LogIndex(9), isDiskFull: true)
+        following.noteSnapshotOffer(reaching: LogIndex(9), isDiskFull: true)
         #expect(following.lacksEntries(applied: 1))
     }
 
     @Test("standstill: it lasts from when the member was last somewhere else")
-    func standstill() {
-        var standstill = StallDetector()
+    func stallDetector() {
+        var stallDetector = StallDetector()
         func lasts(at time: UInt64, applied: UInt64, isStalled: Bool = true) -> Bool {
-            standstill.lasts(
+            stallDetector.hasTimedOut(
                 isStalled: isStalled, applied: applied, now: Tick(milliseconds: time),
-                patience: 100)
+                timeout: 100)
         }
         #expect(
             !lasts(at: 0, applied: 7) && !lasts(at: 99, applied: 7) && lasts(at: 100, applied: 7))
@@ -84,7 +84,7 @@ import Testing
         #expect(!lasts(at: 100, applied: 8) && lasts(at: 200, applied: 8))
         // Nothing keeps it
         #expect(!lasts(at: 200, applied: 8, isStalled: false) && !lasts(at: 299, applied: 8))
-        standstill.end()
+        stallDetector.reset()
         #expect(!lasts(at: 400, applied: 8))
     }
 }

@@ -15,9 +15,9 @@ struct CoalescerTests {
     @Test("few readers never wait for others")
     func few() {
         var gather = Coalescer()
-        gather.sent(begun: ReplicaLimits.gatheringMin - 1)
-        gather.answered(begun: ReplicaLimits.gatheringMin - 1, now: tick(10))
-        #expect(!gather.holds(begun: ReplicaLimits.gatheringMin - 1, now: tick(10)))
+        gather.sent(begun: ReplicaLimits.coalescingMin - 1)
+        gather.responseReceived(begun: ReplicaLimits.coalescingMin - 1, now: tick(10))
+        #expect(!gather.holds(begun: ReplicaLimits.coalescingMin - 1, now: tick(10)))
     }
 
     @Test("many are waited for until three quarters are there, or the time is over")
@@ -25,10 +25,10 @@ struct CoalescerTests {
         var gather = Coalescer()
         gather.sent(begun: 20)
         #expect(!gather.holds(begun: 21, now: tick(10)), "nothing was answered yet")
-        gather.answered(begun: 20, now: tick(10))
+        gather.responseReceived(begun: 20, now: tick(10))
         #expect(gather.holds(begun: 34, now: tick(10)))
         #expect(!gather.holds(begun: 35, now: tick(10)))
-        #expect(!gather.holds(begun: 21, now: tick(10 + ReplicaLimits.gatheringMilliseconds)))
+        #expect(!gather.holds(begun: 21, now: tick(10 + ReplicaLimits.coalescingMilliseconds)))
     }
 
     @Test("whoever came while a group was under way counts as well, so that groups grow together")
@@ -36,21 +36,21 @@ struct CoalescerTests {
         var gather = Coalescer()
         gather.sent(begun: 10)
         // Ten more are waiting already: they do not go alone.
-        gather.answered(begun: 20, now: tick(10))
+        gather.responseReceived(begun: 20, now: tick(10))
         #expect(gather.holds(begun: 24, now: tick(10)))
         #expect(!gather.holds(begun: 25, now: tick(10)))
         gather.sent(begun: 25)
-        gather.answered(begun: 30, now: tick(11))
-        #expect(gather.wanted == 25 + 15)
+        gather.responseReceived(begun: 30, now: tick(11))
+        #expect(gather.target == 25 + 15)
     }
 
     @Test("a group that waited in vain is small, and the next one does not wait")
     func fewer() {
         var gather = Coalescer()
         gather.sent(begun: 20)
-        gather.answered(begun: 20, now: tick(10))
+        gather.responseReceived(begun: 20, now: tick(10))
         gather.sent(begun: 21)
-        gather.answered(begun: 21, now: tick(12))
+        gather.responseReceived(begun: 21, now: tick(12))
         #expect(!gather.holds(begun: 22, now: tick(12)))
     }
 
@@ -58,13 +58,13 @@ struct CoalescerTests {
     func rounds() throws {
         var reads = ReadRequests(seed: 1)
         reads.add(.reader(.replica))
-        let asked = reads.ask(begun: 8, now: tick(5))
+        let asked = reads.beginRound(begun: 8, now: tick(5))
         let first = try #require(asked)
         reads.add(.reader(.replica))
-        #expect(reads.ask(begun: 9, now: tick(5)) == nil, "one round at a time")
+        #expect(reads.beginRound(begun: 9, now: tick(5)) == nil, "one round at a time")
         reads.resolve(first, index: 3, begun: 9, now: tick(6))
-        #expect(reads.ask(begun: 9, now: tick(6)) == nil, "those of the first round will be back")
-        #expect(reads.ask(begun: 14, now: tick(6)) != nil)
+        #expect(reads.beginRound(begun: 9, now: tick(6)) == nil, "those of the first round will be back")
+        #expect(reads.beginRound(begun: 14, now: tick(6)) != nil)
         #expect(reads.release(applied: 3).count == 1)
     }
 
@@ -72,11 +72,11 @@ struct CoalescerTests {
     @Test("L12: an answer that rests on a batch in flight needs a round of its own and that batch")
     func restingAnswer() throws {
         var reads = ReadRequests(seed: 1)
-        let answer = ProposedBatch.Answer(to: .nobody, .message([]))
-        reads.add(.answer(answer, after: 9))
+        let response = ProposedBatch.Response(to: .nobody, .message([]))
+        reads.add(.response(response, after: 9))
         reads.add(.reader(.replica))
         #expect(reads.release(applied: 9).isEmpty)
-        let asked = reads.ask(begun: 1, now: tick(5))
+        let asked = reads.beginRound(begun: 1, now: tick(5))
         let context = try #require(asked)
         #expect(reads.release(applied: 9).isEmpty)
         reads.resolve(context, index: 3, begun: 1, now: tick(6))
@@ -88,11 +88,11 @@ struct CoalescerTests {
     func late() throws {
         var reads = ReadRequests(seed: 1)
         reads.add(.reader(.replica))
-        let asked = reads.ask(begun: 8, now: tick(5))
+        let asked = reads.beginRound(begun: 8, now: tick(5))
         reads.resolve(try #require(asked), index: 3, begun: 8, now: tick(6))
         reads.add(.reader(.replica))
-        #expect(reads.ask(begun: 9, now: tick(6)) == nil)
-        #expect(reads.ask(begun: 9, now: reads.gather.until) != nil)
+        #expect(reads.beginRound(begun: 9, now: tick(6)) == nil)
+        #expect(reads.beginRound(begun: 9, now: reads.coalescer.until) != nil)
     }
 
     // The answer may only be slow: who gives up each question too soon never has one.
@@ -104,18 +104,18 @@ struct CoalescerTests {
         var now: UInt64 = 0
         for number in 0..<5 {
             let patience = min(first << number, ReplicaLimits.readRetryMillisecondsMax)
-            #expect(reads.ask(begun: 1, now: tick(now)) != nil)
+            #expect(reads.beginRound(begun: 1, now: tick(now)) != nil)
             now += patience
             #expect(reads.nextRetry == tick(now))
-            reads.giveUp(now: tick(now - 1))
+            reads.expireRounds(now: tick(now - 1))
             #expect(reads.waitingCount == 0)
-            reads.giveUp(now: tick(now))
+            reads.expireRounds(now: tick(now))
             #expect(reads.waitingCount == 1)
         }
-        let asked = reads.ask(begun: 1, now: tick(now))
+        let asked = reads.beginRound(begun: 1, now: tick(now))
         reads.resolve(try #require(asked), index: 3, begun: 1, now: tick(now))
         reads.add(.reader(.replica))
-        #expect(reads.ask(begun: 1, now: tick(now)) != nil)
+        #expect(reads.beginRound(begun: 1, now: tick(now)) != nil)
         #expect(reads.nextRetry == tick(now + first))
     }
 
@@ -143,8 +143,8 @@ struct CoalescerTests {
         let asked = batcher.add(
             ReadBatcher.Read(call: FakeCall(), run: {}, deadline: tick(100)), turn: 1)
         let ticket = try #require(asked)
-        #expect(batcher.takeOverdue(now: tick(99)).isEmpty)
-        #expect(batcher.takeOverdue(now: tick(100)).count == 1)
+        #expect(batcher.takeExpired(now: tick(99)).isEmpty)
+        #expect(batcher.takeExpired(now: tick(100)).count == 1)
         #expect(batcher.count == 0)
         #expect(batcher.take(ticket).isEmpty)
         #expect(
@@ -161,9 +161,9 @@ struct CoalescerTests {
                 call: FakeCall(), run: {}, deadline: tick(UInt64(turn)))
             if let ticket = batcher.add(read, turn: UInt64(turn)) { asked.append(ticket) }
         }
-        #expect(asked.count == ReadBatcher.questionsMax)
+        #expect(asked.count == ReadBatcher.requestsMax)
         // That nobody waits for a question any more does not make room for another: the replica still has it.
-        #expect(batcher.takeOverdue(now: tick(100)).count == 100)
+        #expect(batcher.takeExpired(now: tick(100)).count == 100)
         #expect(batcher.next(turn: 201) == nil)
         #expect(batcher.take(asked[0]).isEmpty)
         let next = batcher.next(turn: 201)
@@ -181,7 +181,7 @@ struct CoalescerTests {
             let read = ReadBatcher.Read(call: FakeCall(), run: {}, deadline: tick(1))
             if let ticket = batcher.add(read, turn: UInt64(turn)) { asked.append(ticket) }
         }
-        #expect(batcher.takeOverdue(now: tick(1)).count == 100)
+        #expect(batcher.takeExpired(now: tick(1)).count == 100)
         #expect(batcher.take(asked[0]).isEmpty)
         #expect(batcher.next(turn: 101) == nil)
         let read = ReadBatcher.Read(call: FakeCall(), run: {}, deadline: tick(9))

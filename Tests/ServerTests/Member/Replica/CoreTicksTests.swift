@@ -8,13 +8,13 @@ import Testing
 @Suite struct CoreTicksTests {
     private static func at(_ time: UInt64) -> Tick { Tick(milliseconds: time) }
 
-    private static func ticks() -> CoreTicks {
-        var ticks = CoreTicks(milliseconds: 25, lateMilliseconds: 50)
+    private static func ticks() -> RaftTicker {
+        var ticks = RaftTicker(milliseconds: 25, lateMilliseconds: 50)
         ticks.start(now: at(100))
         return ticks
     }
 
-    private static func taken(_ ticks: inout CoreTicks, now: UInt64) -> Int {
+    private static func taken(_ ticks: inout RaftTicker, now: UInt64) -> Int {
         var count = 0
         while ticks.take(now: at(now)) { count += 1 }
         return count
@@ -42,9 +42,9 @@ import Testing
     @Test("ticks: after a pause there is one, not hundreds")
     func excuse() {
         var ticks = Self.ticks()
-        ticks.excuse(now: Self.at(150))
+        ticks.dropMissedTicks(now: Self.at(150))
         #expect(Self.taken(&ticks, now: 150) == 3)
-        ticks.excuse(now: Self.at(10_000))
+        ticks.dropMissedTicks(now: Self.at(10_000))
         #expect(Self.taken(&ticks, now: 10_000) == 1)
     }
 }

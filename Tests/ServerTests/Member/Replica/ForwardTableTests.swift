@@ -7,7 +7,7 @@ import Testing
 @testable import Member
 
 @Suite struct ForwardTableTests {
-    private static let bytesMax = ReplicaLimits.forwardedUnansweredBytesMax
+    private static let bytesMax = ReplicaLimits.forwardedUnacknowledgedBytesMax
     /// Four of these may wait.
     private static let quarter = request(bytesMax / 4)
 
@@ -21,7 +21,7 @@ import Testing
     private static func fill(
         _ table: inout ForwardTable, leader: UInt64, with request: ReplicaRequest = Self.quarter
     ) -> [UInt64] {
-        table.aim(at: leader)
+        table.setTarget(to: leader)
         var sequences: [UInt64] = []
         while table.admits(request) {
             sequences.append(table.add(request, leader: leader).sequence)
@@ -48,11 +48,11 @@ import Testing
         var table = ForwardTable(seed: 1)
         for isModest in [true, false] {
             var request = Self.request(1000)
-            request.isModest = isModest
+            request.isLightlyLoaded = isModest
             let forwarded = table.add(request, leader: 1)
             let fields = try #require(ForwardedRequestFields(forwarded))
             let received = try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2)
-            #expect(received.isModest == isModest)
+            #expect(received.isLightlyLoaded == isModest)
         }
     }
 
@@ -81,14 +81,14 @@ import Testing
     func patience() {
         var table = ForwardTable(seed: 1)
         _ = table.add(Self.quarter, leader: 1)
-        let answered = table.add(Self.quarter, leader: 1)
+        let responded = table.add(Self.quarter, leader: 1)
         let end = Tick(milliseconds: 300)
         table.leaderChanged(to: 2, until: end)
         _ = table.add(Self.quarter, leader: 2)
-        #expect(table.takeGivenUp(now: Tick(milliseconds: 299)).isEmpty)
-        #expect(table.take(answered.sequence) != nil)
+        #expect(table.takeFailed(now: Tick(milliseconds: 299)).isEmpty)
+        #expect(table.take(responded.sequence) != nil)
         // Then only what the present leader took is waited for, and nobody is woken for the rest again
-        #expect(table.takeGivenUp(now: end).count == 1)
+        #expect(table.takeFailed(now: end).count == 1)
         #expect(table.count == 1 && table.nextDeadline == nil)
     }
 
@@ -98,9 +98,9 @@ import Testing
         let former = Self.fill(&table, leader: 1)
         let next = Self.fill(&table, leader: 2)
         #expect(former.count == 4 && next.count == 4)
-        table.aim(at: 1)
+        table.setTarget(to: 1)
         #expect(!table.admits(Self.quarter), "it leads again, and has not answered yet")
-        table.aim(at: 2)
+        table.setTarget(to: 2)
         #expect(table.takeAll(sentTo: 1).count == 4)
         #expect(!table.admits(Self.quarter), "those were not counted")
     }

@@ -1,6 +1,6 @@
 // LongReadingTests.swift: requests that write, but read for long before: the others hear of their leader meanwhile.
 // Belongs here: one executor with many keys. Never here: what changes take (ClusterTests), long answers
-// (AnswerSizeTests).
+// (ResponseSizeTests).
 
 import Storage
 import Testing
@@ -35,7 +35,7 @@ import Testing
         let rig = try rig()
         let executor = rig.executor
         var signs = 0
-        executor.showLife = { [unowned executor] in
+        executor.sendHeartbeats = { [unowned executor] in
             if !executor.keys.hasChanges { signs += 1 }
         }
         let put = RequestOp.put(PutRequest(key: "a"))
@@ -74,7 +74,7 @@ import Testing
             "UPDATE cur SET ver = ver - 1, lease = 0 WHERE key <> CAST('k' AS BLOB)")
         let executor = rig.executor
         var signs = 0
-        executor.showLife = { [unowned executor] in
+        executor.sendHeartbeats = { [unowned executor] in
             if !executor.keys.hasChanges { signs += 1 }
         }
         let put = RequestOp.put(PutRequest(key: "a"))
@@ -106,7 +106,7 @@ import Testing
         _ = rig.ask(.txn(TxnRequest(success: puts)))
         let executor = try #require(rig.replica.tip?.executor)
         var signs = 0
-        executor.showLife = { signs += 1 }
+        executor.sendHeartbeats = { signs += 1 }
         // As many keys as above, in one turn
         for _ in 0..<Self.keyCount / puts.count {
             rig.send(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true)))
@@ -140,7 +140,7 @@ import Testing
         let executor = try Executor(
             connection: rig.connection, identity: ReplicaRig.identity, settings: ExecutorSettings(),
             leaseIDs: LeaseIDGenerator(seed: 1), now: Tick(milliseconds: 0), leaseGrace: 1000,
-            showLife: { signs += 1 })
+            sendHeartbeats: { signs += 1 })
         #expect(executor.leases.count == count)
         #expect(signs == 2)
     }
@@ -177,7 +177,7 @@ import Testing
         let rig = try rig()
         let (view, workMax) = try nearlyDone(rig)
         func read(_ request: RangeRequest) throws -> [UInt8] {
-            try RangeOperation.inTxn(request, in: view, shown: 2, newest: 2, answered: 0)
+            try RangeOperation.inTxn(request, in: view, headerRevision: 2, newest: 2, responseBytes: 0)
         }
         for request in [
             RangeRequest(key: "k", rangeEnd: "l", limit: 1, sortOrder: .descend),
@@ -187,6 +187,6 @@ import Testing
             #expect(rig.executor.keys.reader.work < workMax + 500_000)
         }
         let count = try read(RangeRequest(key: "k", rangeEnd: "l", countOnly: true))
-        #expect(try RangeAnswer(decoding: count).count == Int64(Self.keyCount + 1))
+        #expect(try DecodedRangeResponse(decoding: count).count == Int64(Self.keyCount + 1))
     }
 }

@@ -39,11 +39,11 @@ private final class FakeUsage: PageUsage {
     @Test("memory: no batch is begun while a reader keeps too much from being used again")
     func heldUp() {
         (usage.overlayBytes, usage.retiredBytes) = (100, 49)
-        #expect(!memory.isHeldUp)
+        #expect(!memory.isBlockedByReader)
         usage.retiredBytes = 50
-        #expect(memory.isHeldUp)
+        #expect(memory.isBlockedByReader)
         usage.collectable = 1
-        #expect(!memory.isHeldUp)
+        #expect(!memory.isBlockedByReader)
     }
 
     @Test("memory: batches come the later the further checkpoints lag, but not for a reader's sake")

@@ -16,7 +16,7 @@ import Testing
             saves.add(
                 PendingSaves.Save(
                     ticket: LogTicket(10 * number), number: SaveNumber(number), byteCount: 5,
-                    last: LogIndex(number), asked: Tick(milliseconds: time)))
+                    last: LogIndex(number), requestedAt: Tick(milliseconds: time)))
         }
         return saves
     }
@@ -47,7 +47,7 @@ import Testing
     func behind() {
         var saves = Self.saves([100, 100])
         func areBehind(at time: UInt64, others index: UInt64) -> Bool {
-            saves.areBehind(now: Tick(milliseconds: time), patience: 1000) {
+            saves.areBehind(now: Tick(milliseconds: time), tolerance: 1000) {
                 $0.rawValue <= index
             }
         }
@@ -63,8 +63,8 @@ import Testing
     @Test("disk: the time before it was asked does not count")
     func excused() {
         var saves = Self.saves([100, 200])
-        saves.excuse(from: Tick(milliseconds: 200), to: Tick(milliseconds: 900))
-        #expect(saves.oldestAsked == Tick(milliseconds: 100))
-        #expect(saves.newestAsked == Tick(milliseconds: 900))
+        saves.compensateForStall(from: Tick(milliseconds: 200), to: Tick(milliseconds: 900))
+        #expect(saves.oldestRequestedAt == Tick(milliseconds: 100))
+        #expect(saves.newestRequestedAt == Tick(milliseconds: 900))
     }
 }

@@ -16,51 +16,51 @@ import Testing
 
     @Test("K9: a member writes itself down once, if the table can be read and has it otherwise")
     func publish() {
-        var book = PublishedMembers(of: 1, publishing: Self.own)
+        var published = PublishedMembers(of: 1, publishing: Self.own)
         var old = Self.own
         old.name = ""
-        func begins() -> Bool { book.beginPublishing() }
+        func begins() -> Bool { published.beginPublishing() }
         #expect(!begins())
-        _ = book.take([old], removed: [], declared: .anyNumber)
+        _ = published.update([old], removed: [], declared: .anyNumber)
         #expect(begins() && !begins())
         // Nothing came of it
-        book.published()
+        published.endPublishing()
         #expect(begins())
-        book.published()
-        book.lose()
-        #expect(!book.isKnown && !begins())
-        _ = book.take([Self.own], removed: [], declared: .anyNumber)
-        #expect(book.isKnown && !begins())
+        published.endPublishing()
+        published.invalidate()
+        #expect(!published.isKnown && !begins())
+        _ = published.update([Self.own], removed: [], declared: .anyNumber)
+        #expect(published.isKnown && !begins())
     }
 
     @Test("K5: a member hears once that it was removed")
     func removed() {
-        var book = PublishedMembers(of: 1, publishing: Self.own)
-        let hears = [[2], [1, 2], [1, 2]].map { book.take([], removed: $0, declared: .anyNumber) }
+        var published = PublishedMembers(of: 1, publishing: Self.own)
+        let hears = [[2], [1, 2], [1, 2]].map { published.update([], removed: $0, declared: .anyNumber) }
         #expect(hears == [false, true, false])
     }
 
     @Test("K6: a contact is steady some time after the last connection broke")
     func contacts() {
-        var book = PublishedMembers(of: 1, publishing: Self.own)
+        var published = PublishedMembers(of: 1, publishing: Self.own)
         let steady = ClusterView.steadyMilliseconds
-        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(0)) == .none)
-        book.connected(2, now: Self.tick(0))
-        book.connected(2, now: Self.tick(100))
-        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(steady - 1)) == .recent)
-        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(steady)) == .steady)
-        #expect(book.contact(with: 2, isHeard: false, now: Self.tick(steady)) == .silent)
-        book.disconnected(2, now: Self.tick(steady))
-        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(steady)) == .recent)
-        book.disconnected(2, now: Self.tick(steady))
-        #expect(book.contact(with: 2, isHeard: true, now: Self.tick(3 * steady)) == .none)
+        #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(0)) == .none)
+        published.connected(2, now: Self.tick(0))
+        published.connected(2, now: Self.tick(100))
+        #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(steady - 1)) == .recent)
+        #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(steady)) == .steady)
+        #expect(published.contact(with: 2, isResponsive: false, now: Self.tick(steady)) == .unresponsive)
+        published.disconnected(2, now: Self.tick(steady))
+        #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(steady)) == .recent)
+        published.disconnected(2, now: Self.tick(steady))
+        #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(3 * steady)) == .none)
     }
 
     @Test("K6: a learner is measured by what was agreed a while ago")
     func promotion() {
-        var book = PublishedMembers(of: 1, publishing: Self.own)
+        var published = PublishedMembers(of: 1, publishing: Self.own)
         func mark(_ commit: UInt64, at time: UInt64) -> UInt64 {
-            book.promotionMark(commit: LogIndex(commit), now: Self.tick(time), age: 1000).rawValue
+            published.promotionMark(commit: LogIndex(commit), now: Self.tick(time), age: 1000).rawValue
         }
         #expect([mark(5, at: 1000), mark(9, at: 1999), mark(9, at: 2000)] == [5, 5, 9])
     }

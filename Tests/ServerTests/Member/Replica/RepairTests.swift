@@ -13,7 +13,7 @@ import Testing
     func due() {
         var repair = Repair()
         func found(_ page: UInt32, at time: UInt64) -> Bool {
-            repair.found(.pages([page]), now: Self.tick(time))
+            repair.add(.pages([page]), now: Self.tick(time))
         }
         func due(at time: UInt64) -> Corruption? {
             repair.takeDue(now: Self.tick(time), pause: 100)
@@ -25,19 +25,19 @@ import Testing
     }
 
     @Test("damage: it is over once every page is whole, also those that were found meanwhile")
-    func mended() {
+    func healed() {
         var repair = Repair()
         func areWhole(_ pages: Set<UInt32>, left: [UInt32] = []) -> Bool {
-            repair.mended(pages, left: left)
+            repair.markRepaired(pages, remaining: left)
         }
         #expect(!areWhole([3]))
-        _ = repair.found(.pages([3, 4]), now: Self.tick(0))
+        _ = repair.add(.pages([3, 4]), now: Self.tick(0))
         #expect(!areWhole([3], left: [9]))
-        #expect(repair.damage == .pages([4, 9]))
-        #expect(areWhole([4, 9]) && repair.damage == nil)
+        #expect(repair.corruption == .pages([4, 9]))
+        #expect(areWhole([4, 9]) && repair.corruption == nil)
         // Nobody knows which pages those are
-        _ = repair.found(.everything, now: Self.tick(0))
-        #expect(!areWhole([1, 2, 3]) && repair.damage == .everything)
+        _ = repair.add(.everything, now: Self.tick(0))
+        #expect(!areWhole([1, 2, 3]) && repair.corruption == .everything)
     }
 
     @Test("damage: the members are asked by turns, and one that was not asked is still next")

@@ -37,7 +37,7 @@ import TestSupport
     }
 
     private static func isTaken(_ outcome: Outcome?) -> Bool {
-        if case .answer? = outcome { true } else { false }
+        if case .response? = outcome { true } else { false }
     }
 
     @Test("batch: it ends once it has changed many keys; the rest follows in order, a turn later")
@@ -47,7 +47,7 @@ import TestSupport
         let each = ReplicaLimits.changesPerBatchMax / 4
         let tickets = (0..<7).map { _ in rig.send(Self.puts(each)) }
         rig.turn()
-        #expect(rig.replica.inFlight.answerCounts == [4])
+        #expect(rig.replica.inFlight.responseCounts == [4])
         #expect(rig.replica.backlog.count == 3)
         rig.settle()
         #expect(rig.output.outcomes.map(\.ticket) == tickets)
@@ -75,7 +75,7 @@ import TestSupport
         #expect(cold.replica.inFlight.count == 1)
         #expect(cold.replica.backlog.count > 100)
         // And the second has the rest, for those pages came in no time: the system had them in memory
-        #expect(!cold.replica.end(now: Tick(milliseconds: cold.now + 1)))
+        #expect(!cold.replica.endTurn(now: Tick(milliseconds: cold.now + 1)))
         cold.turn()
         #expect(cold.replica.inFlight.count == 2)
         #expect(cold.replica.backlog.isEmpty)
@@ -157,11 +157,11 @@ import TestSupport
         let large = PutRequest(key: "large", value: Self.noise(17 << 20))
         var ids: [Int64] = []
         for _ in 0..<3 {
-            guard case .answer(let bytes)? = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 10))) else {
+            guard case .response(let bytes)? = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 10))) else {
                 Issue.record("no lease")
                 return
             }
-            let id = try DecodedLease(decoding: bytes).id
+            let id = try DecodedLeaseResponse(decoding: bytes).id
             _ = rig.ask(.leaseRevoke(LeaseRevokeRequest(id: id)))
             ids.append(id)
             #expect(rig.ask(.put(large), after: 140_000) == Self.tooLarge)
@@ -198,9 +198,9 @@ import TestSupport
             #expect(Self.isTaken(rig.ask(.put("new", "\(count)"), after: milliseconds)))
         }
         // When each of its steps shares a batch with a put
-        while rig.replica.damage == nil, count < 20 { put(after: 10) }
+        while rig.replica.corruption == nil, count < 20 { put(after: 10) }
         // Then none fails, and the damage is told of
-        #expect(rig.replica.damage != nil)
+        #expect(rig.replica.corruption != nil)
         let pause = ReplicaLimits.failedWorkPauseMilliseconds
         rig.settle(after: pause)
         #expect(rig.status.isCorrupt)
@@ -248,7 +248,7 @@ import TestSupport
         let second = rig.send(.put(PutRequest(key: "large", value: Self.noise(17 << 20))))
         rig.turn()
         #expect(rig.output.outcome(of: second) == Self.tooLarge)
-        #expect(rig.replica.damage == .pages([UInt32(number)]))
+        #expect(rig.replica.corruption == .pages([UInt32(number)]))
         #expect(rig.replica.tip == nil && rig.output.outcome(of: first) == nil)
         // Then the log shows that it is committed
         rig.settle()
@@ -331,7 +331,7 @@ import TestSupport
     }
 
     @Test("batch: the greatest request that may be configured fits into the log")
-    func greatest() throws {
+    func maximum() throws {
         let rig = try ReplicaRig.started()
         let value = Self.noise(ReplicaLimits.requestBytesMax)
         #expect(Self.isTaken(rig.ask(.put(PutRequest(key: "large", value: value)))))
@@ -391,8 +391,8 @@ import TestSupport
     @Test("lease: the log has room for the most that expires in one batch, at 300 bytes a key")
     func expirySum() {
         let changes = ReplicaLimits.changesPerBatchMax + ReplicaLimits.changesPerExpiryMax
-        let room = LogLimits.payloadBytesMax(segmentBytes: LogLimits.segmentBytes)
-        #expect(changes * 300 <= room)
+        let capacity = LogLimits.payloadBytesMax(segmentBytes: LogLimits.segmentBytes)
+        #expect(changes * 300 <= capacity)
     }
 
     @Test("lease: one whose long keys do not fit into one entry ends in several")

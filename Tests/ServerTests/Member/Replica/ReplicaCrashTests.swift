@@ -73,19 +73,19 @@ import TestSupport
     ///
     /// Tells of the start, and then of each group once all of it was answered.
     private static func run(
-        _ rig: ReplicaRig, _ groups: ArraySlice<Group>, answered: (_ group: Int?) throws -> Void
+        _ rig: ReplicaRig, _ groups: ArraySlice<Group>, onResponse: (_ group: Int?) throws -> Void
     ) throws {
         rig.start()
         rig.settle()
         guard rig.status.readsLocally else { return }
-        try answered(nil)
+        try onResponse(nil)
         for (number, group) in zip(groups.indices, groups) {
             let tickets = group.map { rig.send($0) }
             rig.settle(after: 20)
             for ticket in tickets {
-                guard case .answer? = rig.output.outcome(of: ticket) else { return }
+                guard case .response? = rig.output.outcome(of: ticket) else { return }
             }
-            try answered(number)
+            try onResponse(number)
             rig.output.clear()
             if number % 12 >= 2 {
                 do {
@@ -126,9 +126,9 @@ import TestSupport
         #expect(try rig.hashKV() == milestones[place].hash, what)
         #expect(try rig.integrity() == "ok", what)
         // And the store goes on from there.
-        let answer = rig.ask(.put("after", "crash"))
-        guard case .answer? = answer else {
-            Issue.record("\(what): \(String(describing: answer))")
+        let response = rig.ask(.put("after", "crash"))
+        guard case .response? = response else {
+            Issue.record("\(what): \(String(describing: response))")
             return place
         }
         #expect(try rig.content().revision == content.revision + 1, what)
@@ -266,9 +266,9 @@ extension ReplicaEvent {
     fileprivate var isFailure: Bool {
         switch self {
         case .requestFailed, .stopped, .diskFull, .batchRepeated, .batchExceedsBudget: true
-        case .becameLeader, .leaderChanged, .membersChanged, .damaged, .mended, .logDamaged,
+        case .becameLeader, .leaderChanged, .membersChanged, .corrupt, .repaired, .logCorrupt,
             .otherIncarnation, .logWentBackwards, .removed,
-            .handingOver, .readable, .compacted, .quotaNear, .quotaReached, .format:
+            .transferringLeadership, .readable, .compacted, .quotaNear, .quotaReached, .format:
             false
         }
     }

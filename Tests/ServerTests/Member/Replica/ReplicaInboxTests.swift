@@ -31,7 +31,7 @@ struct ReplicaInboxTests {
 
         /// Ends a turn; true if another has to follow.
         func end(awaitsSaves: Bool) -> Bool {
-            inbox.endTurn(gathering: .nothing, awaitsSaves: awaitsSaves)
+            inbox.endTurn(coalescing: .nothing, awaitsSaves: awaitsSaves)
         }
     }
 

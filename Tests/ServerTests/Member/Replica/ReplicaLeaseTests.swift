@@ -13,7 +13,7 @@ import Transport
 
 @Suite struct ReplicaLeaseTests {
     private static func granted(_ rig: ReplicaRig, id: Int64, ttl: Int64) throws {
-        guard case .answer? = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))) else {
+        guard case .response? = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))) else {
             Issue.record("the lease was not granted")
             return
         }
@@ -29,12 +29,12 @@ import Transport
         }
     }
 
-    private static func lease(_ outcome: Outcome?) throws -> DecodedLease {
-        guard case .answer(let bytes)? = outcome else {
+    private static func lease(_ outcome: Outcome?) throws -> DecodedLeaseResponse {
+        guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")
-            return DecodedLease()
+            return DecodedLeaseResponse()
         }
-        return try DecodedLease(decoding: bytes)
+        return try DecodedLeaseResponse(decoding: bytes)
     }
 
     @Test(
@@ -87,7 +87,7 @@ import Transport
     func dueAndBlocked() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 2)
-        for number in 0..<ReplicaLimits.batchesInFlightAloneMax {
+        for number in 0..<ReplicaLimits.batchesInFlightSoleVoterMax {
             rig.send(.put("k", "\(number)"))
             rig.turn()
         }
@@ -120,8 +120,8 @@ import Transport
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 10)
         // When a keep-alive is the next thing to come in
-        let answer = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), after: 9_000)
-        #expect(try Self.lease(answer).ttl == 10)
+        let response = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), after: 9_000)
+        #expect(try Self.lease(response).ttl == 10)
         // Then the lease lives for all of its time from there
         rig.settle(after: 5_000)
         rig.settle(after: 4_900)
@@ -140,9 +140,9 @@ import Transport
         rig.settle(after: 9_850)
         #expect(try rig.content().leases == [6: 10])
         // When that one is kept alive before the next look
-        let answer = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 6)), after: 200)
+        let response = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 6)), after: 200)
         // Then its time is over, and who heard so finds no key of it
-        #expect(try Self.lease(answer).ttl == 0)
+        #expect(try Self.lease(response).ttl == 0)
         #expect(try rig.content().keys.isEmpty)
         #expect(try rig.content().leases.isEmpty)
     }
@@ -153,7 +153,7 @@ import Transport
         // Given three leases, and a turn that takes longer than they last
         let rig = try ReplicaRig.started()
         for id in [5, 6, 7] as [Int64] { try Self.granted(rig, id: id, ttl: 5) }
-        #expect(rig.replica.end(now: Tick(milliseconds: rig.now + 6_000)))
+        #expect(rig.replica.endTurn(now: Tick(milliseconds: rig.now + 6_000)))
         // When one is kept alive in the next turn, and one after that
         let first = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), after: 6_000)
         let second = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 6)), after: 400)
@@ -171,7 +171,7 @@ import Transport
     @Test(
         "L1, L3: a lease has its full time from when its grant or renewal is answered, however late"
     )
-    func answeredLate() throws {
+    func lateResponse() throws {
         let rig = try ReplicaRig.started()
         let grant = rig.send(.leaseGrant(LeaseGrantRequest(ttl: 2, id: 5)))
         rig.turn()
@@ -181,11 +181,11 @@ import Transport
         rig.turn(after: 3_000)
         rig.turn(after: 3_000)
         rig.settle()
-        let answered = rig.now
+        let respondedAt = rig.now
         #expect(try Self.lease(rig.output.outcome(of: grant)).ttl == 2)
         #expect(try Self.lease(rig.output.outcome(of: renewal)).ttl == 2)
         rig.settle(after: 1_900)
-        #expect(rig.now < answered + 2_000)
+        #expect(rig.now < respondedAt + 2_000)
         #expect(try rig.content().leases == [5: 2])
         rig.settle(after: 1_200)
         #expect(try rig.content().leases.isEmpty)
@@ -195,12 +195,12 @@ import Transport
     func keepAliveBesideWrites() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 2)
-        for number in 0..<ReplicaLimits.batchesInFlightAloneMax {
+        for number in 0..<ReplicaLimits.batchesInFlightSoleVoterMax {
             rig.send(.put("k", "\(number)"))
             rig.turn()
         }
         #expect(
-            !rig.replica.gathering.holds(isForReadsOnly: false, isForLogOnly: false, readsBegun: 0))
+            !rig.replica.coalescing.holds(isForReadsOnly: false, isForLogOnly: false, readsBegun: 0))
         let renewal = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         rig.turn()
         #expect(try Self.lease(rig.output.outcome(of: renewal)).ttl == 2)
@@ -259,29 +259,29 @@ import Transport
         _ = rig.ask(.auth(.enable))
         while try !rig.checkpointStep(pages: 64) { rig.settle() }
         let corrupt = Outcome.failure(EtcdError.corrupt.status)
-        var (refusedRenewals, refusedQuestions) = (0, 0)
+        var (refusedRenewals, refusedQueries) = (0, 0)
         for page in 2...rig.pages.committedState.pageCount {
             // When a page is damaged that a start does not need
-            let again = try rig.restarted(damaging: page)
-            guard again.replica.failure == nil, again.replica.damage == nil else { continue }
+            let again = try rig.restarted(corrupting: page)
+            guard again.replica.failure == nil, again.replica.corruption == nil else { continue }
             let renewal = again.send(
                 .leaseKeepAlive(LeaseKeepAliveRequest(id: 5)),
                 by: .user(Caller(name: Array("u".utf8), revision: 99)))
-            let question = again.send(
+            let query = again.send(
                 .leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true)),
                 by: .user(Caller(name: AuthState.root, revision: 99)))
             again.settle()
             // Then no answer has only some of the keys, and the member goes on
             #expect(again.replica.failure == nil, "page \(page)")
             if again.output.outcome(of: renewal) == corrupt { refusedRenewals += 1 }
-            let told = again.output.outcome(of: question)
+            let told = again.output.outcome(of: query)
             if told == corrupt {
-                refusedQuestions += 1
+                refusedQueries += 1
             } else {
                 #expect(try DecodedTimeToLive(told).keys.count == 50, "page \(page)")
             }
         }
-        #expect(refusedRenewals > 0 && refusedQuestions > 0)
+        #expect(refusedRenewals > 0 && refusedQueries > 0)
     }
 
     @Test("lease: an answer that rests on a batch waits for it")
@@ -290,11 +290,11 @@ import Transport
         rig.output.clear()
         let grant = rig.send(.leaseGrant(LeaseGrantRequest(ttl: 10, id: 5)))
         rig.turn()
-        let question = rig.send(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: false)))
+        let query = rig.send(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: false)))
         rig.turn()
         #expect(rig.output.messages.isEmpty)
         rig.settle()
-        #expect(rig.output.outcomes.map(\.ticket) == [grant, question])
+        #expect(rig.output.outcomes.map(\.ticket) == [grant, query])
     }
 
     @Test("lease: after a restart each lease has its full time again and an election timeout more")
@@ -427,7 +427,7 @@ import Transport
         try Self.granted(rig, id: 5, ttl: 3600)
         rig.settle(after: 300_001)
         // When it is renewed while no batch may begin
-        for number in 0..<ReplicaLimits.batchesInFlightAloneMax {
+        for number in 0..<ReplicaLimits.batchesInFlightSoleVoterMax {
             rig.send(.put("k", "\(number)"))
             rig.turn()
         }
@@ -478,7 +478,7 @@ import Transport
         let late = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: Int64(count))))
         rig.turn(after: 5_000)
         // Then the answer leaves with the second batch, which follows at once
-        #expect(rig.replica.inFlight.answerCounts == [0, 1])
+        #expect(rig.replica.inFlight.responseCounts == [0, 1])
         rig.settle()
         #expect(try Self.lease(rig.output.outcome(of: late)).ttl == 0)
         #expect(try rig.content().leases.isEmpty)

@@ -42,8 +42,8 @@ import TestSupport
             .memberRemove(MemberRemoveRequest(id: ReplicaRig.identity.memberID)))
         let add = rig.send(Self.addLearner)
         rig.settle()
-        guard case .answer? = rig.output.outcome(of: put),
-            case .answer? = rig.output.outcome(of: add)
+        guard case .response? = rig.output.outcome(of: put),
+            case .response? = rig.output.outcome(of: add)
         else {
             Issue.record("\(rig.output.outcomes)")
             return
@@ -65,7 +65,7 @@ import TestSupport
         for command in commands { _ = rig.ask(.auth(command)) }
         let before = rig.log.lastIndex
         let changes = (0..<10_000).map { _ in rig.send(Self.addLearner) }
-        let root = Authority.user(Caller(name: AuthState.root, revision: 99))
+        let root = Principal.user(Caller(name: AuthState.root, revision: 99))
         let put = rig.send(.put("a", "1"), by: root)
         rig.turn()
         #expect(rig.replica.inFlight.count == 1)
@@ -74,7 +74,7 @@ import TestSupport
         let refused = Outcome.failure(EtcdError.userNameEmpty.status)
         #expect(rig.output.outcome(of: changes[0]) == refused)
         #expect(rig.output.outcomes.count { $0.outcome == refused } == changes.count)
-        guard case .answer? = rig.output.outcome(of: put) else {
+        guard case .response? = rig.output.outcome(of: put) else {
             Issue.record("the put was not taken")
             return
         }
@@ -104,7 +104,7 @@ import TestSupport
             #expect((state.revision, state.compacted) == (3, -1))
         }
         #expect(try new.content().keys["a"]?.value == "1")
-        guard case .answer? = new.ask(Self.addLearner) else {
+        guard case .response? = new.ask(Self.addLearner) else {
             Issue.record("\(new.output.outcomes)")
             return
         }

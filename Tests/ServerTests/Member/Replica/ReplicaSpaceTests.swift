@@ -41,12 +41,12 @@ import TestSupport
         follower.append(nil, after: 2)
         // Then only the first has an answer once there is space
         #expect(follower.rig.save())
-        let before = try follower.takeAnswers()
+        let before = try follower.takeResponses()
         #expect(before == [.appendAccepted(match: LogIndex(1))])
         // And so has the next question
         follower.append(nil, after: 2)
         let first = EntryID(term: Term(1), index: LogIndex(1))
-        let after = try follower.takeAnswers()
+        let after = try follower.takeResponses()
         #expect(after == [.appendRejected(previous: LogIndex(2), hint: first)])
         follower.append([2], after: 1)
         #expect(follower.rig.log.lastIndex == 2)
@@ -81,12 +81,12 @@ private struct Follower {
     }
 
     /// What it has said to the leader since the last time.
-    func takeAnswers() throws -> [Message.Body] {
-        var answers: [Message.Body] = []
+    func takeResponses() throws -> [Message.Body] {
+        var responses: [Message.Body] = []
         for case (_, .message(let bytes)) in rig.output.takeTraffic() {
             let message = try RaftMessageFields(decoding: bytes).message
-            answers.append(try #require(message).body)
+            responses.append(try #require(message).body)
         }
-        return answers
+        return responses
     }
 }

@@ -61,17 +61,17 @@ import Transport
         let rig = try ReplicaRig.started()
         rig.output.clear()
         let extra = 5
-        for number in 0..<ReplicaLimits.batchesInFlightAloneMax + extra {
+        for number in 0..<ReplicaLimits.batchesInFlightSoleVoterMax + extra {
             rig.send(.put("k\(number)", "v"))
             rig.turn()
         }
-        #expect(rig.replica.inFlight.count == ReplicaLimits.batchesInFlightAloneMax)
+        #expect(rig.replica.inFlight.count == ReplicaLimits.batchesInFlightSoleVoterMax)
         #expect(rig.replica.backlog.count == extra)
         rig.settle()
-        #expect(rig.output.outcomes.count == ReplicaLimits.batchesInFlightAloneMax + extra)
+        #expect(rig.output.outcomes.count == ReplicaLimits.batchesInFlightSoleVoterMax + extra)
         #expect(rig.replica.inFlight.isEmpty)
         #expect(
-            try rig.content().revision == Int64(1 + ReplicaLimits.batchesInFlightAloneMax + extra))
+            try rig.content().revision == Int64(1 + ReplicaLimits.batchesInFlightSoleVoterMax + extra))
     }
 
     @Test("answers: a batch takes a bounded number of requests and of bytes")
@@ -82,11 +82,11 @@ import Transport
         }
         rig.turn()
         #expect(
-            rig.replica.inFlight.answerCounts == [ReplicaLimits.requestsPerBatchMax, 1])
+            rig.replica.inFlight.responseCounts == [ReplicaLimits.requestsPerBatchMax, 1])
         rig.settle()
         for _ in 0..<3 { rig.send(.put("k", "v"), byteCount: ReplicaLimits.bytesPerBatchMax / 2) }
         rig.turn()
-        #expect(rig.replica.inFlight.answerCounts == [2, 1])
+        #expect(rig.replica.inFlight.responseCounts == [2, 1])
     }
 
     @Test("queue: requests beyond the bound are refused at once, and earlier ones are executed")
@@ -139,7 +139,7 @@ import Transport
     @Test(
         "events: a subscriber gets a batch's events before its answers, and in order"
     )
-    func eventsBeforeAnswers() throws {
+    func eventsBeforeResponses() throws {
         // Given two loops of which one has watches
         let rig = try ReplicaRig.started { $0.loopCount = 2 }
         rig.send(.subscribe(true), loop: 1)
@@ -319,11 +319,11 @@ import Transport
         rig.disk.inject(.ioError, onNext: .sync)
         #expect(!rig.save())
         let late = rig.send(.put("b", "1"))
-        let question = rig.send(.leaseLeases)
+        let request = rig.send(.leaseLeases)
         rig.turn()
         // Then all of them end with that, nothing is published, and nothing happens any more
         let stopped = Outcome.failure(EtcdError.stopped.status)
-        for ticket in [inFlight, late, question] {
+        for ticket in [inFlight, late, request] {
             #expect(rig.output.outcome(of: ticket) == stopped)
         }
         #expect(rig.output.outcome(of: read) == stopped || rig.output.readable == [read])
@@ -343,15 +343,15 @@ import Transport
         // Given a disk with less room than the next checkpoint might need
         let rig = try ReplicaRig.started()
         _ = rig.ask(.put("a", "1"))
-        rig.disk.setCapacity(rig.disk.usedBytes + SpaceGuard.reserveBytes - 1)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         // Then what grows the store is refused, and what shrinks it is not
         let noSpace = Outcome.failure(EtcdError.noSpace.status)
         #expect(rig.ask(.put("b", "1")) == noSpace)
         #expect(rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 100, id: 1))) == noSpace)
         let txn = TxnRequest(failure: [.put(PutRequest(key: "c"))])
         #expect(rig.ask(.txn(txn)) == noSpace)
-        guard case .answer? = rig.ask(.delete("a")) else {
+        guard case .response? = rig.ask(.delete("a")) else {
             Issue.record("a deletion was refused")
             return
         }
@@ -359,9 +359,9 @@ import Transport
         #expect(rig.status.alarmKinds == 1 << 1)
         // When there is space again
         rig.disk.setCapacity(.max)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         // Then puts are taken
-        guard case .answer? = rig.ask(.put("b", "1")) else {
+        guard case .response? = rig.ask(.put("b", "1")) else {
             Issue.record("a put was refused")
             return
         }
@@ -383,9 +383,9 @@ import Transport
         #expect(rig.replica.failure == nil)
         #expect(rig.output.outcome(of: refused) == .failure(EtcdError.noSpace.status))
         // When there is space again
-        rig.settle(after: SpaceGuard.lookMilliseconds)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
-        guard case .answer? = rig.output.outcome(of: begun), case .answer? = rig.ask(.put("c", "1"))
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
+        guard case .response? = rig.output.outcome(of: begun), case .response? = rig.ask(.put("c", "1"))
         else {
             Issue.record("\(rig.output.outcomes)")
             return
@@ -396,14 +396,14 @@ import Transport
     @Test("disk full: a sole member whose log waits for space looks again by itself")
     func looksAgain() throws {
         let rig = try ReplicaRig.started()
-        rig.turn(after: SpaceGuard.lookMilliseconds)
+        rig.turn(after: DiskSpaceMonitor.checkMilliseconds)
         rig.send(.put("a", "1"))
         rig.turn()
         rig.disk.inject(.full(written: 0), onNext: .write)
         #expect(!rig.save())
         rig.turn()
         let wake = try #require(rig.replica.nextWake)
-        #expect(wake.milliseconds <= rig.now + SpaceGuard.lookMilliseconds)
+        #expect(wake.milliseconds <= rig.now + DiskSpaceMonitor.checkMilliseconds)
     }
 
     @Test("disk full: an alarm that the operator raised outlives it")
@@ -412,9 +412,9 @@ import Transport
         let raise = AlarmRequest(action: .activate, memberID: 0xb2, alarm: .noSpace)
         _ = rig.ask(.alarm(raise))
         rig.disk.setCapacity(rig.disk.usedBytes)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         rig.disk.setCapacity(.max)
-        rig.settle(after: SpaceGuard.lookMilliseconds)
+        rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         #expect(rig.ask(.put("a", "1")) == .failure(EtcdError.noSpace.status))
     }
 
@@ -437,12 +437,12 @@ import Transport
 
 extension ReplicaRig {
     /// The answer to a put.
-    func put(_ outcome: Outcome?) throws -> DecodedPut {
-        guard case .answer(let bytes)? = outcome else {
+    func put(_ outcome: Outcome?) throws -> DecodedPutResponse {
+        guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")
-            return DecodedPut()
+            return DecodedPutResponse()
         }
-        return try DecodedPut(decoding: bytes)
+        return try DecodedPutResponse(decoding: bytes)
     }
 }
 

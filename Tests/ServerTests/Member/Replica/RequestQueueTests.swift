@@ -20,7 +20,7 @@ import Testing
         #expect(Admission.admits(Self.put(1), count: max - 1, bytes: 0))
         #expect(!Admission.admits(Self.put(1), count: max, bytes: 0))
         #expect(Admission.admits(Self.keepAlive, count: max, bytes: 0))
-        let reserved = max + ReplicaLimits.vitalRequestsReserve
+        let reserved = max + ReplicaLimits.highPriorityRequestsReserve
         #expect(!Admission.admits(Self.keepAlive, count: reserved, bytes: 0))
     }
 
@@ -55,10 +55,10 @@ import Testing
     @Test("admission: a queue that some have filled still has places for who has little waiting")
     func modest() {
         let (countMax, bytesMax) = (ReplicaLimits.queuedRequestsMax, ReplicaLimits.queuedBytesMax)
-        let (count, bytes) = (ReplicaLimits.modestRequestsReserve, ReplicaLimits.modestBytesReserve)
+        let (count, bytes) = (ReplicaLimits.lightLoadRequestsReserve, ReplicaLimits.lightLoadBytesReserve)
         var request = Self.put(1)
         #expect(!Admission.admits(request, count: countMax, bytes: bytesMax))
-        request.isModest = true
+        request.isLightlyLoaded = true
         #expect(Admission.admits(request, count: countMax, bytes: bytesMax))
         #expect(!Admission.admits(request, count: countMax + count, bytes: 0))
         #expect(!Admission.admits(request, count: 1, bytes: bytesMax + bytes))
@@ -87,7 +87,7 @@ import Testing
         #expect(Admission.admits(Self.keepAlive, count: 5, bytes: max))
         #expect(
             !Admission.admits(
-                Self.keepAlive, count: 5, bytes: max + ReplicaLimits.vitalBytesReserve))
+                Self.keepAlive, count: 5, bytes: max + ReplicaLimits.highPriorityBytesReserve))
     }
 
     @Test("admission: one alone is always taken, for its size was judged before")
@@ -120,10 +120,10 @@ import Testing
         queue.append(contentsOf: [
             Self.put(10), renewal(1), Self.put(20), renewal(2), renewal(3),
         ])
-        var room = 2
+        var capacity = 2
         let taken = queue.takePriority { _ in
-            room -= 1
-            return room >= 0
+            capacity -= 1
+            return capacity >= 0
         }
         #expect(taken.map(\.byteCount) == [1, 2])
         #expect(queue.takeAll().map(\.byteCount) == [10, 20, 3])

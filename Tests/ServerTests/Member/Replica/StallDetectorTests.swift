@@ -18,7 +18,7 @@ import Transport
         let cluster: ClusterWorld
         let leader: Int
         let follower: ReplicaRig
-        let front: RouterRig
+        let router: RouterRig
 
         init() throws {
             let cluster = try ClusterWorld(3)
@@ -26,15 +26,15 @@ import Transport
             self.cluster = cluster
             self.leader = leader
             follower = cluster[(leader + 1) % 3]
-            front = RouterRig(beside: follower)
+            router = RouterRig(beside: follower)
             run(milliseconds: 300)
         }
 
         /// Passes time for all, the event loop too.
         func run(milliseconds: UInt64) {
             cluster.run(milliseconds: milliseconds)
-            front.loop.pass(milliseconds: cluster.now - front.loop.now.milliseconds)
-            front.settle()
+            router.loop.pass(milliseconds: cluster.now - router.loop.now.milliseconds)
+            router.settle()
         }
 
         /// Lets the follower's log find no space, or find it again.
@@ -48,11 +48,11 @@ import Transport
 
         func watch(needsLeader: Bool = false) -> FakeCall {
             let call = FakeCall()
-            front.front.start(call, .watch, needsLeader: needsLeader)
+            router.router.start(call, .watch, needsLeader: needsLeader)
             guard call.isOpen else { return call }
             let request = WatchRequest.create(WatchCreateRequest(key: "k"))
-            front.front.receive(call, .watch, request.encoded())
-            front.settle()
+            router.router.receive(call, .watch, request.encoded())
+            router.settle()
             return call
         }
     }
@@ -65,7 +65,7 @@ import Transport
         let watch = world.watch()
         let strict = world.watch(needsLeader: true)
         let renewals = FakeCall()
-        world.front.front.start(renewals, .leaseKeepAlive, needsLeader: true)
+        world.router.router.start(renewals, .leaseKeepAlive, needsLeader: true)
         world.fillDisk()
         world.put("1", "2", "3")
         world.run(milliseconds: 2000)
@@ -82,14 +82,14 @@ import Transport
         world.run(milliseconds: 1000)
         #expect(late.status == EtcdError.stopped.status)
         // And a put is refused before it is passed on
-        let refused = world.front.call(.put, PutRequest(key: "k", value: "4").encoded())
+        let refused = world.router.call(.put, PutRequest(key: "k", value: "4").encoded())
         #expect(refused.status == EtcdError.noLeader.status)
-        #expect(world.front.loop.submitted.isEmpty)
+        #expect(world.router.loop.submitted.isEmpty)
         // Once there is space it serves as before
         world.fillDisk(false)
         world.run(milliseconds: 3000)
-        let taken = world.front.call(.put, PutRequest(key: "k", value: "5").encoded())
-        world.front.settle()
+        let taken = world.router.call(.put, PutRequest(key: "k", value: "5").encoded())
+        world.router.settle()
         world.run(milliseconds: 500)
         #expect(taken.status == .ok)
         #expect(try world.follower.content().keys["k"]?.value == "5")
@@ -104,7 +104,7 @@ import Transport
             world.fillDisk()
             world.put("\(round)", "again", "and again")
             world.run(milliseconds: 2000)
-            #expect(!world.follower.status.standsStill)
+            #expect(!world.follower.status.isStalled)
             world.fillDisk(false)
             world.run(milliseconds: 1000)
         }
@@ -118,7 +118,7 @@ import Transport
     func refusals() throws {
         let rig = try RouterRig()
         rig.rig.status.readsLocally = false
-        rig.rig.status.standsStill = true
+        rig.rig.status.isStalled = true
         func status(_ method: Method, _ message: [UInt8]) -> RPCStatus? {
             rig.call(method, message).status
         }
@@ -133,12 +133,12 @@ import Transport
         #expect(rig.loop.submitted.isEmpty)
         // That a lease lives it can tell, and who leaves a queue waits for no answer
         let renewal = FakeCall()
-        rig.front.start(renewal, .leaseKeepAlive, needsLeader: true)
-        rig.front.receive(renewal, .leaseKeepAlive, LeaseKeepAliveRequest(id: 5).encoded())
+        rig.router.start(renewal, .leaseKeepAlive, needsLeader: true)
+        rig.router.receive(renewal, .leaseKeepAlive, LeaseKeepAliveRequest(id: 5).encoded())
         #expect(rig.loop.takeSubmitted().count == 1)
-        rig.front.ask(
+        rig.router.callInternally(
             .deleteRange, DeleteRangeRequest(key: "k"), for: FakeCall(), isAwaited: false
-        ) { (_: Result<HeaderAnswer, RPCStatus>) in }
+        ) { (_: Result<DecodedHeaderResponse, RPCStatus>) in }
         #expect(rig.loop.takeSubmitted().count == 1)
     }
 }

@@ -13,50 +13,50 @@ import Testing
     private static let role = Array("r".utf8)
 
     /// A book with a user who may write all keys from "a" to "b".
-    private static func book() throws -> AuthRegistry {
+    private static func registry() throws -> AuthRegistry {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)
-        var book = try AuthRegistry(connection: connection)
-        try book.write { (table) throws(StorageError) in
+        var registry = try AuthRegistry(connection: connection)
+        try registry.write { (table) throws(StorageError) in
             try table.addRole(role)
             try table.setPermission(
                 AuthPermissionRow(key: Array("a".utf8), rangeEnd: Array("b".utf8), kind: .write),
                 of: role)
             try table.setUser(AuthUserRow(name: user, hash: [], roles: [role]))
         }
-        return book
+        return registry
     }
 
     @Test("auth: a change is read back, and counted unless it only switches checks on")
     func changes() throws {
-        var book = try Self.book()
-        #expect(book.state.revision == 2 && book.state.user(Self.user)?.roles == [Self.role])
-        try book.write(raisesRevision: false) { (table) throws(StorageError) in
+        var registry = try Self.registry()
+        #expect(registry.state.revision == 2 && registry.state.user(Self.user)?.roles == [Self.role])
+        try registry.write(raisesRevision: false) { (table) throws(StorageError) in
             try table.setEnabled(true)
         }
-        #expect(book.state.revision == 2 && book.state.isEnabled)
+        #expect(registry.state.revision == 2 && registry.state.isEnabled)
     }
 
     @Test("auth: a grant covers a lease until a key of others hangs on it, or it ends")
     func keys() throws {
-        var book = try Self.book()
-        let grant = try #require(book.state.grant(of: Self.user))
-        #expect(!book.covers(7, grant))
-        for lease in [7, 8] as [Int64] { book.note(grant, covering: lease) }
-        book.attached("a1", to: 7)
-        #expect(book.covers(7, grant))
-        book.attached("b1", to: 7)
-        #expect(!book.covers(7, grant) && book.covers(8, grant))
-        book.ended(8)
-        #expect(!book.covers(8, grant))
+        var registry = try Self.registry()
+        let grant = try #require(registry.state.grant(of: Self.user))
+        #expect(!registry.covers(7, grant))
+        for lease in [7, 8] as [Int64] { registry.note(grant, covering: lease) }
+        registry.attached("a1", to: 7)
+        #expect(registry.covers(7, grant))
+        registry.attached("b1", to: 7)
+        #expect(!registry.covers(7, grant) && registry.covers(8, grant))
+        registry.ended(8)
+        #expect(!registry.covers(8, grant))
     }
 
     @Test("auth: what was found out about leases is void with the users it is of")
     func users() throws {
-        var book = try Self.book()
-        let grant = try #require(book.state.grant(of: Self.user))
-        book.note(grant, covering: 7)
-        try book.write { (table) throws(StorageError) in try table.removeRole(Self.role) }
-        #expect(!book.covers(7, grant))
+        var registry = try Self.registry()
+        let grant = try #require(registry.state.grant(of: Self.user))
+        registry.note(grant, covering: 7)
+        try registry.write { (table) throws(StorageError) in try table.removeRole(Self.role) }
+        #expect(!registry.covers(7, grant))
     }
 }

@@ -42,7 +42,7 @@ final class ClusterRig {
     func change(_ body: ReplicaRequest.Body) throws -> [UInt8] {
         beginBatch()
         let bytes = try rig.executor.execute(body)
-        try #require(rig.executor.roll.hasChanged, "\(body)")
+        try #require(rig.executor.memberRegistry.hasChanged, "\(body)")
         return bytes
     }
 
@@ -98,16 +98,16 @@ final class ClusterRig {
     @Test("K2: the answer has the new member and the whole list; header and revision stay (G2, G4)")
     func add() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
-        let answer = try cluster.add(["http://x:1", "http://y:1"])
+        let response = try cluster.add(["http://x:1", "http://y:1"])
         #expect(
-            answer.header
+            response.header
                 == ResponseHeader(clusterID: 0xc1, memberID: 0xa1, revision: 0, raftTerm: 3))
-        #expect(answer.added.peerURLs == ["http://x:1", "http://y:1"])
-        #expect(answer.added.name.isEmpty && answer.added.clientURLs.isEmpty)
-        #expect(!answer.added.isLearner)
-        #expect(answer.members.count == 4 && answer.members.contains(answer.added))
-        #expect(answer.members.map(\.id) == answer.members.map(\.id).sorted())
-        #expect(try cluster.members.map(\.id) == answer.members.map(\.id))
+        #expect(response.added.peerURLs == ["http://x:1", "http://y:1"])
+        #expect(response.added.name.isEmpty && response.added.clientURLs.isEmpty)
+        #expect(!response.added.isLearner)
+        #expect(response.members.count == 4 && response.members.contains(response.added))
+        #expect(response.members.map(\.id) == response.members.map(\.id).sorted())
+        #expect(try cluster.members.map(\.id) == response.members.map(\.id))
         #expect(cluster.rig.executor.members == (try cluster.members))
         #expect(cluster.rig.executor.keys.revision == 1 && !cluster.rig.executor.hasChangedKeys)
     }
@@ -120,8 +120,8 @@ final class ClusterRig {
         #expect(try cluster.refusal(second) == .tooManyLearners)
         var settings = ExecutorSettings()
         settings.maxLearners = 2
-        let roomy = try ClusterRig(others: [.voter, .voter, .learner], settings: settings)
-        #expect(try roomy.add(["http://y:1"], isLearner: true).members.count == 5)
+        let permissive = try ClusterRig(others: [.voter, .voter, .learner], settings: settings)
+        #expect(try permissive.add(["http://y:1"], isLearner: true).members.count == 5)
         settings.maxLearners = 0
         let none = try ClusterRig(others: [], settings: settings)
         #expect(try none.refusal(second) == .tooManyLearners)
@@ -176,9 +176,9 @@ final class ClusterRig {
     @Test("K4: a sole member may add a voter, but not a second one before the first has started")
     func firstPair() throws {
         let cluster = try ClusterRig(others: [])
-        let answer = try cluster.add(["http://x:1"])
-        #expect(answer.members.count == 2)
-        #expect(!answer.added.isLearner)
+        let response = try cluster.add(["http://x:1"])
+        #expect(response.members.count == 2)
+        #expect(!response.added.isLearner)
         #expect(try cluster.refusal(Self.add("http://y:1")) == .notEnoughStartedMembers)
     }
 
@@ -204,8 +204,8 @@ final class ClusterRig {
     @Test("K5: a removed member is gone from the list, its id noted, the rest is answered")
     func remove() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
-        let answer = try BootstrapResponse(decoding: cluster.change(Self.remove(2)))
-        #expect(answer.members.map(\.id) == [1, ClusterRig.own])
+        let response = try BootstrapResponse(decoding: cluster.change(Self.remove(2)))
+        #expect(response.members.map(\.id) == [1, ClusterRig.own])
         let removed = RemovedMemberTable(connection: cluster.rig.connection)
         #expect(try removed.contains(2))
         #expect(try !removed.contains(1))
@@ -249,9 +249,9 @@ final class ClusterRig {
         }
         #expect(try cluster.refusal(update(2, ["http://n1:1"])) == .peerURLExists)
         #expect(try cluster.refusal(update(77, ["http://x:1"])) == .memberNotFound)
-        let answer = try BootstrapResponse(
+        let response = try BootstrapResponse(
             decoding: cluster.change(update(2, ["http://n2:1", "http://n2:9"])))
-        #expect(answer.members.first { $0.id == 2 }?.peerURLs == ["http://n2:1", "http://n2:9"])
+        #expect(response.members.first { $0.id == 2 }?.peerURLs == ["http://n2:1", "http://n2:9"])
         var wanted = ClusterRig.row(2, .learner)
         wanted.peerURLs = ["http://n2:1", "http://n2:9"]
         #expect(try cluster.members.first { $0.id == 2 } == wanted)
@@ -269,7 +269,7 @@ final class ClusterRig {
         #expect(row?.peerURLs == ["http://x:1"])
         cluster.beginBatch()
         #expect(try cluster.rig.executor.execute(request).isEmpty)
-        #expect(!cluster.rig.executor.roll.hasChanged)
+        #expect(!cluster.rig.executor.memberRegistry.hasChanged)
         let gone = ReplicaRequest.Body.publishMember(PublishMemberRequest(id: 9, name: "y"))
         #expect(try cluster.refusal(gone) == .memberNotFound)
     }
@@ -282,8 +282,8 @@ final class ClusterRig {
         cluster.view.peers[1].match = 899
         #expect(try cluster.refusal(Self.promote(2)) == .learnerNotReady)
         cluster.view.peers[1].match = 900
-        let answer = try BootstrapResponse(decoding: cluster.change(Self.promote(2)))
-        #expect(answer.members.allSatisfy { !$0.isLearner })
+        let response = try BootstrapResponse(decoding: cluster.change(Self.promote(2)))
+        #expect(response.members.allSatisfy { !$0.isLearner })
         #expect(try cluster.refusal(Self.promote(2)) == .memberNotLearner)
         #expect(try cluster.refusal(Self.promote(1)) == .memberNotLearner)
         #expect(try cluster.refusal(Self.promote(50)) == .memberNotFound)
@@ -302,20 +302,20 @@ final class ClusterRig {
     func replace() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         cluster.lose(2)
-        let answer = try MemberAddResponse(decoding: cluster.change(Self.replace(2)))
-        #expect(answer.added.name == "back" && answer.added.peerURLs == ["http://n2:1"])
-        #expect(!answer.added.isLearner && answer.added.clientURLs.isEmpty)
-        #expect(answer.added.id != 2 && answer.members.count == 3)
+        let response = try MemberAddResponse(decoding: cluster.change(Self.replace(2)))
+        #expect(response.added.name == "back" && response.added.peerURLs == ["http://n2:1"])
+        #expect(!response.added.isLearner && response.added.clientURLs.isEmpty)
+        #expect(response.added.id != 2 && response.members.count == 3)
         #expect(try RemovedMemberTable(connection: cluster.rig.connection).contains(2))
-        #expect(try cluster.members.first { $0.id == answer.added.id }?.role == .joining)
+        #expect(try cluster.members.first { $0.id == response.added.id }?.role == .joining)
         // And it is promoted like any other learner, but not before it has published that it started
         cluster.view.peers.append(
-            ClusterView.Peer(id: answer.added.id, contact: .steady, match: 1000))
-        #expect(try cluster.refusal(Self.promote(answer.added.id)) == .learnerNotReady)
+            ClusterView.Peer(id: response.added.id, contact: .steady, match: 1000))
+        #expect(try cluster.refusal(Self.promote(response.added.id)) == .learnerNotReady)
         _ = try cluster.change(
             .publishMember(
-                PublishMemberRequest(id: answer.added.id, name: "back", clientURLs: ["c"])))
-        _ = try cluster.change(Self.promote(answer.added.id))
+                PublishMemberRequest(id: response.added.id, name: "back", clientURLs: ["c"])))
+        _ = try cluster.change(Self.promote(response.added.id))
         #expect(try cluster.members.allSatisfy { $0.role == .voter })
     }
 
@@ -333,8 +333,8 @@ final class ClusterRig {
     func replaceLearner() throws {
         let cluster = try ClusterRig(others: [.voter, .learner])
         cluster.lose(2)
-        let answer = try MemberAddResponse(decoding: cluster.change(Self.replace(2)))
-        #expect(try cluster.members.first { $0.id == answer.added.id }?.role == .learner)
+        let response = try MemberAddResponse(decoding: cluster.change(Self.replace(2)))
+        #expect(try cluster.members.first { $0.id == response.added.id }?.role == .learner)
         let full = try ClusterRig(others: [.voter, .voter, .learner])
         full.lose(1)
         let voter = try MemberAddResponse(decoding: full.change(Self.replace(1)))

@@ -15,9 +15,9 @@ import Testing
 
     private func declare(
         _ count: Int64, version: Int64 = 0, on cluster: ClusterRig
-    ) throws -> DeclareMembersAnswer {
+    ) throws -> DeclareMembersResponse {
         cluster.beginBatch()
-        return try DeclareMembersAnswer(
+        return try DeclareMembersResponse(
             decoding: cluster.rig.executor.execute(
                 .declareMembers(.with { ($0.count, $0.version) = (count, version) })))
     }
@@ -41,10 +41,10 @@ import Testing
     @Test("joining: nobody joins beyond the declared number, and the last names are told to leave")
     func declared() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
-        #expect(try declare(3, on: cluster).beyond.isEmpty)
+        #expect(try declare(3, on: cluster).surplus.isEmpty)
         #expect(try cluster.refusal(join("z", "http://z:1")) == .notCapable)
-        #expect(try declare(2, on: cluster).beyond == ["n\(ClusterRig.own)"])
-        #expect(try declare(0, on: cluster).beyond.isEmpty)
+        #expect(try declare(2, on: cluster).surplus == ["n\(ClusterRig.own)"])
+        #expect(try declare(0, on: cluster).surplus.isEmpty)
         _ = try cluster.change(join("z", "http://z:1"))
     }
 
@@ -59,13 +59,13 @@ import Testing
         }
         func beyond(_ request: DeclareMembersRequest) throws -> [String] {
             cluster.beginBatch()
-            return try DeclareMembersAnswer(
+            return try DeclareMembersResponse(
                 decoding: cluster.rig.executor.execute(.declareMembers(request))
-            ).beyond
+            ).surplus
         }
         let two = DeclareMembersRequest.with {
             ($0.count, $0.version) = (2, 7)
-            ($0.statefulSet, $0.podsStart) = ("n", 2)
+            ($0.statefulSet, $0.firstOrdinalPlusOne) = ("n", 2)
         }
         #expect(try beyond(two) == ["n-3"])
         #expect(try cluster.refusal(join("n-4", "http://n-4:1")) == .notCapable)

@@ -42,16 +42,16 @@ final class ExecutorRig {
 
     /// Carries out a request; its answer's bytes.
     @discardableResult
-    func run(_ body: ReplicaRequest.Body, by authority: Authority = .nobody) throws -> [UInt8] {
+    func run(_ body: ReplicaRequest.Body, by authority: Principal = .anonymous) throws -> [UInt8] {
         try executor.execute(body, by: authority)
     }
 
-    func put(_ request: PutRequest) throws -> DecodedPut {
-        try DecodedPut(decoding: run(.put(request)))
+    func put(_ request: PutRequest) throws -> DecodedPutResponse {
+        try DecodedPutResponse(decoding: run(.put(request)))
     }
 
-    func txn(_ request: TxnRequest) throws -> DecodedTxn {
-        try DecodedTxn(decoding: run(.txn(request)))
+    func txn(_ request: TxnRequest) throws -> DecodedTxnResponse {
+        try DecodedTxnResponse(decoding: run(.txn(request)))
     }
 
     /// The live keys with values and revisions, as text.
@@ -61,7 +61,7 @@ final class ExecutorRig {
             request: request, reader: executor.keys.reader, revision: nil, header: .empty,
             splits: false, knownCount: nil
         ).run()
-        return try DecodedRange(decoding: bytes).kvs.map {
+        return try DecodedRangeResponse(decoding: bytes).kvs.map {
             "\(String(decoding: $0.key.array, as: UTF8.self))=\($0.text)"
         }
     }
@@ -138,14 +138,14 @@ final class ExecutorRig {
         for key in ["c", "a", "b", "d"] { try rig.run(.put(key, key)) }
         _ = rig.executor.takeEvents()
         let request = DeleteRangeRequest(key: "a", rangeEnd: "d", prevKV: true)
-        let answer = try DecodedDeleteRange(decoding: rig.run(.deleteRange(request)))
-        #expect(answer.deleted == 3)
-        #expect(answer.header?.value.revision == 6)
-        #expect(answer.prevKVs.map(\.text) == ["a@3", "b@4", "c@2"])
+        let response = try DecodedDeleteRangeResponse(decoding: rig.run(.deleteRange(request)))
+        #expect(response.deleted == 3)
+        #expect(response.header?.value.revision == 6)
+        #expect(response.prevKVs.map(\.text) == ["a@3", "b@4", "c@2"])
         let events = try #require(rig.executor.takeEvents())
         #expect(events.map(\.key) == ["a", "b", "c"])
         #expect(events.map(\.record.revision) == (0..<3).map { PackedRevision(main: 6, sub: $0) })
-        let nothing = try DecodedDeleteRange(decoding: rig.run(.deleteRange(request)))
+        let nothing = try DecodedDeleteRangeResponse(decoding: rig.run(.deleteRange(request)))
         #expect(nothing.deleted == 0)
         #expect(nothing.header?.value.revision == 6)
         #expect(!rig.executor.hasChangedKeys)
@@ -157,15 +157,15 @@ final class ExecutorRig {
     func order() throws {
         let rig = try ExecutorRig()
         try rig.run(.put("a", "1"))
-        let answer = try rig.txn(
+        let txnResponse = try rig.txn(
             TxnRequest(success: [
                 Self.get("a"), Self.delete("none"), Self.put("a", "2"), Self.get("a"),
                 Self.delete("none"), Self.delete("b", "c"),
             ]))
-        #expect(answer.succeeded)
-        #expect(answer.header?.value.revision == 3)
+        #expect(txnResponse.succeeded)
+        #expect(txnResponse.header?.value.revision == 3)
         var revisions: [Int64?] = []
-        for response in answer.responses {
+        for response in txnResponse.responses {
             switch response {
             case .range(let range):
                 revisions.append(range.header?.value.revision)
@@ -176,16 +176,16 @@ final class ExecutorRig {
             }
         }
         #expect(revisions == [2, 2, 2, 3, 3, 3, 3, 3])
-        guard case .range(let inside)? = answer.responses.first else { return }
+        guard case .range(let inside)? = txnResponse.responses.first else { return }
         #expect(inside.header?.value == .inTxn(revision: 2))
     }
 
     @Test("txn: an empty one succeeds, answers nothing and changes nothing")
     func emptyTxn() throws {
         let rig = try ExecutorRig()
-        let answer = try rig.txn(TxnRequest())
-        #expect(answer.succeeded && answer.responses.isEmpty)
-        #expect(answer.header?.value.revision == 1)
+        let response = try rig.txn(TxnRequest())
+        #expect(response.succeeded && response.responses.isEmpty)
+        #expect(response.header?.value.revision == 1)
         #expect(!rig.executor.hasChangedKeys)
     }
 
@@ -209,10 +209,10 @@ final class ExecutorRig {
         let isMissing = Compare(target: .version, key: "a")
         let inner = TxnRequest(
             compare: [isMissing], success: [Self.put("b", "yes")], failure: [Self.put("b", "no")])
-        let answer = try rig.txn(TxnRequest(success: [Self.put("a"), .txn(inner)]))
+        let response = try rig.txn(TxnRequest(success: [Self.put("a"), .txn(inner)]))
         #expect(try rig.content() == ["a=@2", "b=yes@2"])
-        guard case .txn(let nested)? = answer.responses.last else {
-            Issue.record("\(answer.responses)")
+        guard case .txn(let nested)? = response.responses.last else {
+            Issue.record("\(response.responses)")
             return
         }
         #expect(nested.succeeded)
@@ -364,8 +364,8 @@ final class ExecutorRig {
     @Test("lease: a short time is raised to the least, ids are free or refused, 0 is chosen")
     func grant() throws {
         let rig = try ExecutorRig()
-        func grant(_ ttl: Int64, _ id: Int64) throws -> DecodedLease {
-            try DecodedLease(decoding: rig.run(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))))
+        func grant(_ ttl: Int64, _ id: Int64) throws -> DecodedLeaseResponse {
+            try DecodedLeaseResponse(decoding: rig.run(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))))
         }
         #expect(try grant(1, 5).ttl == 2)
         #expect(try grant(-9, -5).ttl == 2)
@@ -426,7 +426,7 @@ final class ExecutorRig {
         try alarm(.activate, 5, .none)
         #expect(
             rig.executor.alarms == [AlarmRow(member: 4, kind: 1), AlarmRow(member: 5, kind: 2)])
-        #expect(rig.executor.alarmBook.kinds == 0b110)
+        #expect(rig.executor.alarmRegistry.kinds == 0b110)
         try alarm(.deactivate, 5, .noSpace)
         try alarm(.deactivate, 4, .noSpace)
         #expect(rig.executor.alarms == [AlarmRow(member: 5, kind: 2)])
@@ -465,7 +465,7 @@ final class ExecutorRig {
         func refusal(_ bytes: Int64, _ body: ReplicaRequest.Body) throws -> (RequestFailure?, UInt8)
         {
             let rig = try ExecutorRig(settings: settings, bytesInUse: bytes)
-            return (rig.refusal(body), rig.executor.alarmBook.kinds)
+            return (rig.refusal(body), rig.executor.alarmRegistry.kinds)
         }
         // A put of 1 + 3 bytes costs 260
         #expect(try refusal(9_740, .put("a", "123")) == (nil, 0))

@@ -86,9 +86,9 @@ import Testing
         var clock = LeaseClock()
         clock.insert(Self.lease(1, ttl: 2, at: 0))
         let turns = [1_000, 4_000, 7_000].map { Tick(milliseconds: $0) }
-        clock.excuse(from: turns[0], to: turns[1])
+        clock.compensateForStall(from: turns[0], to: turns[1])
         #expect(clock.expired(now: turns[1], limit: 1).isEmpty)
-        clock.excuse(from: turns[1], to: turns[2])
+        clock.compensateForStall(from: turns[1], to: turns[2])
         #expect(clock.renew(1, now: turns[2]) == nil)
         #expect(clock.expired(now: turns[2], limit: 1) == [1])
     }

@@ -67,11 +67,11 @@ import Testing
             clock.add([digest], of: [user], now: at(UInt64(digest)))
         }
         clock.renew([2], now: at(9))
-        #expect(clock.displaced(by: [7], userMax: 4, max: 5) == nil)
-        #expect(clock.displaced(by: [7], userMax: 3, max: 5) == [3])
-        #expect(clock.displaced(by: [7], userMax: 3, max: 4) == [3])
-        #expect(clock.displaced(by: [8], userMax: 3, max: 4) == [1])
-        #expect(clock.displaced(by: [9], userMax: 3, max: 4) == [1])
+        #expect(clock.evictionCandidate(by: [7], userMax: 4, max: 5) == nil)
+        #expect(clock.evictionCandidate(by: [7], userMax: 3, max: 5) == [3])
+        #expect(clock.evictionCandidate(by: [7], userMax: 3, max: 4) == [3])
+        #expect(clock.evictionCandidate(by: [8], userMax: 3, max: 4) == [1])
+        #expect(clock.evictionCandidate(by: [9], userMax: 3, max: 4) == [1])
     }
 
     // Go's client logs in for each stream that it opens. Without this, 30 a second fill the places of a user in less

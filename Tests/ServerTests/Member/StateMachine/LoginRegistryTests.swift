@@ -12,7 +12,7 @@ import Testing
         AuthTokenRow(digest: [digest], user: [user], index: 0)
     }
 
-    private static func book(on connection: Connection, at time: UInt64) throws -> LoginRegistry {
+    private static func registry(on connection: Connection, at time: UInt64) throws -> LoginRegistry {
         try LoginRegistry(
             connection: connection, lifetimeMilliseconds: 100, now: Tick(milliseconds: time))
     }
@@ -24,18 +24,18 @@ import Testing
         func digests() throws -> [[UInt8]] {
             try AuthTokenTable(connection: connection).all().map(\.digest)
         }
-        var book = try Self.book(on: connection, at: 0)
+        var registry = try Self.registry(on: connection, at: 0)
         for (digest, user) in [(1, 7), (2, 7), (3, 8), (4, 8)] as [(UInt8, UInt8)] {
-            try book.add(Self.row(digest, of: user), now: Tick(milliseconds: 0))
+            try registry.add(Self.row(digest, of: user), now: Tick(milliseconds: 0))
         }
-        try book.endAll(of: [7])
-        try book.end([[3], [9]])
+        try registry.endAll(of: [7])
+        try registry.end([[3], [9]])
         #expect(try digests() == [[4]])
-        #expect(book.clock.count == 1)
+        #expect(registry.clock.count == 1)
         // When another leads, which does not know when it was used
-        var next = try Self.book(on: connection, at: 50)
+        var next = try Self.registry(on: connection, at: 50)
         #expect(next.clock.nextDeadline == Tick(milliseconds: 150))
-        next.keepDeadlines(of: book.clock)
+        next.keepDeadlines(of: registry.clock)
         #expect(next.clock.nextDeadline == Tick(milliseconds: 100))
         try next.endAll()
         #expect(try digests().isEmpty)

@@ -16,19 +16,19 @@ import Testing
     func changes() throws {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)
-        var roll = try MemberRegistry(connection: connection)
-        #expect(roll.rows.isEmpty && !roll.hasChanged)
-        for id in [3, 1, 2] as [UInt64] { try roll.set(Self.row(id)) }
-        try roll.set(Self.row(2, "n2"))
-        #expect(roll.rows == [Self.row(1), Self.row(2, "n2"), Self.row(3)] && roll.hasChanged)
+        var registry = try MemberRegistry(connection: connection)
+        #expect(registry.rows.isEmpty && !registry.hasChanged)
+        for id in [3, 1, 2] as [UInt64] { try registry.set(Self.row(id)) }
+        try registry.set(Self.row(2, "n2"))
+        #expect(registry.rows == [Self.row(1), Self.row(2, "n2"), Self.row(3)] && registry.hasChanged)
         // When one leaves in the next batch
-        roll.beginBatch()
-        #expect(!roll.hasChanged)
-        try roll.remove(1)
-        #expect(roll.hasChanged && roll[1] == nil && roll[2]?.name == "n2")
-        #expect(try roll.wasRemoved(1))
-        #expect(try !roll.wasRemoved(2))
+        registry.beginBatch()
+        #expect(!registry.hasChanged)
+        try registry.remove(1)
+        #expect(registry.hasChanged && registry[1] == nil && registry[2]?.name == "n2")
+        #expect(try registry.wasRemoved(1))
+        #expect(try !registry.wasRemoved(2))
         let next = try MemberRegistry(connection: connection)
-        #expect(next.rows == roll.rows && !next.hasChanged)
+        #expect(next.rows == registry.rows && !next.hasChanged)
     }
 }

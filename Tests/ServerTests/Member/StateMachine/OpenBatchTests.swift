@@ -69,8 +69,8 @@ import Testing
 
     // MARK: work
 
-    private static func reading(_ changes: Int, pages: Int = 0) -> BatchWork.Reading {
-        BatchWork.Reading(steps: changes * ReplicaLimits.readStepsPerChange, pageLoads: pages)
+    private static func reading(_ changes: Int, pages: Int = 0) -> BatchWork.ReadCounters {
+        BatchWork.ReadCounters(steps: changes * ReplicaLimits.readStepsPerChange, pageLoads: pages)
     }
 
     @Test("work of a batch: changes, reading and answers count together, from its beginning on")
@@ -80,7 +80,7 @@ import Testing
         work.begin(at: Self.reading(1000, pages: 7))
         #expect(work.total(at: Self.reading(1000, pages: 7)) == 0)
         work.add(changes: 3)
-        work.add(answerBytes: 2 * ReplicaLimits.answerBytesPerChange)
+        work.add(responseBytes: 2 * ReplicaLimits.responseBytesPerChange)
         #expect(work.changeCount == 3)
         let pages = ReplicaLimits.changesPerPageLoad
         #expect(work.total(at: Self.reading(1004, pages: 8)) == 3 + 2 + 4 + pages)
@@ -96,7 +96,7 @@ import Testing
         var signs: [Int] = []
         for count in 1...4 * share {
             work.add(changes: 1)
-            if work.takeSignOfLife(at: Self.reading(0)) { signs.append(count) }
+            if work.takeHeartbeatDue(at: Self.reading(0)) { signs.append(count) }
         }
         #expect(signs == [share, 2 * share, 3 * share, 4 * share])
     }

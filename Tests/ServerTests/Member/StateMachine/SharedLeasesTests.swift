@@ -56,7 +56,7 @@ import Testing
         #expect(board.renew(9, now: Self.tick(1_000)) == nil)
         clock = Self.clock(board)
         #expect(board.renew(1, now: Self.tick(1_700)) == 2)
-        clock.settleAll()
+        clock.unshareAll()
         #expect(board.renew(1, now: Self.tick(1_800)) == nil)
         #expect(clock[1]?.deadline == Self.tick(3_700))
     }
@@ -74,7 +74,7 @@ import Testing
     func shared() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 10, id: 5)))
-        let board = rig.status.leaseBoard
+        let board = rig.status.sharedLeases
         #expect(board.renew(5, now: Self.tick(rig.now)) == nil)
         _ = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), after: 1_000)
         for _ in 0..<30 {
@@ -96,7 +96,7 @@ import Testing
     )
     func unshared() throws {
         let rig = try ReplicaRig.started()
-        let board = rig.status.leaseBoard
+        let board = rig.status.sharedLeases
         rig.send(.leaseGrant(LeaseGrantRequest(ttl: 10, id: 5)))
         rig.turn()
         rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))

@@ -23,17 +23,17 @@ import TestSupport
         ])
 
     @Test("directory: an empty one has no owner, a founded one names it")
-    func founded() throws {
+    func bootstrapped() throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         #expect(try directory.identity() == nil)
-        try directory.found(Self.identity)
+        try directory.setIdentity(Self.identity)
         #expect(try directory.identity() == Self.identity)
         #expect(directory.logPath == "data/log")
     }
 
     @Test("directory: the identity of the greatest cluster comes back whole")
-    func greatest() throws {
+    func maximum() throws {
         let urls = (0..<ClusterLimits.urlsPerMemberMax).map { number in
             let start = "https://h:1/\(number)/"
             return start
@@ -47,7 +47,7 @@ import TestSupport
         let identity = StoredIdentity(
             Identity(clusterID: .max, memberID: .max), initialMembers: members)
         let directory = try DataDirectory(path: "data", disk: FaultyDisk())
-        try directory.found(identity)
+        try directory.setIdentity(identity)
         #expect(try directory.identity() == identity)
     }
 
@@ -66,17 +66,17 @@ import TestSupport
     @Test(
         "directory: after a crash while it is founded it is nobody's or the member's",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 5)])
-    func foundingIsAtomic(survival: Survival) throws {
+    func bootstrapIsAtomic(survival: Survival) throws {
         for operations in 0..<12 {
             // Given a crash after so many operations
             let disk = FaultyDisk()
             try disk.createDirectory("data")
             try disk.syncDirectory(".")
             disk.crash(afterOperation: disk.operations.count + operations)
-            var isFounded = false
+            var isBootstrapped = false
             do {
-                try DataDirectory(path: "data", disk: disk).found(Self.identity)
-                isFounded = !disk.isCrashed
+                try DataDirectory(path: "data", disk: disk).setIdentity(Self.identity)
+                isBootstrapped = !disk.isCrashed
             } catch {
                 #expect(disk.isCrashed, "\(error)")
             }
@@ -84,7 +84,7 @@ import TestSupport
             let found = try DataDirectory(path: "data", disk: disk.afterCrash(survival)).identity()
             // Then the identity is whole or not there
             #expect(found == Self.identity || found == nil, "\(survival) after \(operations)")
-            #expect(!isFounded || found == Self.identity)
+            #expect(!isBootstrapped || found == Self.identity)
         }
     }
 
@@ -95,11 +95,11 @@ import TestSupport
         for operations in 0..<8 {
             let disk = FaultyDisk()
             let directory = try DataDirectory(path: "data", disk: disk)
-            try directory.found(Self.identity)
+            try directory.setIdentity(Self.identity)
             disk.crash(afterOperation: disk.operations.count + operations)
             var isRefused = false
             do {
-                try directory.disown(because: "its data is gone")
+                try directory.removeIdentity(because: "its data is gone")
                 isRefused = true
             } catch {
                 #expect(disk.isCrashed, "\(error)")
@@ -115,7 +115,7 @@ import TestSupport
     @Test("directory: bug SU1: the directory's own name survives a power failure")
     func ownNameIsDurable() throws {
         let disk = FaultyDisk()
-        try DataDirectory(path: "data", disk: disk).found(Self.identity)
+        try DataDirectory(path: "data", disk: disk).setIdentity(Self.identity)
         let after = try DataDirectory(path: "data", disk: disk.afterCrash(.nothing))
         #expect(try after.identity() == Self.identity)
     }
@@ -125,7 +125,7 @@ import TestSupport
         arguments: ["a/b/data", "/a/b", "data/", "a/data//"])
     func missingParents(path: String) throws {
         let disk = FaultyDisk()
-        try DataDirectory(path: path, disk: disk).found(Self.identity)
+        try DataDirectory(path: path, disk: disk).setIdentity(Self.identity)
         let after = try DataDirectory(path: path, disk: disk.afterCrash(.nothing))
         #expect(try after.identity() == Self.identity)
     }
@@ -139,7 +139,7 @@ import TestSupport
         let directory = try DataDirectory(path: "data", disk: disk)
         let synced = disk.operations.first { $0.kind == .syncDirectory }
         #expect(synced?.path == ".")
-        try directory.found(Self.identity)
+        try directory.setIdentity(Self.identity)
         #expect(try directory.identity() == Self.identity)
         // A disk that fails is no such case.
         disk.inject(.ioError, onNext: .syncDirectory)
@@ -156,7 +156,7 @@ import TestSupport
             "martlet 1\nmember 1\ncluster 2\nfounder x http://h:1 n\n",
             "martlet 1\ncluster 2\nmember 1\n",
         ])
-    func damaged(text: String) throws {
+    func corrupt(text: String) throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         disk.plant("data/identity", Array(text.utf8))
@@ -171,7 +171,7 @@ import TestSupport
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         disk.inject(.ioError, onNext: .sync)
-        #expect(throws: StorageError.self) { try directory.found(Self.identity) }
+        #expect(throws: StorageError.self) { try directory.setIdentity(Self.identity) }
         #expect(try directory.identity() == nil)
     }
 }

@@ -11,8 +11,8 @@ import Testing
         var (trend, total) = (LoadTrend(), 0)
         return growths.compactMap { growth in
             total += growth
-            trend.look(total: total)
-            return trend.hasBurstEnded ? trend.looks : nil
+            trend.sample(total: total)
+            return trend.hasBurstEnded ? trend.sampleCount : nil
         }
     }
 

@@ -25,7 +25,7 @@ import TestSupport
     /// A member that has begun, with its log in a folder of its own, or in the directory.
     private func member(_ disk: FaultyDisk, folder: String? = "/wal") throws {
         let directory = try start(disk, folder: folder)
-        try directory.found(Self.identity)
+        try directory.setIdentity(Self.identity)
         disk.plant("\(directory.logPath)/\(Self.segment)", [1])
     }
 
@@ -36,7 +36,7 @@ import TestSupport
         let before = disk.operations.count
         do {
             _ = try start(disk, path, folder: folder)
-        } catch StorageError.apart(let reason) {
+        } catch StorageError.logDirectoryMismatch(let reason) {
             let changes = disk.operations[before...].filter { $0.kind != .syncDirectory }
             #expect(changes.allSatisfy { $0.path == path }, "\(changes)")
             return reason
@@ -235,7 +235,7 @@ import TestSupport
             "martlet log 1\nmark x\nwith /a\n", "martlet log 1\nmark 1\nwith \n",
             "martlet log 1\nmark 1\nwith /a",
         ])
-    func damaged(text: String) throws {
+    func corrupt(text: String) throws {
         let disk = FaultyDisk()
         try member(disk)
         disk.plant("data/log", Array(text.utf8))
@@ -247,7 +247,7 @@ import TestSupport
 
     @Test("log apart: a path with anything in it comes back")
     func path() {
-        let mark = LogMark(marks: [.max, 1], place: "/a b\nwith c\n/d")
+        let mark = LogMark(marks: [.max, 1], location: "/a b\nwith c\n/d")
         #expect(LogMark(text: mark.text) == mark)
     }
 
@@ -261,8 +261,8 @@ import TestSupport
         }
         #expect(throws: StorageError.unfinished(directory: "data")) { try start(disk) }
         let directory = try DataDirectory(unfinished: "data", logFolder: "/wal", disk: disk)
-        try directory.found(Self.identity)
-        try directory.finished()
+        try directory.setIdentity(Self.identity)
+        try directory.markFinished()
         disk.plant("\(Self.place)/\(Self.segment)", [1])
         // Another store does not take the place of its log
         #expect(throws: StorageError.self) {

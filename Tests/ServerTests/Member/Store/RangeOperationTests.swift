@@ -106,7 +106,7 @@ import Testing
             keys: sorted.map(\.name), sortKeys: sorted.map(\.sort), more: more, count: count)
     }
 
-    private static func answer(
+    private static func response(
         _ request: RangeRequest, _ rig: ExecutorRig, at revision: Int64?, knownCount: Int64? = nil
     ) throws -> [UInt8] {
         try RangeOperation(
@@ -117,7 +117,7 @@ import Testing
     }
 
     private static func expectRows(
-        _ found: DecodedRange, _ request: RangeRequest, _ state: ModelStore, _ what: Comment
+        _ found: DecodedRangeResponse, _ request: RangeRequest, _ state: ModelStore, _ what: Comment
     ) {
         let wanted = expected(request, state)
         let names = found.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
@@ -149,17 +149,17 @@ import Testing
         for _ in 0..<80 {
             let request = Self.request(&random, last: last)
             let revision = request.revision > 0 ? request.revision : nil
-            let bytes = try Self.answer(request, rig, at: revision)
+            let bytes = try Self.response(request, rig, at: revision)
             let state = states[Int(revision ?? last)]
             let what: Comment = "seed \(seed), \(request)"
-            Self.expectRows(try DecodedRange(decoding: bytes), request, state, what)
+            Self.expectRows(try DecodedRangeResponse(decoding: bytes), request, state, what)
             // The newest state is the history at its revision
             if revision == nil {
-                #expect(try Self.answer(request, rig, at: last) == bytes, what)
+                #expect(try Self.response(request, rig, at: last) == bytes, what)
             }
             // A count that is known need not be counted
             let known = Self.expected(request, state).count
-            #expect(try Self.answer(request, rig, at: revision, knownCount: known) == bytes, what)
+            #expect(try Self.response(request, rig, at: revision, knownCount: known) == bytes, what)
         }
     }
 
@@ -179,7 +179,7 @@ import Testing
             let operation = try RangeOperation(
                 request: request, reader: rig.executor.keys.reader, revision: nil, header: .empty,
                 splits: false, knownCount: known)
-            let page = try DecodedRange(decoding: operation.run())
+            let page = try DecodedRangeResponse(decoding: operation.run())
             #expect(page.count == Int64(all.count - seen.count))
             seen += page.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
             guard page.more else { break }
@@ -213,13 +213,13 @@ import Testing
         var request = request
         if request.revision > 0 { request.revision = 290 }
         let revision = request.revision > 0 ? request.revision : nil
-        let whole = try Self.answer(request, rig, at: revision)
+        let whole = try Self.response(request, rig, at: revision)
         // When it may be split
         let reader = rig.executor.keys.reader
         let operation = try RangeOperation(
             request: request, reader: reader, revision: revision,
             header: .inTxn(revision: 9), splits: true,
-            room: PartsBudget(bytesMax: encodedBytesMax), knownCount: nil)
+            partsBudget: PartsBudget(bytesMax: encodedBytesMax), knownCount: nil)
         var total = 0
         steps: while true {
             switch try operation.step() {
@@ -253,22 +253,22 @@ import Testing
         var works: [Int] = []
         for encodedBytesMax in [0, 2 << 20, 8 << 20] {
             let before = reader.work
-            let room = PartsBudget(bytesMax: encodedBytesMax)
+            let budget = PartsBudget(bytesMax: encodedBytesMax)
             let operation = try RangeOperation(
                 request: RangeRequest(key: "k", rangeEnd: "l"), reader: reader, revision: nil,
-                header: .empty, splits: true, room: room, knownCount: nil)
+                header: .empty, splits: true, partsBudget: budget, knownCount: nil)
             var progress = try operation.step()
             while case .more = progress { progress = try operation.step() }
             guard case .parts(let total) = progress else {
                 Issue.record("it did not come in parts")
                 return
             }
-            #expect(room.bytes < max(encodedBytesMax, 1 << 20) + 300_000)
+            #expect(budget.bytes < max(encodedBytesMax, 1 << 20) + 300_000)
             var sent = 0
             while operation.hasParts {
                 sent += try #require(try operation.nextPart(reader: reader)).count
             }
-            #expect(sent == total && room.bytes == 0)
+            #expect(sent == total && budget.bytes == 0)
             works.append(reader.work - before)
         }
         #expect(works[0] > works[1])
@@ -317,30 +317,30 @@ import Testing
             var steps = 1
             while case .more = try operation.step() {
                 steps += 1
-                if steps % 2 == 0 { operation.rest() }
+                if steps % 2 == 0 { operation.suspend() }
             }
             #expect(steps >= 4)
             let chunk = try #require(try operation.nextChunk(reader: rig.executor.keys.reader))
             var reader = ProtoReader(chunk)
-            var range = RangeAnswer()
+            var range = DecodedRangeResponse()
             try reader.message(try #require(try reader.nextField()), into: &range)
             #expect(range.count == revision.map { $0 - 1 } ?? Int64(3 * RangeLimits.rowsPerStep))
         }
     }
 
     /// Steps to the end, with a rest before every other step; how many steps it took, and the answer.
-    private func finish(_ operation: RangeOperation) throws -> (steps: Int, answer: DecodedRange) {
+    private func finish(_ operation: RangeOperation) throws -> (steps: Int, answer: DecodedRangeResponse) {
         var steps = 1
         while true {
             switch try operation.step() {
             case .more: break
-            case .message(let bytes): return (steps, try DecodedRange(decoding: bytes))
+            case .message(let bytes): return (steps, try DecodedRangeResponse(decoding: bytes))
             case .parts, .tooLarge:
                 Issue.record("it is not one message")
-                return (steps, DecodedRange())
+                return (steps, DecodedRangeResponse())
             }
             steps += 1
-            if steps % 2 == 0 { operation.rest() }
+            if steps % 2 == 0 { operation.suspend() }
         }
     }
 
@@ -417,7 +417,7 @@ import Testing
         let operation = try RangeOperation(
             request: request, reader: rig.executor.keys.reader, revision: nil, header: .empty,
             splits: false, knownCount: known)
-        #expect(try DecodedRange(decoding: operation.run()).count == count)
+        #expect(try DecodedRangeResponse(decoding: operation.run()).count == count)
         #expect(operation.continuation?.count == count - limit)
     }
 
@@ -479,7 +479,7 @@ import Testing
                 Issue.record("\(request)")
                 continue
             }
-            #expect(bytes == (try Self.answer(request, rig, at: nil)))
+            #expect(bytes == (try Self.response(request, rig, at: nil)))
         }
     }
 }

@@ -17,22 +17,22 @@ import Testing
         rig = try ExecutorRig()
         _ = try change(.user("root"), #"{"user":"root","password":"hash"}"#, by: nil)
         _ = try change(.role("guest"), #"{"role":"guest"}"#, by: nil)
-        _ = try change(.checks, "", by: nil)
+        _ = try change(.authEnabled, "", by: nil)
     }
 
     private func change(
         _ account: V2Account, _ json: String, by login: V2Login?
-    ) throws -> V2Answer {
+    ) throws -> V2Response {
         var command = V2Command(.put, account)
         command.value = Bytes(Array(json.utf8))
         command.login = login
-        return try V2Answer(decoding: rig.run(.v2(command)))
+        return try V2Response(decoding: rig.run(.v2(command)))
     }
 
-    private func put(by login: V2Login?) throws -> V2Answer {
+    private func put(by login: V2Login?) throws -> V2Response {
         var command = V2Command(.put, V2Path(.keys, "/a".utf8))
         command.login = login
-        return try V2Answer(decoding: rig.run(.v2(command)))
+        return try V2Response(decoding: rig.run(.v2(command)))
     }
 
     @Test("users of v2: what a member has found out counts only while the password is the same")
@@ -60,13 +60,13 @@ import Testing
             _ path: String, _ edit: (inout V2Command) -> Void = { _ in }
         ) throws -> V2Error.Code? {
             var command = V2Command(.put, V2Path(.keys, path.utf8))
-            (command.previousExists, command.isByToken) = (false, true)
+            (command.previousExists, command.hasDiscoveryToken) = (false, true)
             edit(&command)
-            return try V2Answer(decoding: rig.run(.v2(command))).error?.code
+            return try V2Response(decoding: rig.run(.v2(command))).error?.code
         }
         let place = "/_etcd/registry/" + String(repeating: "0a", count: 16)
         #expect(try refusal("\(place)/12ab") == nil)
-        #expect(try refusal("\(place)/12ac") { $0.isByToken = false } == .unauthorized)
+        #expect(try refusal("\(place)/12ac") { $0.hasDiscoveryToken = false } == .unauthorized)
         #expect(try refusal("\(place)/12ab") { $0.previousExists = nil } == .unauthorized)
         #expect(try refusal("\(place)/12ac") { $0.isDirectory = true } == .unauthorized)
         for path in ["/a", place, "\(place)/_config", "\(place)/1/2", "/_etcd/registry/1/12ab"] {
@@ -101,9 +101,9 @@ import Testing
             #expect(try change(.user(name), user, by: Self.root).refusal == nil)
         }
         try add("ann", roles: 1)
-        #expect(try reader.answer(about: .users).body.count > path.utf8.count)
+        #expect(try reader.response(about: .users).body.count > path.utf8.count)
         try add("bob", roles: 64)
-        #expect(throws: V2Failure.self) { try reader.answer(about: .users) }
+        #expect(throws: V2Failure.self) { try reader.response(about: .users) }
     }
 
     @Test("users of v2: while those of v3 are checked they have no say")
@@ -113,15 +113,15 @@ import Testing
         try rig.run(.auth(.grantRole(AuthUserRoleRequest(user: "root", role: "root"))))
         // Only the root of v2 can clear the way for v3 auth.
         #expect(throws: RequestFailure.self) { try rig.run(.auth(.enable)) }
-        var disable = V2Command(.delete, V2Account.checks)
+        var disable = V2Command(.delete, V2Account.authEnabled)
         disable.login = Self.root
         try rig.run(.v2(disable))
         try rig.run(.auth(.enable))
         let caller = Caller(name: Array("root".utf8), revision: rig.executor.auth.revision)
-        let enable = V2Command(.put, V2Account.checks)
-        #expect(try V2Answer(decoding: rig.run(.v2(enable), by: .user(caller))).refusal == nil)
+        let enable = V2Command(.put, V2Account.authEnabled)
+        #expect(try V2Response(decoding: rig.run(.v2(enable), by: .user(caller))).refusal == nil)
         let command = V2Command(.put, V2Path(.keys, "/a".utf8))
-        #expect(try V2Answer(decoding: rig.run(.v2(command), by: .user(caller))).error == nil)
+        #expect(try V2Response(decoding: rig.run(.v2(command), by: .user(caller))).error == nil)
         #expect(throws: RequestFailure.self) { try put(by: Self.root) }
     }
 }

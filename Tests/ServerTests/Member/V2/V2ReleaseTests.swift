@@ -40,17 +40,17 @@ import Testing
 
     @Test("API v2: nothing is changed while a member of an older release is connected")
     func oldMember() throws {
-        let front = try RouterRig()
-        var results: [Result<V2Answer, RPCStatus>] = []
+        let router = try RouterRig()
+        var results: [Result<V2Response, RPCStatus>] = []
         let client = V2Client(credentials: Credentials(), load: nil)
         func change() {
-            _ = front.front.changeV2(Self.command(), by: client) { results.append($0) }
-            front.settle()
+            _ = router.router.changeV2(Self.command(), by: client) { results.append($0) }
+            router.settle()
         }
-        front.rig.status.hasMemberWithoutV2 = true
+        router.rig.status.hasMemberWithoutV2 = true
         change()
         #expect(throws: RPCStatus.self) { try results.last?.get() }
-        front.rig.status.hasMemberWithoutV2 = false
+        router.rig.status.hasMemberWithoutV2 = false
         change()
         #expect(try results.last?.get().isCreated == true)
     }

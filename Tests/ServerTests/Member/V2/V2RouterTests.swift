@@ -14,11 +14,11 @@ import Testing
 
     private func change(
         _ rig: GuardedRig, _ account: V2Account, _ json: String
-    ) throws -> V2Answer {
-        var answer: Result<V2Answer, RPCStatus>?
-        _ = rig.front.changeV2(account, Array(json.utf8), by: Self.nobody) { answer = $0 }
+    ) throws -> V2Response {
+        var response: Result<V2Response, RPCStatus>?
+        _ = rig.router.changeV2(account, Array(json.utf8), by: Self.nobody) { response = $0 }
         rig.run()
-        return try #require(answer).get()
+        return try #require(response).get()
     }
 
     @Test(
@@ -27,12 +27,12 @@ import Testing
         let rig = try GuardedRig()
         #expect(try change(rig, .user("root"), #"{"user":"root","password":"r"}"#).refusal == nil)
         #expect(try change(rig, .role("guest"), #"{"role":"guest"}"#).refusal == nil)
-        #expect(try change(rig, .checks, "").refusal == nil)
+        #expect(try change(rig, .authEnabled, "").refusal == nil)
         rig.rig.status.hasMemberWithoutV2Users = true
-        var answer: Result<V2Answer, RPCStatus>?
+        var response: Result<V2Response, RPCStatus>?
         let command = V2Command(.put, V2Path(.keys, "/a".utf8))
-        _ = rig.front.changeV2(command, by: Self.nobody) { answer = $0 }
-        #expect(try #require(answer).get().error?.code == .unauthorized)
+        _ = rig.router.changeV2(command, by: Self.nobody) { response = $0 }
+        #expect(try #require(response).get().error?.code == .unauthorized)
         #expect(rig.loop.takeSubmitted().isEmpty)
     }
 
@@ -41,12 +41,12 @@ import Testing
         let rig = try GuardedRig()
         #expect(try change(rig, .role("any"), #"{"role":"any"}"#).refusal == nil)
         var ends = 0
-        let interest = V2Interest(V2Path(.keys, "/a".utf8), isRecursive: true)
-        let need = V2Need(
+        let interest = V2WatchFilter(V2Path(.keys, "/a".utf8), isRecursive: true)
+        let need = V2AccessRequirement(
             V2Path(.keys, "/a".utf8), endsWithSlash: false, isWriting: false, isRecursive: true)
-        let refusal = try rig.front.v2.begin(
+        let refusal = try rig.router.v2.begin(
             interest, need, by: Self.nobody, from: 0, isStream: true, begin: { _, _ in },
-            tell: { _ in true }, end: { ends += 1 })
+            send: { _ in true }, end: { ends += 1 })
         #expect(refusal == nil)
         let options = UserAddOptions(noPassword: true)
         rig.call(.userAdd, AuthUserAddRequest(name: "root", options: options).encoded())
@@ -65,14 +65,14 @@ import Testing
         }
         let rig = try GuardedRig.enabled(
             auth: AuthSettings(tokens: .jwt(provider), bcryptCost: 4))
-        let logins = V2Logins(front: rig.front)
+        let logins = V2Logins(router: rig.router)
         func isLetIn(_ password: String) -> Bool {
             var base64: [UInt8] = []
             Array("root:\(password)".utf8).withUnsafeBytes { Base64.encode($0, into: &base64) }
             var result: Result<V2Client, V2Refusal>?
             _ = logins.admit(
                 authorization: "Basic " + String(decoding: base64, as: UTF8.self), commonName: nil,
-                isOpen: false, from: "", load: nil
+                isPublic: false, from: "", load: nil
             ) { result = $0 }
             rig.run()
             if case .success = result { return true }

@@ -24,12 +24,12 @@ private struct TreeRig {
     func run(
         _ action: V2Command.Action, _ path: String, _ adjust: (inout V2Command) -> Void = { _ in }
     )
-        throws -> V2Answer
+        throws -> V2Response
     {
         var command = V2Command(action, V2Path(.keys, path.utf8))
         command.time = 1_000_000_000_000
         adjust(&command)
-        return try V2Answer(decoding: rig.run(.v2(command)))
+        return try V2Response(decoding: rig.run(.v2(command)))
     }
 
     mutating func pass(seconds: UInt64) {
@@ -39,9 +39,9 @@ private struct TreeRig {
     }
 
     func list(_ path: String = "/") throws -> String {
-        let answer = try reader.answer(
+        let response = try reader.response(
             at: V2Path(.keys, path.utf8), isRecursive: true, now: 1_000_000_000_000)
-        return String(decoding: answer.body.array, as: UTF8.self)
+        return String(decoding: response.body.array, as: UTF8.self)
     }
 
     func rows(_ table: String) throws -> Int64 {
@@ -79,9 +79,9 @@ private struct TreeRig {
                 index: 5, path: [], body: [UInt8](repeating: 0, count: V2Limits.eventBytesMax)))
         // The next leader counts them anew.
         let next = V2Tree(tables, removalsMax: 1000)
-        let answer = try next.run(
+        let response = try next.run(
             V2Command(.put, V2Path(.keys, "/b".utf8)), now: Tick(milliseconds: 0))
-        #expect(answer.index == 6)
+        #expect(response.index == 6)
         #expect(try tree.rows("v2_event") == 1)
         #expect(throws: V2Failure.self) { try tree.reader.forEachEvent(from: 5) { _ in true } }
         var indexes: [Int64] = []
@@ -151,11 +151,11 @@ private struct TreeRig {
         _ = try tree.run(.expire, "/")
         #expect(try tree.rows("v2_node") > 400)
         #expect(try tree.list() == "{\"action\":\"get\",\"node\":{\"dir\":true}}\n")
-        #expect(try tree.reader.firstEnd()?.end != nil)
+        #expect(try tree.reader.firstExpiry()?.end != nil)
         _ = try tree.run(.expire, "/")
         #expect(try tree.rows("v2_node") == 0)
         #expect(try tree.reader.expired() == 1)
-        #expect(try tree.reader.firstEnd()?.end == nil)
+        #expect(try tree.reader.firstExpiry()?.end == nil)
     }
 
     @Test("API v2: a key whose time is over with that of its directory is told of by that alone")
@@ -177,7 +177,7 @@ private struct TreeRig {
         tree.pass(seconds: 1)
         _ = try tree.run(.put, "/a") { $0.timeToLive = 100 }
         let next = V2Tree(tree.rig.executor.keys.reader.tree, removalsMax: 1000)
-        next.clock.goOn(from: tree.rig.executor.v2.clock)
+        next.clock.resume(from: tree.rig.executor.v2.clock)
         let command = V2Command(.expire, V2Path(.keys, names: []))
         for (seconds, isThere) in [(100, true), (102, false)] {
             _ = try next.run(command, now: Tick(milliseconds: UInt64(seconds) * 1000))
@@ -229,7 +229,7 @@ private struct TreeRig {
 
     @Test(
         "API v2: one question answers for a key as many do, and leaves to them what has more to it")
-    func plainAnswer() throws {
+    func plainResponse() throws {
         let tree = try TreeRig()
         let part = Array("é<\u{2028}\"🎈\n".utf8) + [0xe2, 0x80, 0xff]
         let (deepest, tooDeep) = ("/1/2/3/4/5/6/7/8", "/2/2/3/4/5/6/7/8/9")
@@ -240,22 +240,22 @@ private struct TreeRig {
                 $0.timeToLive = path == "/ends" ? 100 : nil
             }
         }
-        func answer(_ path: String, isCurrent: Bool = true) throws -> V2Answer? {
-            try tree.reader.plainAnswer(at: V2Path(.keys, path.utf8)) { isCurrent }
+        func response(_ path: String, isCurrent: Bool = true) throws -> V2Response? {
+            try tree.reader.plainResponse(at: V2Path(.keys, path.utf8)) { isCurrent }
         }
         for path in plain {
             #expect(
-                try answer(path)
-                    == tree.reader.answer(at: V2Path(.keys, path.utf8), isRecursive: false, now: 0))
+                try response(path)
+                    == tree.reader.response(at: V2Path(.keys, path.utf8), isRecursive: false, now: 0))
         }
         let escaped = #"é\u003c\u2028\"🎈\n\ufffd\ufffd\ufffd"#
         let value = "\"value\":\"\(String(repeating: escaped, count: 400))\""
         #expect(
-            String(decoding: try #require(try answer("/a")).body.array, as: UTF8.self).contains(
+            String(decoding: try #require(try response("/a")).body.array, as: UTF8.self).contains(
                 value))
         for path in [tooDeep, "/ends", "/", "/b", "/none", "/b/none", "/a/b"] {
-            #expect(try answer(path) == nil, "\(path)")
+            #expect(try response(path) == nil, "\(path)")
         }
-        #expect(try answer("/a", isCurrent: false) == nil)
+        #expect(try response("/a", isCurrent: false) == nil)
     }
 }

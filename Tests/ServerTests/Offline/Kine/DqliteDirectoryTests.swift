@@ -22,13 +22,13 @@ import Testing
     /// What a directory holds, and that nothing was wrong with it.
     private func texts(_ node: DqliteWriter) throws -> [String] {
         let source = try #require(try node.folder.open())
-        #expect(source.summary.damage == KineCorruption())
+        #expect(source.summary.corruption == KineCorruption())
         return try source.content.texts
     }
 
-    private func damage(_ node: DqliteWriter) throws -> (KineCorruption, Int64) {
+    private func corruption(_ node: DqliteWriter) throws -> (KineCorruption, Int64) {
         let source = try #require(try node.folder.open())
-        return (source.summary.damage, source.content.revision)
+        return (source.summary.corruption, source.content.revision)
     }
 
     @Test("log: closed and open segments follow on one another, and nothing of them is written")
@@ -108,10 +108,10 @@ import Testing
         let last = node.segment(7...8).count - 100
         bytes.replaceSubrange(last..<(last + 100), with: [UInt8](repeating: 0, count: 100))
         try node.folder.write(bytes, to: "open-1")
-        let (damage, revision) = try damage(node)
+        let (corruption, revision) = try corruption(node)
         #expect(revision == 5)
-        #expect(damage.losses.isEmpty && damage.remarks.count == 1)
-        #expect(damage.remarks[0].contains("entry 8"))
+        #expect(corruption.losses.isEmpty && corruption.notes.count == 1)
+        #expect(corruption.notes[0].contains("entry 8"))
     }
 
     @Test("damage: whole entries behind a broken one are lost, and that is said")
@@ -122,9 +122,9 @@ import Testing
         var bytes = try node.folder.bytes("open-1")
         bytes[500] ^= 1
         try node.folder.write(bytes, to: "open-1")
-        let (damage, revision) = try damage(node)
+        let (corruption, revision) = try corruption(node)
         #expect(revision == 3)
-        #expect(damage.losses.count == 1 && damage.losses[0].contains("open-1, entry 6"))
+        #expect(corruption.losses.count == 1 && corruption.losses[0].contains("open-1, entry 6"))
     }
 
     @Test("damage: a broken, a short and a missing closed segment are named")
@@ -136,13 +136,13 @@ import Testing
         var bytes = whole
         bytes[bytes.count - 9] ^= 1
         try node.folder.write(bytes, to: name)
-        #expect(try damage(node).1 == 3)
-        #expect(try damage(node).0.losses.first?.contains("\(name), entry 6") == true)
+        #expect(try corruption(node).1 == 3)
+        #expect(try corruption(node).0.losses.first?.contains("\(name), entry 6") == true)
         try node.folder.write(node.segment(4...5), to: name)
-        #expect(try damage(node).0.losses.first?.contains("ends before entry 6") == true)
+        #expect(try corruption(node).0.losses.first?.contains("ends before entry 6") == true)
         try node.folder.copy(name, to: "corrupt-1-\(name)")
         try PosixDisk().remove("\(node.folder.path)/\(name)")
-        #expect(try damage(node).0.losses.first?.contains("entries 4 to 6 are missing") == true)
+        #expect(try corruption(node).0.losses.first?.contains("entries 4 to 6 are missing") == true)
     }
 
     @Test("damage: the older snapshot and the log after it take the place of a broken one")
@@ -157,16 +157,16 @@ import Testing
         var bytes = try node.folder.bytes(newest)
         bytes[bytes.count / 2] ^= 1
         try node.folder.write(bytes, to: newest)
-        let (damage, revision) = try damage(node)
+        let (corruption, revision) = try corruption(node)
         #expect(revision == 6)
-        #expect(damage.losses.isEmpty && damage.remarks.first?.contains(newest) == true)
+        #expect(corruption.losses.isEmpty && corruption.notes.first?.contains(newest) == true)
         try PosixDisk().remove("\(node.folder.path)/\(DqliteWriter.name(2...8))")
-        let (loss, reached) = try self.damage(node)
+        let (loss, reached) = try self.corruption(node)
         #expect(reached == 1)
         #expect(loss.losses.first?.contains(newest) == true)
         // One without its second file was never whole.
         try node.folder.write([], to: "\(newest).meta")
-        #expect(try self.damage(node).0.losses.isEmpty)
+        #expect(try self.corruption(node).0.losses.isEmpty)
     }
 
     @Test("damage: a lost end of the log is suspected by the files that are not there")
@@ -174,16 +174,16 @@ import Testing
         let node = try node()
         try node.close(1...6)
         try node.prepare(2...3)
-        #expect(try damage(node).0.remarks.first?.contains("2 are present") == true)
+        #expect(try corruption(node).0.notes.first?.contains("2 are present") == true)
         try node.open(1, 7...8)
-        #expect(try damage(node).0 == KineCorruption())
+        #expect(try corruption(node).0 == KineCorruption())
         // Each snapshot ends a segment, so a stop leaves one more.
         let other = try self.node()
         try other.snapshot()
         try other.close(1...8)
-        let (damage, revision) = try damage(other)
-        #expect(revision == 6 && damage.losses.isEmpty)
-        #expect(damage.remarks.first?.contains("no entry follows") == true)
+        let (corruption, revision) = try corruption(other)
+        #expect(revision == 6 && corruption.losses.isEmpty)
+        #expect(corruption.notes.first?.contains("no entry follows") == true)
     }
 
     @Test("damage: without a snapshot the log has to begin with entry 1")
@@ -245,7 +245,7 @@ import Testing
             let source = try KineSource.open(
                 [path], through: revision, beside: path, disk: PosixDisk())
             #expect(
-                source?.summary.revision == revision && source?.summary.damage == KineCorruption())
+                source?.summary.revision == revision && source?.summary.corruption == KineCorruption())
             return try source?.content.texts.filter { !$0.hasPrefix("compact") }
         }
         #expect(try state(6) == ["/a=4 2/5 v3", "/b=1 6/6 v1"])
@@ -270,7 +270,7 @@ import Testing
         let paths = nodes.map(\.folder.path)
         let source = try KineSource.open(paths, beside: paths[0], disk: PosixDisk())
         #expect(try source?.content.texts == Self.keys(1...7))
-        #expect(source?.summary.damage.remarks.last?.contains(paths[1]) == true)
+        #expect(source?.summary.corruption.notes.last?.contains(paths[1]) == true)
     }
 
     private func refusal(_ nodes: [DqliteWriter]) -> String {
@@ -330,7 +330,7 @@ import Testing
                 var bytes = whole
                 bytes[place] ^= 4
                 try node.folder.write(bytes, to: name)
-                if let source = node.folder.openWithoutDamage() {
+                if let source = node.folder.openWithoutCorruption() {
                     #expect(try source.content.texts == expected, "\(name), byte \(place)")
                 }
             }

@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test("LZ4: a changed byte or a cut is an error")
-    func damage() throws {
+    func corruption() throws {
         for place in stride(from: 4, to: Self.frame.count, by: 61) {
             var bytes = Self.frame
             bytes[place] ^= 0x10

@@ -116,8 +116,8 @@ final class DqliteWriter {
     /// Writes an open segment, with room behind.
     func open(_ number: Int, _ entries: ClosedRange<Int>?) throws {
         let bytes = entries.map { segment($0) } ?? []
-        let room = 65536 - bytes.count % 4096
-        try folder.write(bytes + [UInt8](repeating: 0, count: room), to: "open-\(number)")
+        let capacity = 65536 - bytes.count % 4096
+        try folder.write(bytes + [UInt8](repeating: 0, count: capacity), to: "open-\(number)")
     }
 
     /// Writes segments that a running server has prepared.
@@ -153,10 +153,10 @@ final class DqliteWriter {
     private static func frame(_ content: [UInt8]) -> [UInt8] {
         var settings = LZ4F_preferences_t()
         settings.frameInfo.contentChecksumFlag = LZ4F_contentChecksumEnabled
-        let room = LZ4F_compressFrameBound(content.count, &settings)
-        return [UInt8](unsafeUninitializedCapacity: room) { bytes, count in
+        let capacity = LZ4F_compressFrameBound(content.count, &settings)
+        return [UInt8](unsafeUninitializedCapacity: capacity) { bytes, count in
             count = LZ4F_compressFrame(
-                bytes.baseAddress, room, content, content.count, &settings)
+                bytes.baseAddress, capacity, content, content.count, &settings)
         }
     }
 

@@ -33,7 +33,7 @@ import Testing
         for name in [nil, "state.db"] {
             let source = try #require(try folder.open(name))
             #expect(try source.content.texts == Self.keys)
-            #expect(source.summary.damage == KineCorruption())
+            #expect(source.summary.corruption == KineCorruption())
             #expect(source.summary.lines.contains { $0.contains("no checksums") })
         }
         #expect(try folder.names == names)
@@ -81,11 +81,11 @@ import Testing
                 var bytes = whole
                 bytes[place] ^= 8
                 try folder.write(bytes, to: "state.db-wal")
-                #expect(folder.openWithoutDamage() == nil, "byte \(place)")
+                #expect(folder.openWithoutCorruption() == nil, "byte \(place)")
                 try folder.write(Array(whole[..<place]), to: "state.db-wal")
                 // An empty log is that of a server that was stopped, unless its index is there.
                 if place > 0 || hasIndex {
-                    #expect(folder.openWithoutDamage() == nil, "cut at \(place)")
+                    #expect(folder.openWithoutCorruption() == nil, "cut at \(place)")
                 }
             }
         }
@@ -103,7 +103,7 @@ import Testing
             try folder.write(server.bytes("db\(suffix)"), to: "state.db\(suffix)")
         }
         let source = try #require(try folder.open())
-        #expect(source.summary.damage == KineCorruption())
+        #expect(source.summary.corruption == KineCorruption())
         #expect(try source.content.texts.last == "/last=1 10/10 v1")
     }
 
@@ -120,7 +120,7 @@ import Testing
         try #require(places.count == 2, "in the table and in its index")
         bytes[places[0] + 1] = UInt8(ascii: "K")
         try folder.write(bytes, to: "other")
-        #expect(try folder.open("other")?.summary.damage.losses.count == 1)
+        #expect(try folder.open("other")?.summary.corruption.losses.count == 1)
     }
 
     @Test("database: rows around a broken page are read, and a key whose value is broken is named")
@@ -140,14 +140,14 @@ import Testing
         bytes[try page(of: "value 150")] = 99
         try folder.write(bytes, to: "state.db")
         let source = try #require(try folder.open())
-        let losses = source.summary.damage.losses
+        let losses = source.summary.corruption.losses
         #expect(losses.contains { $0.contains("between revision") })
         #expect(losses.contains { $0.contains("change to \"/key-150\" at revision 150 is lost") })
         let texts = try source.content.texts
         #expect(texts.first == "/key-1=value 1 1/1 v1")
         #expect(texts.last == "/key-300=value 300 300/300 v1")
         #expect((150..<299).contains(texts.count) && texts.count == source.content.keyCount)
-        #expect(source.content.damage.losses.last?.contains("\"/key-7\"") == true)
+        #expect(source.content.corruption.losses.last?.contains("\"/key-7\"") == true)
     }
 
     @Test("server: a database that one writes is refused, and one with a change half done")
@@ -212,12 +212,12 @@ import Testing
         try folder.write(archive + end, to: "backup.tar")
         let source = try #require(try folder.open("backup.tar"))
         #expect(try source.content.texts == ["/a= 1/1 v1", "/b=two 2/2 v1"])
-        #expect(source.content.revision == 0 && source.summary.damage == KineCorruption())
+        #expect(source.content.revision == 0 && source.summary.corruption == KineCorruption())
         try folder.write(archive + Self.entry("3.key", [47]) + end, to: "backup.tar")
         #expect(
-            try folder.open("backup.tar")?.summary.damage.losses.first?.contains("2 of 4") == true)
+            try folder.open("backup.tar")?.summary.corruption.losses.first?.contains("2 of 4") == true)
         try folder.write(archive, to: "backup.tar")
-        #expect(try folder.open("backup.tar")?.summary.damage.losses.count == 1)
+        #expect(try folder.open("backup.tar")?.summary.corruption.losses.count == 1)
         archive[4] ^= 1
         try folder.write(archive + end, to: "backup.tar")
         #expect(folder.refusal("backup.tar").contains("no complete file"))

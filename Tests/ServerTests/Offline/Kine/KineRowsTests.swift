@@ -82,7 +82,7 @@ import Testing
             try source.content.texts == [
                 "/a=1 1/1 v1 ttl 3600", "/c=1 3/3 v1 ttl 3600", "/b=2 2/4 v2",
             ])
-        let times = try source.content.timesToLive()
+        let times = try source.content.keyCountsByTTL()
         #expect(times.map(\.seconds) == [3600] && times.map(\.keyCount) == [2])
     }
 
@@ -130,8 +130,8 @@ import Testing
             KineTable.make("/a", "1"), KineTable.update("/a", "2", made: 9, previous: 1),
             KineTable.make("", "1"),
         ])
-        #expect(odd.summary.damage.losses.first?.contains("2 rows") == true)
-        #expect(odd.summary.damage.losses.first?.contains("revision 2") == true)
+        #expect(odd.summary.corruption.losses.first?.contains("2 rows") == true)
+        #expect(odd.summary.corruption.losses.first?.contains("revision 2") == true)
         #expect(throws: OfflineError.self) {
             try source([KineTable.make("/a", "1"), "UPDATE kine SET id = 1 << 50"])
         }

@@ -55,10 +55,10 @@ final class KineFolder {
     }
 
     /// What an import finds if it has nothing to say about damage.
-    func openWithoutDamage(_ name: String? = nil) -> KineSource? {
+    func openWithoutCorruption(_ name: String? = nil) -> KineSource? {
         do {
             let source = try open(name)
-            return source?.summary.damage == KineCorruption() ? source : nil
+            return source?.summary.corruption == KineCorruption() ? source : nil
         } catch {
             return nil
         }

@@ -53,7 +53,7 @@ import Testing
     @Test("flags: all others are checked and give one warning for each reason")
     func ignored() throws {
         for flag in FlagTable.k8sDqlite {
-            guard case .withoutEffect(let reason) = flag.standing else { continue }
+            guard case .withoutEffect(let reason) = flag.support else { continue }
             let text = flag.value.isBoolean ? "true" : flag.value.placeholder == "text" ? "x" : nil
             let value = text ?? (flag.value.placeholder == "version" ? "tls13" : "7s")
             let number = flag.value.placeholder == "number" ? "7" : value
@@ -96,11 +96,11 @@ import Testing
 
     @Test("words: the binary's name or the flag makes a start one of k8s-dqlite")
     func meant() {
-        #expect(K8sDqliteSettings.isMeant(by: "/snap/bin/k8s-dqlite", []))
-        #expect(K8sDqliteSettings.isMeant(by: "martlet", ["--storage-dir=x"]))
-        #expect(K8sDqliteSettings.isMeant(by: "martlet", ["--storage-dir", "x"]))
-        #expect(!K8sDqliteSettings.isMeant(by: "martlet", ["import", "storage-dir"]))
-        #expect(!K8sDqliteSettings.isMeant(by: "martlet", ["--data-dir=storage-dir"]))
+        #expect(K8sDqliteSettings.isRequested(by: "/snap/bin/k8s-dqlite", []))
+        #expect(K8sDqliteSettings.isRequested(by: "martlet", ["--storage-dir=x"]))
+        #expect(K8sDqliteSettings.isRequested(by: "martlet", ["--storage-dir", "x"]))
+        #expect(!K8sDqliteSettings.isRequested(by: "martlet", ["import", "storage-dir"]))
+        #expect(!K8sDqliteSettings.isRequested(by: "martlet", ["--data-dir=storage-dir"]))
         #expect(K8sDqliteCommand([]) == .serve(["--storage-dir=/var/tmp/k8s-dqlite"]))
         guard case .refuse = K8sDqliteCommand(["migrator", "--mode=backup"]) else {
             Issue.record("the migrator runs")

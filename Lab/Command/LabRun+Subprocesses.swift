@@ -1,0 +1,94 @@
+// LabRun+Subprocesses.swift: series that other programs run: the simulator, and real members.
+// Belongs here: calling them and taking in what they say. Never here: what a trial is.
+
+extension LabRun {
+    /// Has the simulator's program run a series: it has the whole server.
+    mutating func runInSimulator(_ seriesIndex: Int, _ progress: String) throws(LabError) {
+        if let detector = experiment.series[seriesIndex].settings.detector, detector.isCustom {
+            throw LabError(
+                "world server needs detector \(detector.name) and the simulator in one program; "
+                    + "see \"Write a failure detector\" in Documentation/Lab.md")
+        }
+        System.progress(progress + ", in the simulator")
+        let program = System.environmentVariable("MARTLET_SIM") ?? ".build-sim/release/martlet-sim"
+        let labels = experiment.series[seriesIndex].labels.map(\.description).joined(separator: ",")
+        let part = "\(folder)/server-\(seriesIndex + 1)"
+        var arguments = [
+            "lab", file, "--seeds", "\(seeds.lowerBound)..\(seeds.upperBound)", "--out", part,
+            "--part",
+        ]
+        if !labels.isEmpty { arguments += ["--only", labels] }
+        if let world = options.world { arguments += ["--world", world.rawValue] }
+        guard let status = System.run(program, arguments) else {
+            throw LabError(
+                "world server needs \(program); run `make sim-build`, or set MARTLET_SIM to its path"
+            )
+        }
+        guard status == 0 else { throw LabError("\(program) exited with status \(status)") }
+        try merge(part)
+    }
+
+    /// Runs a series with real members.
+    mutating func runProcesses(_ seriesIndex: Int, _ progress: String) throws(LabError) {
+        let settings = experiment.series[seriesIndex].settings
+        let seconds = seeds.count * (settings.length.microseconds / 1_000_000 + 3)
+        System.progress("\(progress): real processes, about \(seconds) s")
+        let output = "\(folder)/processes-\(seriesIndex + 1).txt"
+        let arguments = try Self.arguments(settings, seeds)
+        guard let status = System.run("Tests/Conformance/as_root.sh", arguments, output: output)
+        else {
+            throw LabError("world processes must be run from the repository root")
+        }
+        guard status == 0 else {
+            throw LabError("Lab/Processes/trials.py exited with status \(status)")
+        }
+        let log = try ProcessLog(try System.read(output), settings)
+        for trial in log.trials(&timelines[seriesIndex]) { table.add(trial, series: seriesIndex) }
+    }
+
+    /// Ways shorter than this are those between processes of one machine.
+    private static let injectedLatencyMin = Span.milliseconds(1)
+
+    private static func arguments(
+        _ settings: Settings, _ seeds: ClosedRange<UInt64>
+    ) throws(LabError) -> [String] {
+        try settings.checkSupportedByServer()
+        guard settings.detection == nil || settings.timeout == .seconds(1) else {
+            throw LabError(
+                "a custom timeout disables fast failover in real members; use \"detection off\" or \"timeout 1s+1s\""
+            )
+        }
+        func seconds(_ span: Span) -> String { Decimal.text(thousandths: span.microseconds / 1000) }
+        let heartbeat = settings.heartbeatSpan
+        let normalWait = Span(microseconds: 20 * settings.requestInterval.microseconds + 4 * heartbeat.microseconds)
+        var result = [
+            "python3", "Lab/Processes/trials.py",
+            "--martlet", System.environmentVariable("MARTLET") ?? ".build/release/martlet",
+            "--members", String(settings.members),
+            "--seeds", "\(seeds.lowerBound)..\(seeds.upperBound)",
+            "--target", settings.fault.target.rawValue, "--clients", String(settings.clients),
+            "--pace", seconds(settings.requestInterval), "--length", seconds(settings.length),
+            "--heartbeat", seconds(heartbeat), "--usual", seconds(normalWait),
+            "--flag=--heartbeat-interval=\(heartbeat.microseconds / 1000)",
+            "--flag=--pre-vote=\(settings.preVote)",
+        ]
+        // Given explicitly, the timeout rules as in etcd.
+        if settings.detection == nil {
+            result.append("--flag=--election-timeout=\(settings.timeout.microseconds / 1000)")
+        }
+        if settings.latency.minimum >= injectedLatencyMin {
+            result += ["--way", String(settings.latency.mean.microseconds)]
+        }
+        if let duration = settings.fault.duration { result += ["--lasts", seconds(duration)] }
+        switch settings.fault.kind {
+        case .disk, .replace, .hub:
+            throw LabError("world processes does not support \"\(settings.fault.text)\"")
+        case .links(let rows):
+            let matrix = rows.map { $0.map { $0 ? "1" : "0" }.joined() }.joined(separator: "/")
+            result += ["--fault", "ways", "--ways", matrix]
+        case .none, .kill, .power, .stop, .cut, .deaf, .mute, .move, .restarts:
+            result += ["--fault", "\(settings.fault.kind)"]
+        }
+        return result
+    }
+}

@@ -1,0 +1,136 @@
+// DecodedResponses.swift: the answers of services that this server itself reads.
+// Belongs here: as many fields as it looks at. Never here: writing them (the Responses files).
+// Source: etcd rpc.proto and kv.proto.
+
+/// An answer of which only the header counts.
+package struct DecodedHeaderResponse: WireDecodable {
+    package var header = ResponseHeader.empty
+
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: try reader.message(field, into: &header)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
+/// The answer of Range.
+package struct DecodedRangeResponse: WireDecodable {
+    package var header = ResponseHeader.empty
+    package var kvs: [WireKeyValue] = []
+    package var count: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: try reader.message(field, into: &header)
+            case 2: try reader.messages(field, into: &kvs)
+            case 4: count = try reader.int64(field)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
+/// The answer of LeaseGrant.
+package struct DecodedLeaseGrantResponse: WireDecodable {
+    package var id: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 2: id = try reader.int64(field)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
+/// The answer of Txn.
+package struct DecodedTxnResponse: WireDecodable {
+    package var header = ResponseHeader.empty
+    package var succeeded = false
+    package var operations: [Operation] = []
+
+    package static var empty: Self { Self() }
+
+    /// The answer of one operation; `kvs` is empty unless it was a range.
+    package struct Operation: WireDecodable {
+        package var kvs: [WireKeyValue] = []
+
+        package static var empty: Self { Self() }
+
+        package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+            while let field = try reader.nextField() {
+                switch field.number {
+                case 1:
+                    var range = DecodedRangeResponse()
+                    try reader.message(field, into: &range)
+                    kvs = range.kvs
+                default: try reader.skip(field)
+                }
+            }
+        }
+    }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: try reader.message(field, into: &header)
+            case 2: succeeded = try reader.bool(field)
+            case 3: try reader.messages(field, into: &operations)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}
+
+/// One message of a watch.
+package struct DecodedWatchResponse: WireDecodable {
+    package var header = ResponseHeader.empty
+    package var isCanceled = false
+    package var compactRevision: Int64 = 0
+    package var cancelReason = ""
+    package var events: [Event] = []
+
+    package static var empty: Self { Self() }
+
+    /// A change of one key.
+    package struct Event: WireDecodable {
+        package var isDelete = false
+        package var kv = WireKeyValue()
+
+        package static var empty: Self { Self() }
+
+        package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+            while let field = try reader.nextField() {
+                switch field.number {
+                case 1: isDelete = try reader.int32(field) == EventType.delete.rawValue
+                case 2: try reader.message(field, into: &kv)
+                default: try reader.skip(field)
+                }
+            }
+        }
+    }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            switch field.number {
+            case 1: try reader.message(field, into: &header)
+            case 4: isCanceled = try reader.bool(field)
+            case 5: compactRevision = try reader.int64(field)
+            case 6: cancelReason = try reader.string(field)
+            case 11: try reader.messages(field, into: &events)
+            default: try reader.skip(field)
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+// InputFile+Gzip.swift: a file that gzip packed, as the file that was packed.
+// Belongs here: telling one, unpacking. Never here: what is in it.
+// Source: RFC 1952 (the first two bytes); zlib's manual, gzread. Databases are read here and there, which a packed file
+// does not allow: what is unpacked lies in a file of its own, which loses its name once SQLite has opened it.
+
+internal import Bolt
+internal import CZlib
+internal import Glibc
+
+extension InputFile {
+    private static let gzipMagic: [UInt8] = [0x1f, 0x8b]
+    private static let chunkBytes = 1 << 20
+
+    /// Opens a file, and unpacks it if gzip packed it.
+    static func decompressed(_ path: String) throws(OfflineError) -> InputFile {
+        let file = try InputFile(path)
+        guard file.byteCount > 18, try file.bytes(at: 0, 2) == gzipMagic else { return file }
+        let target = try ScratchFile(for: path, beside: path, keepsName: true)
+        let progress = Progress("unpacking", total: file.byteCount)
+        try decompress(path, into: target, progress)
+        progress.finish()
+        return try target.intoInputFile()
+    }
+
+    private static func decompress(
+        _ path: String, into target: ScratchFile, _ progress: Progress
+    ) throws(OfflineError) {
+        guard let source = gzopen(path, "rb") else {
+            throw .refused("cannot open \(path): \(String(cString: strerror(errno)))")
+        }
+        var isOpen = true
+        defer { if isOpen { gzclose_r(source) } }
+        let buffer = BoltBuffer(byteCount: chunkBytes)
+        var size: UInt64 = 0
+        while true {
+            let count = gzread(source, buffer.bytes.baseAddress, UInt32(chunkBytes))
+            guard count >= 0 else {
+                var code: Int32 = 0
+                // The library names the file itself.
+                let text = String(cString: gzerror(source, &code))
+                throw .corrupt(
+                    file: path,
+                    reason: text.hasPrefix("\(path): ")
+                        ? String(text.dropFirst(path.count + 2)) : text)
+            }
+            guard count > 0 else { break }
+            try target.write(UnsafeRawBufferPointer(buffer.prefix(Int(count))), at: size)
+            size += UInt64(count)
+            progress.update(UInt64(max(0, gzoffset(source))))
+        }
+        isOpen = false
+        // Only now it tells of a file that is cut.
+        guard gzclose_r(source) == Z_OK else {
+            throw .corrupt(file: path, reason: "the compressed data is truncated")
+        }
+    }
+}

@@ -1,0 +1,65 @@
+// SystemResolver.swift: names looked up by the C library, as resolv.conf, hosts and nsswitch.conf have it.
+// Belongs here: asking, and the time that it may take. Never here: what the answers are for (ClusterDiscovery.swift).
+
+internal import CResolver
+internal import Glibc
+internal import Machine
+internal import Settings
+internal import Storage
+
+/// Asks the system's name servers; blocks, so only for the thread that starts the process.
+struct SystemResolver: NameService {
+    /// After this long no further question is asked; the C library bounds each one by some seconds.
+    private static let timeoutNanoseconds: UInt64 = 30_000_000_000
+    /// The longest message that DNS has.
+    private static let responseBytesMax = 65_535
+
+    private let deadline: UInt64
+
+    init() {
+        deadline = MonotonicClock.nanoseconds + Self.timeoutNanoseconds
+    }
+
+    func services(_ name: String) throws(LookupError) -> [ServiceRecord] {
+        try checkDeadline()
+        var response = [UInt8](repeating: 0, count: Self.responseBytesMax)
+        let count = martlet_srv_query(name, &response, Int32(Self.responseBytesMax))
+        guard count >= 0 else { throw .noResponse }
+        guard count > 0 else { throw .notFound }
+        return try ServiceRecord.list(Array(response.prefix(Int(count))))
+    }
+
+    func addresses(_ host: String) throws(LookupError) -> [String] {
+        try checkDeadline()
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var list: UnsafeMutablePointer<addrinfo>?
+        let status = getaddrinfo(host, nil, &hints, &list)
+        guard status == 0 else {
+            throw status == EAI_AGAIN ? LookupError.noResponse : LookupError.notFound
+        }
+        defer { freeaddrinfo(list) }
+        var found: [String] = []
+        var next = list
+        while let entry = next?.pointee {
+            if let text = Self.text(entry) { found.append(text) }
+            next = entry.ai_next
+        }
+        guard !found.isEmpty else { throw .notFound }
+        return found
+    }
+
+    private func checkDeadline() throws(LookupError) {
+        guard MonotonicClock.nanoseconds < deadline else { throw .timedOut }
+    }
+
+    /// The address as numbers; nil if it is of a kind that has none.
+    private static func text(_ entry: addrinfo) -> String? {
+        var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+        let status = getnameinfo(
+            entry.ai_addr, entry.ai_addrlen, &text, socklen_t(NI_MAXHOST), nil, 0, NI_NUMERICHOST)
+        guard status == 0 else { return nil }
+        return String(
+            decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+}

@@ -1,0 +1,179 @@
+// PeerCommandClient.swift: a command that speaks with members at their peer URLs.
+// Belongs here: whom it asks, as whom, and for how long. Never here: what it asks for (MembersCommand.swift).
+
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import NIOPosix
+internal import Offline
+internal import Settings
+internal import Storage
+internal import Transport
+
+/// Asks members for a command; the process ends with it.
+struct PeerCommandClient {
+    let configuration: Configuration
+    private let peerRequests: PeerRequests
+    private let deadline: UInt64
+
+    private static let pauseNanoseconds: UInt64 = 500_000_000
+    /// A member that takes longer to say who it is counts as down.
+    private static let probeNanoseconds: UInt64 = 5_000_000_000
+
+    init(_ flags: CommandFlags) throws(OfflineError) {
+        let isConfigured = !flags.sharedArguments.isEmpty || LocalMember.inEnvironment != nil
+        do throws(ConfigurationError) {
+            if !isConfigured, let member = LocalMember.find() {
+                configuration = try member.load().configuration
+                member.enterDirectory()
+            } else {
+                configuration = try Configuration.load(
+                    shared: flags.sharedArguments, environment: ProcessArguments.environment,
+                    only: nil
+                ).0
+            }
+        } catch {
+            throw .usage("\(error)")
+        }
+        if !isConfigured { try Self.checkEndpoints(include: configuration) }
+        let wait = try flags.duration("wait")
+        deadline = MonotonicClock.nanoseconds + UInt64(max(0, wait.milliseconds)) * 1_000_000
+        let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
+        do {
+            let tls = try configuration.loadedPeerTLS { _ in }
+            let client = BootstrapClient(
+                name: configuration.name, group: MultiThreadedEventLoopGroup(numberOfThreads: 1),
+                tls: tls, logger: logger)
+            peerRequests = PeerRequests(client: client, gate: try configuration.commandJoinGate())
+        } catch {
+            throw .refused("\(error)")
+        }
+    }
+
+    /// Refuses to act on this machine's cluster while etcdctl's variable points to another.
+    private static func checkEndpoints(include own: Configuration) throws(OfflineError) {
+        let words = MemberSeeds.words(of: ProcessArguments.environment["ETCDCTL_ENDPOINTS"] ?? "")
+        let urls = words.compactMap { EndpointURL(valid: $0.contains("://") ? $0 : "http://\($0)") }
+        let hosts = own.advertiseClientURLs.map(\.host) + ["localhost", "127.0.0.1", "::1"]
+        guard !urls.isEmpty, !urls.contains(where: { $0.scheme.isUnix || hosts.contains($0.host) })
+        else { return }
+        throw .usage(
+            "ETCDCTL_ENDPOINTS names no member on this machine, and this command cannot use it: it needs a member's "
+                + "certificate or join token. Run it on a member's machine, or unset the variable")
+    }
+
+    /// The member that a word leads to, and the first address at which it answers; nil if nobody does.
+    ///
+    /// - Parameter fault: gets why an address could not be used.
+    func probe(
+        of seeds: MemberSeeds, named word: String, fault: inout String?
+    ) throws(OfflineError) -> (place: MemberSeeds.Target, participant: ParticipantResponse)? {
+        var faults: [String] = []
+        let targets = seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults)
+        let found = targets.compactMap { target in
+            peerRequests.probe(at: target) { faults.append($0) }.map { (target, $0) }
+        }
+        fault = faults.first
+        // A cluster of whoever happened to answer first would serve at once, and the others join it.
+        guard Set(found.map(\.1.name)).count <= 1 else {
+            throw .refused(
+                "\(word) resolves to several members: list each initial member separately")
+        }
+        return found.first
+    }
+
+    /// With certificates members speak TLS.
+    private var urlTemplate: EndpointURL {
+        let own = configuration.initialAdvertisePeerURLs.first
+        let isSecure = configuration.peerTLS.isComplete || own?.scheme.isSecure == true
+        return EndpointURL(
+            scheme: isSecure ? .https : .http, host: "localhost", port: own?.port ?? 2380)
+    }
+
+    /// Gives an order to found; returns why it was not taken, or nil.
+    func sendBootstrapRequest(_ proposal: BootstrapProposal, at target: MemberSeeds.Target, _ participant: ParticipantResponse)
+        -> String?
+    {
+        guard let bytes = peerRequests.sendRequest(.bootstrapProposal, proposal.encoded(), at: target, participant),
+            let response = BootstrapProposalResponse(valid: bytes)
+        else { return "\(participant.name) has not responded to the bootstrap request" }
+        return response.refusal.isEmpty ? nil : response.refusal
+    }
+
+    /// Asks the members that run, one after the other, for something that goes through the log.
+    ///
+    /// - Parameter urls: where to ask instead of at the configured members.
+    func propose(_ kind: PeerFrame, _ request: some WireMessage, at urls: [EndpointURL]? = nil)
+        -> RequestOutcome
+    {
+        var reasons: [String] = []
+        let own =
+            configuration.martletMembers.isEmpty
+            ? MemberSeeds(at: configuration.initialAdvertisePeerURLs) : configuration.martletMembers
+        let seeds = urls.map(MemberSeeds.init(at:)) ?? own
+        for target in seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &reasons) {
+            guard let participant = peerRequests.probe(at: target, failed: { reasons.append($0) }) else {
+                continue
+            }
+            guard participant.state == .running else {
+                reasons.append("\(participant.name) has no data, and is waiting for a cluster")
+                continue
+            }
+            let outcome = peerRequests.propose(kind, request, at: target, participant)
+            guard let reason = outcome.refusal else { return outcome }
+            reasons.append(participant.refusal(reason))
+        }
+        return .refused(reasons.joined(separator: "; "))
+    }
+
+    /// Tells the cluster its desired size, until that succeeds or the time is over.
+    func declareDesiredSize(_ request: DeclareMembersRequest) throws(OfflineError) -> DeclareMembersResponse {
+        while true {
+            let outcome = propose(.declareRequest, request)
+            guard case .message(let bytes) = outcome else {
+                try pause(.wait(outcome.refusal ?? ""))
+                continue
+            }
+            guard let response = DeclareMembersResponse(valid: bytes) else {
+                throw .refused("cannot decode a member's response")
+            }
+            return response
+        }
+    }
+
+    /// The members now.
+    func members() throws(OfflineError) -> [MemberRow] {
+        // A negative size only asks.
+        try declareDesiredSize(.with { $0.count = -1 }).members.map(MemberRow.init)
+    }
+
+    /// The members that do not respond, have lost their data, or are cut off from the leader.
+    func unavailableMembers(among members: [MemberRow]) -> [UInt64] {
+        let deadline = MonotonicClock.nanoseconds + Self.probeNanoseconds
+        let results = Parallel.map(members, until: deadline) {
+            [peerRequests, urlTemplate] member -> Bool in
+            var faults: [String] = []
+            let seeds = MemberSeeds(at: member.peerURLs.compactMap(EndpointURL.init(valid:)))
+            return seeds.isEmpty
+                || seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults).contains {
+                    target in
+                    peerRequests.probe(at: target) { _ in }.map {
+                        $0.state == .running && !$0.hasNoLeader
+                    } ?? false
+                }
+        }
+        return zip(members, results).filter { $1 != true }.map(\.0.id)
+    }
+
+    /// Waits before the next attempt, unless time is over.
+    func pause(_ step: BootstrapStep) throws(OfflineError) {
+        let now = MonotonicClock.nanoseconds
+        guard now < deadline else {
+            if case .wait(let reason) = step { throw .refused("timed out: \(reason)") }
+            if case .noQuorum(let reason) = step { throw .refused(reason) }
+            throw .refused("timed out: the members did not accept the bootstrap request")
+        }
+        _ = StopSignal().pause(until: now + Self.pauseNanoseconds)
+    }
+}

@@ -1,0 +1,69 @@
+// SnapshotVerifier.swift: whether staged pages and those of the own file make the sender's database.
+// Belongs here: sums over hashes. Never here: reading pages, deciding what to do about it.
+// Source: Docs.docc/Pages.md, "Snapshots between members": pages that were not sent have not
+// changed since the own file's index, also if a checkpoint has moved that file on meanwhile.
+
+/// The parts of a proof; asked before a snapshot counts as complete, and again before it is
+/// installed.
+struct SnapshotVerifier {
+    enum Outcome: Equatable {
+        case complete
+        /// The own file is past the snapshot already.
+        case superseded
+        case inconsistent(String)
+    }
+
+    let disk: any Disk
+    let directory: String
+    /// What of the own file is relied on.
+    let base: StoreState
+    /// The sender's state.
+    let state: StoreState
+
+    /// Looks at every page's hash once.
+    func verify(_ staged: StagedPages) throws(StorageError) -> Outcome {
+        #if SIMULATION
+            if StorageBug.snapshotNotProved.isPlanted { return .complete }
+        #endif
+        if let local = try openMeta().load(), local.index > state.index { return .superseded }
+        var sum: UInt64 = 0
+        var last: UInt32 = 0
+        var newest: UInt64 = 0
+        let shared = min(base.pageCount, state.pageCount)
+        try openSide().load(pageCount: shared) { page, index, hash in
+            last = page
+            guard staged.hash(of: page) == nil else { return }
+            sum ^= hash
+            newest = max(newest, index)
+        }
+        if newest > state.index { return .superseded }
+        guard newest <= base.index else {
+            return .inconsistent("a page was changed by entry \(newest), and was not received")
+        }
+        if state.pageCount > 0 {
+            for page in 1...state.pageCount {
+                if let hash = staged.hash(of: page) {
+                    sum ^= hash
+                } else if page > last {
+                    return .inconsistent("page \(page) was not received")
+                }
+            }
+        }
+        guard sum == state.databaseHash else {
+            return .inconsistent("checksums do not add up to the sender's")
+        }
+        return .complete
+    }
+
+    private func openMeta() throws(StorageError) -> MetaFile {
+        try onDisk { () throws(DiskError) in
+            MetaFile(file: try disk.open("\(directory)/db.meta", create: true))
+        }
+    }
+
+    private func openSide() throws(StorageError) -> SideFile {
+        try onDisk { () throws(DiskError) in
+            SideFile(file: try disk.open("\(directory)/db.pages", create: true))
+        }
+    }
+}

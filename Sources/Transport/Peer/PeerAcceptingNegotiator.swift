@@ -1,0 +1,173 @@
+// PeerAcceptingNegotiator.swift: the acceptor's side of the hello.
+// Belongs here: the order of checks, the answer. Never here: membership (the caller's
+// `peerAdmits`), counting (PeerRegistry.swift).
+
+import Calls
+import NIOCore
+
+final class PeerAcceptingNegotiator: PeerNegotiator {
+    private let settings: PeerSettings
+    private let registry: PeerRegistry
+    private let address: String
+    private let host: String
+    private var inspection = TLSInspection()
+    /// Its place among the connections that have not said hello; nil once it has.
+    private var handshakeID: Int?
+    private var hasFailed = false
+
+    init(settings: PeerSettings, registry: PeerRegistry, address: String, host: String) {
+        self.settings = settings
+        self.registry = registry
+        self.address = address
+        self.host = host
+    }
+
+    /// Counts the connection until it has said hello; on its loop.
+    func begin(on channel: any Channel) {
+        let negotiator = NIOLoopBound(self, eventLoop: channel.eventLoop)
+        handshakeID = registry.beginHandshake {
+            channel.eventLoop.execute { negotiator.value.evict(channel) }
+        }
+    }
+
+    /// Gives its place to a newer connection, unless it has said hello by now.
+    private func evict(_ channel: any Channel) {
+        guard handshakeID != nil else { return }
+        failed("too many connections without a handshake; is something else using the peer port?")
+        channel.close(promise: nil)
+    }
+
+    let isDialed = false
+
+    var clientRelay: PeerClientRelay? { settings.clientRelay }
+
+    func opening() -> ByteBuffer? { nil }
+
+    func secured(_ event: TLSHandshakeEvent) -> String? {
+        // Told in the answer, so that the operator on the other side can read it too.
+        inspection = event.inspection
+        guard event.applicationProtocol == "\(PeerWire.applicationProtocol)" else {
+            return "it did not ask for \(PeerWire.applicationProtocol) by ALPN; is it a member?"
+        }
+        return nil
+    }
+
+    func received(
+        _ body: ByteBuffer, make: (PeerHandshakeInfo) -> PeerConnection
+    ) throws(PeerFault) -> PeerHandshakeOutcome {
+        let hello = try PeerHello(body: body)
+        if case .refuse(let refusal, let text) = admission(hello) {
+            return refuse(hello, refusal, text)
+        }
+        let version = min(hello.newestVersion, PeerHello.versions.upperBound)
+        let connection = make(
+            PeerHandshakeInfo(
+                channel: hello.channel, member: hello.from, version: version, hello: hello,
+                certificate: inspection.certificate))
+        guard registry.admit(connection) else {
+            return refuse(
+                hello, .busy,
+                "there are as many \(hello.channel) connections as are allowed; try again later")
+        }
+        return .open(connection, reply: encodeResponse(nil, version: version, "welcome"))
+    }
+
+    /// The checks in the order in which their answers help: protocol, certificate, cluster, member.
+    private func admission(_ hello: PeerHello) -> PeerAdmission {
+        let own = settings.identity
+        let versions = PeerHello.versions
+        guard hello.oldestVersion <= hello.newestVersion else {
+            return .refuse(.malformed, "the oldest version is newer than the newest")
+        }
+        guard hello.oldestVersion <= versions.upperBound,
+            hello.newestVersion >= versions.lowerBound
+        else {
+            return .refuse(
+                .versionMismatch,
+                "this member speaks peer protocol \(versions.lowerBound) to "
+                    + "\(versions.upperBound), the other \(hello.oldestVersion) to "
+                    + "\(hello.newestVersion); upgrade the older one")
+        }
+        if let certificateFault = inspection.fault { return .refuse(.notAllowed, certificateFault) }
+        let isNew = hello.channel == .bootstrap
+        guard isNew || (hello.from != 0 && hello.clusterID != 0) else {
+            return .refuse(.malformed, "only the bootstrap channel is for members without an id")
+        }
+        guard isNew || own.memberID != 0 else {
+            return .refuse(.busy, "this member is still starting; try again")
+        }
+        if !isNew { settings.handler.peerIntroduced(hello, showing: inspection.certificate) }
+        let isClusterOpen = isNew && (hello.clusterID == 0 || own.clusterID == 0)
+        guard hello.clusterID == own.clusterID || isClusterOpen else {
+            return .refuse(
+                .wrongCluster,
+                "cluster ID mismatch: this member is in cluster \(PeerEvent.hex(own.clusterID)), the other in "
+                    + "\(PeerEvent.hex(hello.clusterID)); compare initial-cluster, its token, and what each was "
+                    + "restored from, by which release")
+        }
+        if let text = settings.handler.peerRemoval(of: hello) {
+            return .refuse(.removedMember, text)
+        }
+        guard hello.to == 0 || hello.to == own.memberID else {
+            return .refuse(
+                .wrongMember,
+                "this is member \(PeerEvent.hex(own.memberID)), not \(PeerEvent.hex(hello.to)); "
+                    + "unless it has just replaced that member, correct the peer URL of one of them"
+            )
+        }
+        guard hello.from == 0 || hello.from != own.memberID else {
+            return .refuse(.wrongMember, "this member has the same id as the one that connects")
+        }
+        return settings.handler.peerAdmits(hello, showing: inspection.certificate)
+    }
+
+    private func refuse(
+        _ hello: PeerHello, _ refusal: PeerRefusal, _ text: String
+    ) -> PeerHandshakeOutcome {
+        handshakeEnded()
+        // Refused members keep trying: the log hears of each no more often than of other failures.
+        let key = "\(host) \(hello.from) \(hello.channel.rawValue) \(refusal)"
+        if let count = registry.refusals.count(key, at: registry.now) {
+            let counted = count == 1 ? text : "\(text) (\(count) times)"
+            settings.report(
+                .refused(
+                    member: hello.from, channel: hello.channel, address: address, refusal, counted))
+        }
+        return .close(reply: encodeResponse(refusal, version: PeerHello.versions.upperBound, text))
+    }
+
+    private func encodeResponse(_ refusal: PeerRefusal?, version: UInt16, _ text: String) -> ByteBuffer {
+        PeerHelloResponse(refusal: refusal, version: version, identity: settings.identity, text: text)
+            .encoded
+    }
+
+    func reply(to fault: PeerFault) -> ByteBuffer? {
+        switch fault {
+        // Whoever does not say the magic words would not understand the answer.
+        case .notAPeer, .tlsOnPlain: nil
+        default: encodeResponse(.malformed, version: PeerHello.versions.upperBound, "\(fault)")
+        }
+    }
+
+    func opened(_ connection: PeerConnection) { handshakeEnded() }
+
+    func closed(_ connection: PeerConnection) { registry.remove(connection) }
+
+    func failed(_ reason: String) {
+        handshakeEnded()
+        // What comes after the first failure follows from it.
+        guard !hasFailed else { return }
+        hasFailed = true
+        // By reason too, so that a port scanner does not hide a member on the same host.
+        let key = "\(host) \(reason.filter { !$0.isNumber }.prefix(80))"
+        guard let count = registry.failures.count(key, at: registry.now) else { return }
+        settings.report(.handshakeFailed(address: address, reason: reason, count: count))
+    }
+
+    /// The connection no longer counts as one that has not said hello.
+    func handshakeEnded() {
+        guard let handshakeID else { return }
+        self.handshakeID = nil
+        registry.endHandshake(handshakeID)
+    }
+}
