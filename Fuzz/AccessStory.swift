@@ -99,7 +99,7 @@ struct AccessStory {
         }
         // A call and its stream hold each other: nothing of a story is to be left.
         for watch in watches {
-            rig.front.cancel(watch.call.work)
+            rig.router.cancel(watch.call.work)
             watch.call.work = .none
         }
     }
@@ -114,7 +114,7 @@ struct AccessStory {
         let call = rig.call(method, message, commonName: caller)
         let goesOn = method == .watch && call.isOpen && watches.count < Self.watchesMax
         if call.isOpen, !goesOn {
-            rig.front.cancel(call.work)
+            rig.router.cancel(call.work)
             call.isOpen = false
             call.work = .none
             rig.run()

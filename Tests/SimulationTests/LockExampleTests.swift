@@ -53,7 +53,7 @@ struct LockExampleTests {
         // One of thirty such worlds shows it, and here one of the first.
         let isFound = (UInt64(67)...300).contains { seed in
             let world = SimulationRun.world(scenario, seed: seed) {
-                Lock.prepare($0, countingFrom: .answer)
+                Lock.prepare($0, countingFrom: .response)
             }
             return world.failure?.rule == "lock"
         }

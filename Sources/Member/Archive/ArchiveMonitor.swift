@@ -55,7 +55,7 @@ package struct ArchiveMonitor: Sendable {
     ///   - hash: of its database.
     package mutating func noteIdle(record: ArchiveRecord?, leader: UInt64, hash: UInt64, now: Tick)
     {
-        lacksFlags = record?.place.isEmpty == false
+        lacksFlags = record?.location.isEmpty == false
         (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
         leaderSendsNoReports = leader != 0 && !hasReports(from: leader, now: now)
         if !isExpected || leaderSendsNoReports || known.hash == hash { completeAt = now }

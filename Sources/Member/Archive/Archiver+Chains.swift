@@ -78,7 +78,7 @@ extension Archiver {
         chain?.contested = contested
         // A process that has written the chain has met a copy, and a member with a chain of its own may only lag.
         if gap?.isRollback == true, contested.isEmpty, ownEnd == nil || mayBeReverted,
-            settings.member == 0 || context.isAlone
+            settings.member == 0 || context.isSoleVoter
         {
             rollbackSecond = second
         }

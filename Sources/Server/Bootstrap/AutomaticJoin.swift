@@ -156,7 +156,7 @@ final class AutomaticJoin: Sendable {
     ///
     /// - Returns: whether this member is one of them.
     private func declareDesiredSize(at target: MemberSeeds.Target, _ participant: ParticipantResponse) -> Bool {
-        do throws(StatefulSet.Fault) {
+        do throws(StatefulSet.RequestError) {
             guard let desired = try StatefulSet.current?.desiredState() else { return false }
             _ = peerRequests.propose(.declareRequest, desired.request, at: target, participant)
             return desired.keepsThisPod

@@ -99,7 +99,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
     private func range(_ request: RangeRequest) throws(RegistryRequestError) -> [WireKeyValue] {
         let bytes = try sendRequest(.range, request.encoded())
         do throws(WireError) {
-            return try DecodedRangeResponse(decoding: bytes).kvs
+            return try ReceivedRangeResponse(decoding: bytes).kvs
         } catch {
             throw .permanent(.badEndpoint("cannot decode a response from \(location): \(error)"))
         }

@@ -39,7 +39,7 @@ final class StatefulSetWatch: Sendable {
             var lastWarning = ""
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
                 guard status.leader == ownID else { continue }
-                do throws(StatefulSet.Fault) {
+                do throws(StatefulSet.RequestError) {
                     guard var desired = try set.desiredState()?.request else { continue }
                     desired.isCurrent = true
                     // Each leader says it once, and again when it changes.

@@ -103,7 +103,7 @@ enum FormatCommand {
             }
             // An older release that a cluster of format 2 refuses cannot serve a linearizable read.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
-            let _: DecodedHeaderResponse = try cluster.client.attempt(.range, probe.encoded())
+            let _: ReceivedHeaderResponse = try cluster.client.attempt(.range, probe.encoded())
             return nil
         }
     }

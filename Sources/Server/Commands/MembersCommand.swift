@@ -134,7 +134,7 @@ enum MembersCommand {
         // Less than nothing only asks.
         var request = DeclareMembersRequest.with { $0.count = -1 }
         if let set = StatefulSet.current {
-            do throws(StatefulSet.Fault) {
+            do throws(StatefulSet.RequestError) {
                 // Nobody leaves where all stop, nor in a rolling update: then the cluster is not even asked.
                 guard let desired = try set.desiredState(), !desired.keepsThisPod else { return }
                 request = desired.request

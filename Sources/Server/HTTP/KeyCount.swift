@@ -91,7 +91,7 @@ private final class CountingCall: ServiceCall {
 
     func send(_ message: consuming [UInt8]) {
         do throws(WireError) {
-            count = try DecodedRangeResponse(decoding: message).count
+            count = try ReceivedRangeResponse(decoding: message).count
         } catch {
             count = nil
         }

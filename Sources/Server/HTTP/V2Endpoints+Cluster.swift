@@ -53,7 +53,7 @@ extension V2Endpoints {
         _ client: V2Client
     ) {
         exchange.call = router.callV3(method, request, by: client) {
-            [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedHeaderResponse, RPCStatus>) in
             switch result {
             case .success: exchange.respond(204, [], [exchange.clusterHeader])
             case .failure(EtcdError.memberNotFound.status) where isRemoved(name):

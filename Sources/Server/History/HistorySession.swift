@@ -88,7 +88,7 @@ final class HistorySession {
     /// The cluster's ID and revision.
     func header() throws(OfflineError) -> ResponseHeader {
         let request = RangeRequest.with { ($0.key, $0.countOnly) = (range.key, true) }
-        return (try client.call(.range, request) as DecodedHeaderResponse).header
+        return (try client.call(.range, request) as ReceivedHeaderResponse).header
     }
 
     /// The keys that the cluster has at a revision, read in pages of about 4 MiB.
@@ -99,7 +99,7 @@ final class HistorySession {
         var (page, isLast): ([WireKeyValue], Bool) = ([], false)
         return { [client] () throws(OfflineError) in
             while page.isEmpty, !isLast {
-                let response = try EndpointFlags.withClientErrors { () throws(ClientError) -> DecodedRangeResponse? in
+                let response = try EndpointFlags.withClientErrors { () throws(ClientError) -> ReceivedRangeResponse? in
                     do throws(ClientError) {
                         return try client.attempt(.range, request.encoded())
                     } catch .protocolError where request.limit > 1 {
@@ -202,7 +202,7 @@ final class HistorySession {
     /// Refuses a time that a backup from after a rollback or a restore knows as little about as its cluster.
     private func refuseDiscardedPeriod(of file: PastDatabase, at second: Int64) throws(OfflineError)
     {
-        let found = try reading(file.name) { () throws(StorageError) in
+        let found = try withFileErrors(file.name) { () throws(StorageError) in
             try ChangesResponse(.with { $0.second = second }, reader: file.reader)
         }
         guard let reason = found.discardedPeriod(at: second) else { return }

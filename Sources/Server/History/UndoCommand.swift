@@ -176,7 +176,7 @@ struct UndoCommand {
     private func openPlan(_ path: String) throws(OfflineError) -> (UndoPlan, ClusterClient) {
         let plan = try UndoPlan(resuming: path)
         let client = ClusterClient(try EndpointFlags(flags))
-        let cluster = (try client.call(.memberList, MemberListRequest.empty) as DecodedHeaderResponse).header
+        let cluster = (try client.call(.memberList, MemberListRequest.empty) as ReceivedHeaderResponse).header
             .clusterID
         guard cluster == plan.header.clusterID else {
             throw .refused(

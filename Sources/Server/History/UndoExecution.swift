@@ -49,7 +49,7 @@ final class UndoExecution {
         if !isRepeated {
             // If the cluster cannot be reached, this fails before anything is in doubt.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (steps[0].key, true) }
-            pending.sentRevision = (try client.call(.range, probe) as DecodedHeaderResponse).header.revision
+            pending.sentRevision = (try client.call(.range, probe) as ReceivedHeaderResponse).header.revision
             pending.sentCount = plan.header.doneCount
         }
         (plan.header.sentCount, plan.header.sentRevision) = (
@@ -78,7 +78,7 @@ final class UndoExecution {
     private func apply(_ steps: [UndoStep]) throws(OfflineError) {
         let requests = steps.map(request)
         let results = try EndpointFlags.withClientErrors {
-            () throws(ClientError) -> [Result<DecodedTxnResponse, ClientError>] in
+            () throws(ClientError) -> [Result<ReceivedTxnResponse, ClientError>] in
             try client.attemptPipelined(.txn, requests)
         }
         var detached: [UndoStep] = []
@@ -123,7 +123,7 @@ final class UndoExecution {
                 .encoded()
         }
         let results = try EndpointFlags.withClientErrors {
-            () throws(ClientError) -> [Result<DecodedRangeResponse, ClientError>] in
+            () throws(ClientError) -> [Result<ReceivedRangeResponse, ClientError>] in
             try client.attemptPipelined(.range, requests)
         }
         for (step, result) in zip(steps, results) {
@@ -157,7 +157,7 @@ final class UndoExecution {
     }
 
     /// Whether the key of a failed transaction is already as the step would leave it.
-    private func hasResult(_ step: UndoStep, _ response: DecodedTxnResponse) -> Bool {
+    private func hasResult(_ step: UndoStep, _ response: ReceivedTxnResponse) -> Bool {
         guard let operation = response.operations.first else { return false }
         guard let found = operation.kvs.first else { return step.isDeletion }
         return !step.isDeletion && found.value == step.value

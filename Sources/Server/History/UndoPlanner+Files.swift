@@ -53,8 +53,8 @@ extension UndoPlanner {
             !steps.isEmpty
         {
             let requests = steps.map { step in RangeRequest.with { $0.key = step.key }.encoded() }
-            let responses = try EndpointFlags.withClientErrors { () throws(ClientError) -> [DecodedRangeResponse] in
-                let results: [Result<DecodedRangeResponse, ClientError>] = try client.attemptPipelined(
+            let responses = try EndpointFlags.withClientErrors { () throws(ClientError) -> [ReceivedRangeResponse] in
+                let results: [Result<ReceivedRangeResponse, ClientError>] = try client.attemptPipelined(
                     .range, requests)
                 return try results.map { (result) throws(ClientError) in try result.get() }
             }

@@ -47,7 +47,7 @@ final class CoordinationService {
     private func unlock(_ call: any ServiceCall, _ request: UnlockRequest) {
         let delete = DeleteRangeRequest.with { $0.key = request.key }
         router.callInternally(.deleteRange, delete, for: call) {
-            [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedHeaderResponse, RPCStatus>) in
             respond(call, result) { writer, response in writer.headerOnlyResponse(response.header) }
         }
     }
@@ -86,7 +86,7 @@ final class CoordinationService {
             $0.compare = [KeyQueue.compare(leader.key, createRevision: leader.revision)]
             $0.success = [.put(put)]
         }
-        router.callInternally(.txn, proclamation, for: call) { [self] (result: Result<DecodedTxnResponse, RPCStatus>) in
+        router.callInternally(.txn, proclamation, for: call) { [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
             if case .success(let found) = result, !found.succeeded {
                 if call.isOpen { call.finish(EtcdError.electionNotLeader.status) }
                 return
@@ -98,7 +98,7 @@ final class CoordinationService {
     private func leader(_ call: any ServiceCall, _ request: LeaderRequest) {
         let prefix = Bytes(request.name.array + [UInt8(ascii: "/")])
         router.callInternally(.range, KeyQueue.oldest(under: prefix), for: call) {
-            [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             if case .success(let found) = result, found.kvs.isEmpty {
                 if call.isOpen { call.finish(EtcdError.electionNoLeader.status) }
                 return
@@ -112,7 +112,7 @@ final class CoordinationService {
     private func resign(_ call: any ServiceCall, _ request: ResignRequest) throws(CallFailure) {
         guard let leader = request.leader else { throw CallFailure(.leaderFieldMissing) }
         let deletion = KeyQueue.deletion(of: leader.key, leader.revision)
-        router.callInternally(.txn, deletion, for: call) { [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
+        router.callInternally(.txn, deletion, for: call) { [self] (result: Result<ReceivedHeaderResponse, RPCStatus>) in
             respond(call, result) { writer, response in writer.headerOnlyResponse(response.header) }
         }
     }

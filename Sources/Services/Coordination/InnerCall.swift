@@ -134,7 +134,7 @@ extension RequestRouter {
     /// Watches in the name of a call, until `stop`; `then` gets each message in a turn of its own.
     func observe(
         _ request: WatchCreateRequest, for outer: any ServiceCall,
-        _ then: @escaping (Result<DecodedWatchResponse, RPCStatus>) -> Void
+        _ then: @escaping (Result<ReceivedWatchResponse, RPCStatus>) -> Void
     ) -> InnerWatch {
         var request = request
         // A large revision then comes in messages of its own, and never in parts.

@@ -70,7 +70,7 @@ package final class KeyQueue {
         guard lease == 0 else { return enter() }
         let request = LeaseGrantRequest.with { $0.ttl = KeyQueue.leaseSeconds }
         router.callInternally(.leaseGrant, request, for: call) {
-            [self] (result: Result<DecodedLeaseGrantResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedLeaseGrantResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let granted):
@@ -107,7 +107,7 @@ package final class KeyQueue {
             request.failure.append(
                 .txn(.with { ($0.compare, $0.failure) = ([isSame], [.put(put)]) }))
         }
-        router.callInternally(.txn, request, for: call) { [self] (result: Result<DecodedTxnResponse, RPCStatus>) in
+        router.callInternally(.txn, request, for: call) { [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
             switch result {
             case .success(let response): didEnter(response)
             case .failure(let status): fail(status)
@@ -115,7 +115,7 @@ package final class KeyQueue {
         }
     }
 
-    private func didEnter(_ response: DecodedTxnResponse) {
+    private func didEnter(_ response: ReceivedTxnResponse) {
         enqueueHeader = response.header
         user = router.userName(of: call)
         createRevision = response.header.revision
@@ -141,7 +141,7 @@ package final class KeyQueue {
         var request = KeyQueue.oldest(under: prefix, keysOnly: true)
         request.sortOrder = .descend
         request.maxCreateRevision = createRevision - 1
-        router.callInternally(.range, request, for: call) { [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+        router.callInternally(.range, request, for: call) { [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let response):
@@ -180,7 +180,7 @@ package final class KeyQueue {
     /// Whether the own key still stands: its lease may have ended meanwhile.
     private func verifyOwnKey() {
         let request = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
-        router.callInternally(.range, request, for: call) { [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+        router.callInternally(.range, request, for: call) { [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let response):
@@ -242,7 +242,7 @@ package final class KeyQueue {
         var credentials = call.credentials
         credentials.formerUser = user
         router.callInternally(.txn, deletion, for: call, with: credentials, isAwaited: false) {
-            [self] (result: Result<DecodedHeaderResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedHeaderResponse, RPCStatus>) in
             guard case .failure(let status) = result, attempt < Self.leaveAttemptsMax,
                 [.unavailable, .deadlineExceeded].contains(status.code)
                     || status == EtcdError.tooManyRequests.status

@@ -26,7 +26,7 @@ package final class LeaderObservation {
 
     private func readLeader() {
         router.callInternally(.range, KeyQueue.oldest(under: prefix), for: call) {
-            [self] (result: Result<DecodedRangeResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let response):
@@ -70,7 +70,7 @@ package final class LeaderObservation {
 
     private func watch(
         _ request: WatchCreateRequest, from revision: Int64,
-        _ then: @escaping (DecodedWatchResponse) -> Void
+        _ then: @escaping (ReceivedWatchResponse) -> Void
     ) {
         var request = request
         request.startRevision = revision

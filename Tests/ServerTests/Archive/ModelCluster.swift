@@ -152,9 +152,9 @@ final class ModelCluster {
         let addition = MemberAddRequest(
             peerURLs: ClusterWorld.row(member).peerURLs, isLearner: false)
         guard
-            case .answer = world.ask(
+            case .response = world.ask(
                 leader, .memberRemove(MemberRemoveRequest(id: world.ids[member]))),
-            case .answer(let bytes) = world.ask(
+            case .response(let bytes) = world.ask(
                 leader, .memberAdd(addition, nonce: generator.next()))
         else { throw ModelFailure("a member could not be replaced") }
         try world.join(id: try MemberAddResponse(decoding: bytes).added.id, replacing: member)

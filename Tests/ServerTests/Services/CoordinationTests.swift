@@ -28,7 +28,7 @@ import Transport
         request.rangeEnd = [0]
         let call = rig.call(.range, request.encoded())
         rig.settle()
-        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        let response = try ReceivedRangeResponse(decoding: try #require(call.messages.first))
         return response.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
     }
 
@@ -274,7 +274,7 @@ import Transport
         let chunks = try call.messages.map { message in
             var reader = ProtoReader(message)
             let field = try #require(try reader.nextField())
-            var range = DecodedRangeResponse()
+            var range = ReceivedRangeResponse()
             try reader.message(field, into: &range)
             return range
         }

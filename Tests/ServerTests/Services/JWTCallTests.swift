@@ -63,7 +63,7 @@ import Transport
         #expect(calls[2].status == RPCStatus(.unknown, EtcdError.invalidAuthToken.rawValue))
         let left = rig.call(
             .range, RangeRequest(key: [0], rangeEnd: [0]).encoded(), token: token)
-        let response = try DecodedRangeResponse(decoding: try #require(left.messages.first))
+        let response = try ReceivedRangeResponse(decoding: try #require(left.messages.first))
         #expect(response.kvs.map(\.key) == ["a/10"])
     }
 }

@@ -33,7 +33,7 @@ import Testing
         #expect(list.isOpen)
         rig.settle()
         #expect(list.status == .ok)
-        let response = try DecodedTxnResponse(decoding: try #require(list.messages.first))
+        let response = try ReceivedTxnResponse(decoding: try #require(list.messages.first))
         #expect(response.operations.first?.kvs.map(\.value) == ["v"])
     }
 

@@ -45,7 +45,7 @@ import Transport
         #expect(call.messages.map(\.count) == sent)
         rig.settle()
         #expect(call.status == .ok)
-        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        let response = try ReceivedRangeResponse(decoding: try #require(call.messages.first))
         #expect(response.kvs.count == Self.keys)
         #expect(response.kvs.allSatisfy { $0.value.count == 5000 })
     }
@@ -64,7 +64,7 @@ import Transport
         #expect(lists.contains { $0.isOpen })
         let call = rig.call(.range, RangeRequest(key: "/registry/health").encoded())
         #expect(call.status == .ok)
-        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        let response = try ReceivedRangeResponse(decoding: try #require(call.messages.first))
         #expect(response.kvs.isEmpty && response.header.revision == Int64(Self.keys + 1))
     }
 
@@ -111,7 +111,7 @@ import Transport
         }
         #expect(responseCount > 1)
         #expect(old.status == .ok)
-        let response = try DecodedRangeResponse(decoding: try #require(old.messages.first))
+        let response = try ReceivedRangeResponse(decoding: try #require(old.messages.first))
         #expect(response.kvs.map(\.text) == ["first@2"])
     }
 
@@ -229,7 +229,7 @@ import Transport
             let request = RangeRequest(key: key, rangeEnd: "l", limit: 100, revision: 3)
             let call = router.call(.range, request.encoded())
             while call.isOpen, router.loop.runTurn() {}
-            let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+            let response = try ReceivedRangeResponse(decoding: try #require(call.messages.first))
             #expect(response.count == left)
             let last = try #require(response.kvs.last)
             key = Bytes(last.key.array + [0])
@@ -266,7 +266,7 @@ import Transport
             #expect(txns.prefix(responseCount).allSatisfy { $0.status == .ok })
         }
         #expect(responseCount == txns.count)
-        let response = try DecodedTxnResponse(decoding: try #require(txns.last?.messages.first))
+        let response = try ReceivedTxnResponse(decoding: try #require(txns.last?.messages.first))
         #expect(response.succeeded && response.header.revision == 3)
     }
 

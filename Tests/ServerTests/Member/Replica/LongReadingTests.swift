@@ -187,6 +187,6 @@ import Testing
             #expect(rig.executor.keys.reader.work < workMax + 500_000)
         }
         let count = try read(RangeRequest(key: "k", rangeEnd: "l", countOnly: true))
-        #expect(try DecodedRangeResponse(decoding: count).count == Int64(Self.keyCount + 1))
+        #expect(try ReceivedRangeResponse(decoding: count).count == Int64(Self.keyCount + 1))
     }
 }

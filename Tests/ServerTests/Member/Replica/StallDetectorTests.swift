@@ -138,7 +138,7 @@ import Transport
         #expect(rig.loop.takeSubmitted().count == 1)
         rig.router.callInternally(
             .deleteRange, DeleteRangeRequest(key: "k"), for: FakeCall(), isAwaited: false
-        ) { (_: Result<DecodedHeaderResponse, RPCStatus>) in }
+        ) { (_: Result<ReceivedHeaderResponse, RPCStatus>) in }
         #expect(rig.loop.takeSubmitted().count == 1)
     }
 }

@@ -1,9 +1,9 @@
-// DecodedResponses.swift: the answers of services that this server itself reads.
+// ReceivedResponses.swift: the answers of services that this server itself reads.
 // Belongs here: as many fields as it looks at. Never here: writing them (the Responses files).
 // Source: etcd rpc.proto and kv.proto.
 
 /// An answer of which only the header counts.
-package struct DecodedHeaderResponse: WireDecodable {
+package struct ReceivedHeaderResponse: WireDecodable {
     package var header = ResponseHeader.empty
 
     package static var empty: Self { Self() }
@@ -19,7 +19,7 @@ package struct DecodedHeaderResponse: WireDecodable {
 }
 
 /// The answer of Range.
-package struct DecodedRangeResponse: WireDecodable {
+package struct ReceivedRangeResponse: WireDecodable {
     package var header = ResponseHeader.empty
     package var kvs: [WireKeyValue] = []
     package var count: Int64 = 0
@@ -39,7 +39,7 @@ package struct DecodedRangeResponse: WireDecodable {
 }
 
 /// The answer of LeaseGrant.
-package struct DecodedLeaseGrantResponse: WireDecodable {
+package struct ReceivedLeaseGrantResponse: WireDecodable {
     package var id: Int64 = 0
 
     package static var empty: Self { Self() }
@@ -55,7 +55,7 @@ package struct DecodedLeaseGrantResponse: WireDecodable {
 }
 
 /// The answer of Txn.
-package struct DecodedTxnResponse: WireDecodable {
+package struct ReceivedTxnResponse: WireDecodable {
     package var header = ResponseHeader.empty
     package var succeeded = false
     package var operations: [Operation] = []
@@ -72,7 +72,7 @@ package struct DecodedTxnResponse: WireDecodable {
             while let field = try reader.nextField() {
                 switch field.number {
                 case 1:
-                    var range = DecodedRangeResponse()
+                    var range = ReceivedRangeResponse()
                     try reader.message(field, into: &range)
                     kvs = range.kvs
                 default: try reader.skip(field)
@@ -94,7 +94,7 @@ package struct DecodedTxnResponse: WireDecodable {
 }
 
 /// One message of a watch.
-package struct DecodedWatchResponse: WireDecodable {
+package struct ReceivedWatchResponse: WireDecodable {
     package var header = ResponseHeader.empty
     package var isCanceled = false
     package var compactRevision: Int64 = 0
