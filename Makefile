@@ -285,7 +285,7 @@ sim-twice: sim-build
 	    $(if $(SEED),--from $(SEED))
 
 sim-ledger: sim-build
-	$(SIM) --ledger Documentation/Ledger.md --time $(TIME)
+	$(SIM) --ledger Simulation/Ledger.md --time $(TIME)
 
 # Builds in seconds, because it needs only the consensus core.
 lab:

@@ -173,7 +173,7 @@ let package = Package(
             name: "Simulation",
             dependencies: simulated + ["EtcdResponses", "SimulationShared", "Lab"],
             path: "Simulation",
-            exclude: ["Responses", "Shared", "Run", "Main", "Example", "Scenarios"],
+            exclude: ["Responses", "Shared", "Run", "Main", "Example", "Scenarios", "Ledger.md"],
             swiftSettings: strict),
         // Experiments on failover. It needs the core alone, so that a researcher builds it in seconds.
         .target(

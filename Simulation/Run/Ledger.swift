@@ -131,7 +131,8 @@ struct Ledger {
             # Ledger of planted bugs
 
             A planted bug is a deliberate defect that a simulation build can enable (`martlet-sim --plant NAME`) to test
-            the [simulator](Simulation.md). Each row gives the number of seeds needed to detect the bug, the rule that
+            the [simulator](../Documentation/internals/Simulation.md). \
+            Each row gives the number of seeds needed to detect the bug, the rule that
             detected it and the scenarios searched. Seeds start at \(firstSeed) and cycle through those scenarios.
             A seed that also fails without the bug is not counted.
 

@@ -13,30 +13,30 @@ import pytest
 
 pytestmark = pytest.mark.martlet
 
-SCRIPT = Path(__file__).resolve().parents[2] / "Documentation" / "coverage.py"
+SCRIPT = Path(__file__).resolve().parents[2] / "Tests/Conformance/Coverage" / "coverage.py"
 
 
 def check(folder: Path) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([sys.executable, folder / "Documentation" / "coverage.py", "--check"],
+    return subprocess.run([sys.executable, folder / "Tests/Conformance/Coverage" / "coverage.py", "--check"],
                           capture_output=True, text=True)
 
 
 def test_the_pages_are_current_and_every_promise_has_a_test_or_a_reason():
-    done = check(SCRIPT.parents[1])
+    done = check(SCRIPT.parents[3])
     assert done.returncode == 0, done.stdout
 
 
 def copy(tmp_path: Path) -> Path:
-    for part in ("Documentation", "Tests", "Sources/Etcd"):
+    for part in ("Tests", "Sources/Etcd"):
         target = tmp_path / part
         target.parent.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["cp", "-r", SCRIPT.parents[1] / part, target], check=True)
+        subprocess.run(["cp", "-r", SCRIPT.parents[3] / part, target], check=True)
     return tmp_path
 
 
 def test_the_check_sees_a_promise_without_a_test(tmp_path):
     folder = copy(tmp_path)
-    with open(folder / "Documentation" / "rules.tsv", "a") as rows:
+    with open(folder / "Tests/Conformance/Coverage" / "rules.tsv", "a") as rows:
         rows.write("G%d\tseen\t-\tAll is well.\n" % 99)
     done = check(folder)
     assert done.returncode == 1
@@ -45,7 +45,7 @@ def test_the_check_sees_a_promise_without_a_test(tmp_path):
 
 def test_the_check_sees_a_reason_that_is_out_of_date(tmp_path):
     folder = copy(tmp_path)
-    rows = folder / "Documentation" / "rules.tsv"
+    rows = folder / "Tests/Conformance/Coverage" / "rules.tsv"
     rows.write_text(rows.read_text().replace("R4\tseen\t-\t", "R4\tseen\tnot yet\t"))
     done = check(folder)
     assert done.returncode == 1
@@ -61,7 +61,7 @@ def test_the_check_sees_a_page_that_is_stale(tmp_path):
 
 def test_the_check_sees_a_rule_whose_text_changed(tmp_path):
     folder = copy(tmp_path)
-    rows = folder / "Documentation" / "rules.tsv"
+    rows = folder / "Tests/Conformance/Coverage" / "rules.tsv"
     rows.write_text(rows.read_text().replace("Key and value are arbitrary bytes.", "Keys are text."))
     done = check(folder)
     assert done.returncode == 1

@@ -1,6 +1,6 @@
 """test_flags.py: every flag of etcd stands in the documentation, and does there what it does here.
 
-Belongs here: the table of Documentation/Flags.md against flags.tsv (etcd's flags) and against
+Belongs here: the table of Documentation/reference/Flags.md against flags.tsv (etcd's flags) and against
 the binary. Never here: what single flags do (the tests of their subjects).
 """
 
@@ -19,7 +19,7 @@ from server import Server, binary
 pytestmark = pytest.mark.martlet
 
 HERE = Path(__file__).parent
-PAGES = HERE.parent.parent / "Documentation"
+PAGES = HERE.parent.parent / "Documentation/reference"
 STANDINGS = {"implemented", "no effect", "refused"}
 
 
@@ -68,7 +68,7 @@ def test_the_table_is_what_the_binary_says(tmp_path):
         shutil.copy(PAGES / name, tmp_path)
     subprocess.run([tmp_path / "flags.sh", binary()], check=True)
     written = (tmp_path / "Flags.md").read_text()
-    assert written == (PAGES / "Flags.md").read_text(), "run Documentation/flags.sh"
+    assert written == (PAGES / "Flags.md").read_text(), "run Documentation/reference/flags.sh"
 
 
 def started(flags: list[str], **more) -> str:

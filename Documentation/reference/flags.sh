@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # flags.sh: regenerates the flag table in Flags.md from `martlet --help`.
-#   Documentation/flags.sh [MARTLET]     default: .build/release/martlet
+#   Documentation/reference/flags.sh [MARTLET]     default: .build/release/martlet
 # Belongs here: turning help text into a table. Never here: flag descriptions, which are in the
 # flag table in Sources/Settings, which --help prints.
 set -euo pipefail
 HERE=$(cd "$(dirname "$0")" && pwd)
-MARTLET=${1:-$HERE/../.build/release/martlet}
+MARTLET=${1:-$HERE/../../.build/release/martlet}
 PAGE=$HERE/Flags.md
 TABLE=$(mktemp)
 trap 'rm -f "$TABLE" "$PAGE.new"' EXIT

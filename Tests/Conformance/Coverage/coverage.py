@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """coverage.py: which tests prove which promise of etcd's interface; writes Coverage.md and Rules.md.
 
-    Documentation/coverage.py            regenerates both pages
-    Documentation/coverage.py --check    reports problems with them, and exits with status 1 if there are any
+    Tests/Conformance/Coverage/coverage.py            regenerates both pages
+    Tests/Conformance/Coverage/coverage.py --check    reports problems with them, and exits with status 1 if there are any
 
 Belongs here: finding evidence in the sources of tests. Never here: promises (coverage.tsv: RPCs and errors;
 rules.tsv: rules), tests. A rule's evidence is a test that names it; that of an error a test that holds its
@@ -18,8 +18,8 @@ import sys
 from dataclasses import dataclass, field
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
-DOCUMENTATION = ROOT / "Documentation"
+ROOT = Path(__file__).resolve().parents[3]
+DOCUMENTATION = ROOT / "Tests/Conformance/Coverage"
 SHOWN_MAX = 4  # of an RPC or an error: some have hundreds
 RULE = re.compile(r"(?<![A-Za-z0-9])([GRPDTCWLAMKXS]\d{1,2})(?![A-Za-z0-9])")
 
@@ -170,7 +170,7 @@ def coverage_page(rows: list[Row]) -> str:
         "# Coverage", "",
         "This page lists the tests that cover each RPC and each error of etcd's API. [Rules](Rules.md) does the "
         "same for etcd's behavior.", "",
-        "`Documentation/coverage.py` generates it from the test sources and from `Documentation/coverage.tsv`, "
+        "`Tests/Conformance/Coverage/coverage.py` generates it from the test sources and from `Tests/Conformance/Coverage/coverage.tsv`, "
         "which lists the RPCs and errors and says why some have no test. A test fails if this page is out of "
         "date, or if an entry has neither a test nor a reason.", "",
         f"{tested} of {len(rows)} RPCs and errors have tests.", ""]
@@ -189,13 +189,14 @@ def rules_page(rows: list[Row]) -> str:
     lines = [
         "# Rules", "",
         "This page specifies etcd's behavior as numbered rules, each with the tests that cover it. "
-        "[Compatibility](Compatibility.md) lists where Martlet differs. Comments cite a rule as \"Rules.md W20\" or "
+        "[Compatibility](../../../Documentation/clients/Compatibility.md) lists where Martlet differs. "
+        "Comments cite a rule as \"Rules.md W20\" or "
         "\"(W20)\", and a whole section as \"Rules.md W\". Tests have the rule's number in their name or in a "
         "comment.", "",
         "A rule's source is *seen* if it was observed on a running etcd 3.5.16, and *read* if it comes from etcd's "
         "source code. The files and symbols are those of 3.5.16 unless another release is given. Behavior that is "
         "specific to some releases has their version numbers; 3.6+ means 3.6 and later.", "",
-        "`Documentation/coverage.py` generates this page from `Documentation/rules.tsv` and the test sources. "
+        "`Tests/Conformance/Coverage/coverage.py` generates this page from `Tests/Conformance/Coverage/rules.tsv` and the test sources. "
         f"{tested} of {len(rules)} rules have tests. Tests are grouped by file and separated by slashes.", ""]
     for letter, heading in LETTERS.items():
         lines += [f"## {letter}: {heading}", "", "| | Rule | Source | Tests |", "|---|---|---|---|"]
@@ -242,7 +243,7 @@ def main() -> int:
         if "--check" not in sys.argv:
             page.write_text(written)
         elif not page.exists() or page.read_text() != written:
-            faults.append(f"{name} is stale: run Documentation/coverage.py")
+            faults.append(f"{name} is stale: run Tests/Conformance/Coverage/coverage.py")
     print("\n".join(faults) or "every RPC, error and rule has a test or a reason")
     return 1 if faults else 0
 
