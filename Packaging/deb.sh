@@ -7,7 +7,8 @@ set -euo pipefail
 needs dh debhelper
 
 mkdir "$WORK/martlet"
-cp -r "$ROOT/Packaging/debian" "$ROOT"/{Documentation,Deploy} "$WORK/martlet"
+cp -r "$ROOT/Packaging/debian" "$ROOT/Deploy" "$WORK/martlet"
+(cd "$ROOT" && xargs -a Packaging/debian/martlet.docs cp --parents -t "$WORK/martlet")
 cp "$MARTLET" "$WORK/martlet/martlet"
 cp "$TESTBED" "$ROOT/Testbed/Examples/watcher.py" "$WORK/martlet"
 "$ROOT/Packaging/manual.py" "$MARTLET" "$WORK/martlet"
