@@ -9,21 +9,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: quorum lost; only {{ $value }} members are up"
-          advice: Restart the failed members. If their disks are permanently lost, see Operations.md, "Quorum loss".
+          advice: Restart the failed members. If their disks are permanently lost, see Troubleshooting.md, "Quorum loss".
       - alert: MartletMemberDown
         expr: up{job=~".*(etcd|martlet).*"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} is down"
-          advice: Restart or replace the member. See Operations.md, "Replace a failed member".
+          advice: Restart or replace the member. See Troubleshooting.md, "Replace a failed member".
       - alert: MartletNoLeader
         expr: etcd_server_has_leader == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has no leader"
-          advice: Check that a quorum of members is running and can reach each other. See Operations.md, "No leader".
+          advice: Check that a quorum of members is running and can reach each other. See Troubleshooting.md, "No leader".
       - alert: MartletLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total[15m]) > 4
         labels: {severity: warning}
@@ -51,14 +51,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the quota is used on {{ $labels.instance }}"
-          advice: Writes are rejected once the quota is reached. Compact or raise the quota; see Operations.md, "Database quota exceeded".
+          advice: Writes are rejected once the quota is reached. Compact or raise the quota; see Troubleshooting.md, "Database quota exceeded".
       - alert: MartletDatabaseDamaged
         expr: martlet_database_damaged == 1
         for: 30m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot find an intact copy of its corrupt pages"
-          advice: See Operations.md, "Corruption".
+          advice: See Troubleshooting.md, "Corruption".
       - alert: MartletCallsFail
         expr: >-
           sum by (job, instance) (rate(grpc_server_handled_total{job=~".*(etcd|martlet).*",
@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the {{ $labels.certificate }} certificate of {{ $labels.instance }} expires soon"
-          advice: New connections fail once it has expired. See Certificates.md, "Renew certificates".
+          advice: New connections fail once it has expired. See Security.md, "Renew certificates".
       - alert: MartletBackupFailed
         expr: increase(martlet_backup_failure_total[1h]) > 0
         labels: {severity: warning}

@@ -7,7 +7,7 @@ extension LabRun {
         if let detector = experiment.series[seriesIndex].settings.detector, detector.isCustom {
             throw LabError(
                 "world server needs detector \(detector.name) and the simulator in one program; "
-                    + "see \"Write a failure detector\" in Documentation/Lab.md")
+                    + "see \"Write a failure detector\" in Documentation/internals/Lab.md")
         }
         System.progress(progress + ", in the simulator")
         let program = System.environmentVariable("MARTLET_SIM") ?? ".build-sim/release/martlet-sim"

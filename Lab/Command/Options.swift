@@ -34,7 +34,7 @@ struct Options {
           --show LABELS,seed=N   Trace one trial step by step.
         The results are trials.csv, summary.txt and figure.svg.
         Exit status: 0 if all expectations are met, 1 if not, 2 if the experiment cannot be run.
-        Documentation/Lab.md describes the format of experiment files.
+        Documentation/internals/Lab.md describes the format of experiment files.
         """
 
     init(_ arguments: [String]) throws(LabError) {

@@ -20,7 +20,8 @@ public enum Picture {
         }
         timeline.showsTrace = true
         timeline.explanation = """
-            Each row shows its trace line: machine, kind, two numbers (see Documentation/Simulation.md) and text. \
+            Each row shows its trace line: machine, kind, two numbers \
+            (see Documentation/internals/Simulation.md) and text. \
             Search the trace for the number after # to follow a message.
             """
         return timeline.html

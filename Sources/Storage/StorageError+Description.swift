@@ -34,7 +34,7 @@ extension StorageError: CustomStringConvertible {
         case .logDivergence(let index, let member):
             "log divergence: member \(String(member, radix: 16)) and this member have different entries at index "
                 + "\(index), both committed. This happens when disks are restored to different points in time; this "
-                + "member stops before data is lost. See \"Disk images\" in Operations.md"
+                + "member stops before data is lost. See \"Disk images\" in Troubleshooting.md"
         case .unfinished(let directory):
             "\(directory) is incomplete: a restore, an import or a recovery did not finish. "
                 + "Run it again with the same flags"

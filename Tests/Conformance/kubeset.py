@@ -117,7 +117,7 @@ class KubernetesSet(StatefulSet):
 
     @staticmethod
     def _fitting(api: API, text: str) -> str:
-        """As Documentation/Kubernetes.md says it of releases before 1.21."""
+        """As Documentation/operate/Kubernetes.md says it of releases before 1.21."""
         groups = api.ask("GET", "/apis")["groups"]
         known = {version["groupVersion"] for group in groups for version in group["versions"]}
         return text if "policy/v1" in known else text.replace("policy/v1\n", "policy/v1beta1\n")

@@ -2,7 +2,7 @@
 
 Belongs here: a full disk, a read-only or damaged data directory, two processes on one directory,
 the command line. Never here: bad bytes on the port (test_badinput.py), kills (test_crash.py).
-Source of truth: Operations.md. Mounts need root; those tests skip where mounting fails.
+Source of truth: Troubleshooting.md. Mounts need root; those tests skip where mounting fails.
 """
 
 from __future__ import annotations

@@ -67,7 +67,7 @@ def test_every_rule_has_a_sample_and_is_on_the_page():
     source = (REPOSITORY / "Testbed/Checks/Rule.swift").read_text()
     named = {line.split('"')[1] for line in source.splitlines() if line.startswith("    case ")}
     assert named == {mistake for mistake, _, _ in SAMPLES}
-    page = (REPOSITORY / "Documentation/Testbed.md").read_text()
+    page = (REPOSITORY / "Documentation/clients/Testbed.md").read_text()
     listed = subprocess.check_output([TESTBED, "scenarios"], text=True).splitlines()
     assert [name for name in named | {line.split()[0] for line in listed} if f"`{name}`" not in page] == []
 

@@ -24,7 +24,8 @@ import Testing
     @Test("each file can be read, expects something, and stands on the lab's page")
     func files() throws {
         let page = try String(
-            contentsOf: Self.root.appending(path: "Documentation/Lab.md"), encoding: .utf8)
+            contentsOf: Self.root.appending(path: "Documentation/internals/Lab.md"),
+            encoding: .utf8)
         let experiments = try experiments()
         #expect(experiments.count > 9)
         for experiment in experiments {

@@ -129,7 +129,7 @@ import Testing
     func citations() throws {
         let files = try SourceTree.files.get()
         let names = try SourceTree.names.get()
-        let page = try #require(files.first { $0.path == "Documentation/Rules.md" })
+        let page = try #require(files.first { $0.path == "Tests/Conformance/Coverage/Rules.md" })
         let numbers = Citations.tableOfRules(page)
         #expect(numbers.count > 100)
         let headings = Citations.headings(of: files)

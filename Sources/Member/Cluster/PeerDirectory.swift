@@ -253,7 +253,7 @@ package final class PeerDirectory {
             return .refuse(
                 .wrongCluster,
                 "member \(id) has data of another cluster incarnation with the same cluster ID: one of the two "
-                    + "clusters was bootstrapped again; see \"Split brain\" in Operations.md")
+                    + "clusters was bootstrapped again; see \"Split brain\" in Troubleshooting.md")
         }
         if let text = removalText(of: hello.from) { return .refuse(.removedMember, text) }
         let known = urls(of: hello.from)

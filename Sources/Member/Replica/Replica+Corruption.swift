@@ -108,7 +108,7 @@ extension StorageError {
     fileprivate var withRestoreAdvice: StorageError {
         let advice =
             ". Writes acknowledged since the last checkpoint need it, and no other member has a copy: restore a "
-            + "backup; see \"Corruption\" in Operations.md"
+            + "backup; see \"Corruption\" in Troubleshooting.md"
         return switch self {
         case .corruptPage(let page, let reason): .corruptPage(page: page, reason: reason + advice)
         case .corrupt(let file, let offset, let reason):

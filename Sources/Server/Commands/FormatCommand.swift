@@ -123,7 +123,7 @@ enum FormatCommand {
             let text =
                 "format \(response.current), changing to \(response.target): \(progress), and proceeds to the oldest"
             if response.isCorrupt {
-                return text + ". The database is corrupt: see \"Corruption\" in Operations.md"
+                return text + ". The database is corrupt: see \"Corruption\" in Troubleshooting.md"
             }
             guard response.lacksSpace else { return text }
             return text

@@ -14,7 +14,7 @@ extension ServerNode {
         """
         the member has been permanently removed from the cluster: stopping. If you removed it, it can rejoin with \
         "etcdctl member add" and an empty data directory. If nobody removed it, do not add it: see "Unmounted data \
-        disk" in Operations.md
+        disk" in Troubleshooting.md
         """
 
     static func log(_ event: ReplicaEvent, _ logger: Logger) {
@@ -86,7 +86,7 @@ extension ServerNode {
             """
             a member has the same cluster ID, but data of another cluster incarnation: one of the two clusters \
             was bootstrapped again. Stop all members, then copy all data directories, and see "Split brain" in \
-            Operations.md
+            Troubleshooting.md
             """, metadata: ["member": "\(member.idText)"])
     }
 
@@ -97,7 +97,7 @@ extension ServerNode {
             """
             a member's log went backwards: it has lost entries that it acknowledged. Check whether its disk \
             was lost or restored from an older image. If it keeps running, it receives the entries again, and \
-            does not vote for a member that lacks them. See "Disk images" in Operations.md
+            does not vote for a member that lacks them. See "Disk images" in Troubleshooting.md
             """,
             metadata: [
                 "member": "\(member.idText)", "acknowledged": "\(acknowledged)",

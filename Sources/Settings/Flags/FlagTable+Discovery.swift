@@ -19,7 +19,7 @@ extension FlagTable {
             },
             """
             Enable automatic membership. The value is a DNS name that resolves to all members, an SRV \
-            name, or a list of HOST[:PORT]. See Members.md.
+            name, or a list of HOST[:PORT]. See Membership.md.
             """
         ),
         Flag(

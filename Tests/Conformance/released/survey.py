@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""survey.py: runs released clients and programs under martlet-testbed, for Documentation/TestbedFindings.md.
+"""survey.py: runs released clients and programs under martlet-testbed, for Documentation/clients/Testbed.md.
 
     survey.py [--server ETCD] [--seed 1] [--jobs 6] [--out DIRECTORY] [SUBJECT[:SCENARIO]...]
 

@@ -97,7 +97,7 @@ enum ConnectionFault {
         case .rejected, .login:
             "The evidence names what differs. Before you empty any data directory, find out which side has the data to "
                 + "keep, such as a member that was recovered. Then let the other side rejoin: see \"Replace a failed "
-                + "member\" in Operations.md."
+                + "member\" in Troubleshooting.md."
         }
     }
 

@@ -72,7 +72,7 @@ extension Survey {
             fix:
                 "Bring back \(missing.joined(separator: " or ")) on its own data. Only if a majority is permanently "
                 + "lost, stop \(best) and run \"martlet recover --data-dir=DIR\" on it: see \"Quorum loss\" in "
-                + "Operations.md."
+                + "Troubleshooting.md."
         )
     }
 
@@ -92,10 +92,10 @@ extension Survey {
                 : "The endpoints belong to different clusters, so clients may see different data.",
             evidence: evidence,
             fix: isSplit
-                ? "Stop all members and copy their data directories: see \"Split brain\" in Operations.md."
+                ? "Stop all members and copy their data directories: see \"Split brain\" in Troubleshooting.md."
                 : "Check --endpoints. If these members should be one cluster, keep the side that was recovered or "
                     + "restored, or else the one with your data, and let the other rejoin: see \"Replace a failed "
-                    + "member\" in Operations.md."
+                    + "member\" in Troubleshooting.md."
         )
     }
 

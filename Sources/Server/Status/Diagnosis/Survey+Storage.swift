@@ -27,7 +27,7 @@ extension Survey {
                     ],
                     fix:
                         "Find the file system with \"df -h\" on \(name), and free space or enlarge it: see "
-                        + "\"Disk full\" in Operations.md.")
+                        + "\"Disk full\" in Troubleshooting.md.")
             ]
         }
         var evidence: [String] = []
@@ -61,7 +61,8 @@ extension Survey {
             evidence: corrupt.map { "\($0.name) has a corrupt page that it has not repaired yet." }
                 + (hasAlarm ? ["\"etcdctl alarm list\" names the member."] : []),
             fix:
-                "Check the disk, and see \"Corruption\" in Operations.md. \"etcdctl alarm disarm\" clears the alarm."
+                "Check the disk, and see \"Corruption\" in Troubleshooting.md. "
+                    + "\"etcdctl alarm disarm\" clears the alarm."
         )
     }
 
