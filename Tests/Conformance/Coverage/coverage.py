@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """coverage.py: which tests prove which promise of etcd's interface; writes Coverage.md and Rules.md.
 
-    Tests/Conformance/Coverage/coverage.py            regenerates both pages
-    Tests/Conformance/Coverage/coverage.py --check    reports problems with them, and exits with status 1 if there are any
+    coverage.py            regenerates both pages
+    coverage.py --check    reports problems with them, and exits with status 1 if there are any
 
 Belongs here: finding evidence in the sources of tests. Never here: promises (coverage.tsv: RPCs and errors;
 rules.tsv: rules), tests. A rule's evidence is a test that names it; that of an error a test that holds its
@@ -170,7 +170,8 @@ def coverage_page(rows: list[Row]) -> str:
         "# Coverage", "",
         "This page lists the tests that cover each RPC and each error of etcd's API. [Rules](Rules.md) does the "
         "same for etcd's behavior.", "",
-        "`Tests/Conformance/Coverage/coverage.py` generates it from the test sources and from `Tests/Conformance/Coverage/coverage.tsv`, "
+        "`Tests/Conformance/Coverage/coverage.py` generates it from the test sources and from "
+        "`Tests/Conformance/Coverage/coverage.tsv`, "
         "which lists the RPCs and errors and says why some have no test. A test fails if this page is out of "
         "date, or if an entry has neither a test nor a reason.", "",
         f"{tested} of {len(rows)} RPCs and errors have tests.", ""]
@@ -196,7 +197,8 @@ def rules_page(rows: list[Row]) -> str:
         "A rule's source is *seen* if it was observed on a running etcd 3.5.16, and *read* if it comes from etcd's "
         "source code. The files and symbols are those of 3.5.16 unless another release is given. Behavior that is "
         "specific to some releases has their version numbers; 3.6+ means 3.6 and later.", "",
-        "`Tests/Conformance/Coverage/coverage.py` generates this page from `Tests/Conformance/Coverage/rules.tsv` and the test sources. "
+        "`Tests/Conformance/Coverage/coverage.py` generates this page from "
+        "`Tests/Conformance/Coverage/rules.tsv` and the test sources. "
         f"{tested} of {len(rules)} rules have tests. Tests are grouped by file and separated by slashes.", ""]
     for letter, heading in LETTERS.items():
         lines += [f"## {letter}: {heading}", "", "| | Rule | Source | Tests |", "|---|---|---|---|"]
