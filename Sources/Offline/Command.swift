@@ -10,11 +10,11 @@ package struct Command: Sendable {
     package let spec: CommandSpec
     /// The exit status of any error, for a command whose other statuses have meanings of their own.
     private let failureStatus: Int32?
-    let run: @Sendable (CommandFlags) throws(OfflineError) -> Void
+    let run: @Sendable (CommandFlags) throws(CommandError) -> Void
 
     package init(
         words: [String], aliases: [String] = [], spec: CommandSpec, failureStatus: Int32? = nil,
-        run: @escaping @Sendable (CommandFlags) throws(OfflineError) -> Void
+        run: @escaping @Sendable (CommandFlags) throws(CommandError) -> Void
     ) {
         (self.words, self.spec, self.run) = (words, spec, run)
         (self.aliases, self.failureStatus) = (aliases, failureStatus)
@@ -22,7 +22,7 @@ package struct Command: Sendable {
 
     /// Runs it; returns the process's exit status.
     package func execute(_ arguments: [String]) -> Int32 {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             let flags = try CommandFlags(arguments, spec: spec)
             if flags.wantsHelp {
                 Console.printLine(spec.help)

@@ -97,7 +97,7 @@ package struct CommandFlags {
     /// The flags of the server that were given, each as --name=value.
     package private(set) var sharedArguments: [String] = []
 
-    init(_ arguments: [String], spec: CommandSpec) throws(OfflineError) {
+    init(_ arguments: [String], spec: CommandSpec) throws(CommandError) {
         self.spec = spec
         var files: [String] = []
         var wantsHelp = false
@@ -165,7 +165,7 @@ package struct CommandFlags {
     }
 
     /// Ends the command if one of these flags asks for anything, and says what they are for.
-    func refuse(_ names: [String], _ reason: String) throws(OfflineError) {
+    func refuse(_ names: [String], _ reason: String) throws(CommandError) {
         guard let name = names.first(where: isNonDefault) else { return }
         throw .usage("--\(name) \(reason)")
     }
@@ -186,14 +186,14 @@ package struct CommandFlags {
             : text != flag.defaultText
     }
 
-    package func boolean(_ name: String) throws(OfflineError) -> Bool {
+    package func boolean(_ name: String) throws(CommandError) -> Bool {
         guard let value = FlagValue.boolean(text(name)) else {
             throw .usage("--\(name): \"\(text(name))\" is not valid: expected true or false")
         }
         return value
     }
 
-    package func duration(_ name: String) throws(OfflineError) -> Duration {
+    package func duration(_ name: String) throws(CommandError) -> Duration {
         guard let value = GoDuration.parse(text(name)) else {
             throw .usage(
                 "--\(name): \"\(text(name))\" is not valid: expected a duration such as 30s or 5m")
@@ -201,7 +201,7 @@ package struct CommandFlags {
         return value
     }
 
-    package func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(OfflineError)
+    package func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(CommandError)
         -> Int64
     {
         guard let value = Int64(text(name)), bounds.contains(value) else {
@@ -217,7 +217,7 @@ package struct CommandFlags {
     /// Says which variables it uses, because they decide which files are changed. They describe one member, so none of
     /// them counts if --data-dir or --name is not that member's.
     /// - Returns: also the names of the settings that were given in either way.
-    func settings() throws(OfflineError) -> (configuration: Configuration, given: [String]) {
+    func settings() throws(CommandError) -> (configuration: Configuration, given: [String]) {
         let environment = ProcessArguments.environment
         let other = Configuration.flagOfAnotherMember(in: sharedArguments, environment: environment)
         let variables = (spec.shared + ["config-file"]).map(Flag.variable)
@@ -240,10 +240,10 @@ package struct CommandFlags {
     }
 
     /// The same without the names.
-    func configuration() throws(OfflineError) -> Configuration { try settings().configuration }
+    func configuration() throws(CommandError) -> Configuration { try settings().configuration }
 
     /// What --bump-revision and --mark-compacted ask for.
-    func bump() throws(OfflineError) -> RevisionBump {
+    func bump() throws(CommandError) -> RevisionBump {
         let amount = try integer("bump-revision", in: 0...RevisionBump.amountMax)
         // Where both are on by default, the one switches the other off.
         let marksCompacted =

@@ -17,7 +17,7 @@ struct EtcdSurvivor {
     /// Opens the directory, and changes nothing; nil unless a start would migrate etcd's data in it.
     ///
     /// - Throws: `refused` if a start would refuse etcd's files.
-    init?(_ path: String, _ configuration: Configuration) throws(OfflineError) {
+    init?(_ path: String, _ configuration: Configuration) throws(CommandError) {
         layout = try DataLayout(path)
         etcd = EtcdFiles(layout, walDirectory: configuration.walDirectory)
         guard InputFile.isDirectory(etcd.snap) else { return nil }
@@ -45,7 +45,7 @@ struct EtcdSurvivor {
     /// Makes the directory a member's of Martlet, with all that etcd had written down here.
     ///
     /// - Returns: what is worth a word.
-    func migrate() throws(OfflineError) -> [String] {
+    func migrate() throws(CommandError) -> [String] {
         let directory = try layout.open(logFolder: nil, on: layout.disk())
         let files = MigrationFiles(directory)
         var state =

@@ -31,7 +31,7 @@ package enum ExportCommand {
             shared: []),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let target = flags.text("output")
         let source = flags.files[0]
         let options = try KineOptions(flags)
@@ -61,14 +61,14 @@ package enum ExportCommand {
             return try export(
                 image.connection, from: source, to: OutputFile(target, disk: PosixDisk()))
         }
-        try withMember(in: source) { (connection) throws(OfflineError) in
+        try withMember(in: source) { (connection) throws(CommandError) in
             try export(connection, from: source, to: OutputFile(target, disk: PosixDisk()))
         }
     }
 
     private static func exportV2(
         _ source: String, _ flags: CommandFlags, to target: String
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let isDirectory = InputFile.isDirectory(source)
         let isEtcd = isDirectory ? try !StoppedStore.exists(in: source) : false
         if !isEtcd {
@@ -80,7 +80,7 @@ package enum ExportCommand {
             return try output.write(ofEtcd: source, logFolder: flags.text("source-wal-dir"))
         }
         guard !isDirectory else {
-            return try withMember(in: source) { (connection) throws(OfflineError) in
+            return try withMember(in: source) { (connection) throws(CommandError) in
                 try output.write(connection, from: source)
             }
         }
@@ -98,8 +98,8 @@ package enum ExportCommand {
 
     /// Passes everything that a stopped member has to `body`.
     private static func withMember(
-        in source: String, _ body: (Connection) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        in source: String, _ body: (Connection) throws(CommandError) -> Void
+    ) throws(CommandError) {
         let store = try StoppedStore(source, writes: false)
         _ = try store.applyUncommitted()
         try store.checkPages()
@@ -113,10 +113,10 @@ package enum ExportCommand {
     /// Exports the keys of k8s-dqlite or kine, by way of the tables that an import makes.
     private static func export(
         _ source: KineSource, _ options: KineOptions, to target: String
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         // A name that is taken is told before the work, not after it.
         let output = options.isDryRun ? nil : try OutputFile(target, disk: PosixDisk())
-        let copied = try options.copy(source) { () throws(OfflineError) in
+        let copied = try options.copy(source) { () throws(CommandError) in
             try ScratchTables(for: source.path, beside: target)
         }
         guard let copied, let output else { return }
@@ -131,11 +131,11 @@ package enum ExportCommand {
     }
 
     /// A snapshot that is etcd's already stays as it is, once all of it was looked at.
-    private static func copy(_ snapshot: SnapshotFile, to target: String) throws(OfflineError) {
+    private static func copy(_ snapshot: SnapshotFile, to target: String) throws(CommandError) {
         _ = try EtcdStore(snapshot.file).verify(isQuiet: false)
         let output = try OutputFile(target, disk: PosixDisk())
         let size = snapshot.file.byteCount
-        try snapshot.file.forEachChunk(upTo: size) { (chunk, offset) throws(OfflineError) in
+        try snapshot.file.forEachChunk(upTo: size) { (chunk, offset) throws(CommandError) in
             try withFileErrors(target) { () throws(BoltError) in
                 try output.write(Array(chunk), at: offset)
             }
@@ -147,7 +147,7 @@ package enum ExportCommand {
     /// Says what a member of several can't know: whether the others went on without it.
     private static func warnIfMultiMember(
         _ store: StoppedStore, at path: String
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let count = try store.read { (connection) throws(StorageError) in
             try MemberTable(connection: connection).all().count
         }
@@ -165,7 +165,7 @@ package enum ExportCommand {
 
     private static func export(
         _ connection: Connection, from source: String, to output: OutputFile
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let target = output.path
         let exporter = EtcdExporter(connection)
         let total = try withStorageErrors(in: source) { () throws(StorageError) in

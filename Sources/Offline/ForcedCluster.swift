@@ -12,10 +12,10 @@ package enum ForcedCluster {
     /// - Returns: the new cluster's id; nil if nothing was interrupted.
     package static func finishInterrupted(
         in directory: DataDirectory
-    ) throws(OfflineError) -> UInt64? {
+    ) throws(CommandError) -> UInt64? {
         let store: StoppedStore
         let cluster: UInt64
-        do throws(OfflineError) {
+        do throws(CommandError) {
             store = try StoppedStore(directory)
             let number = try store.read { (connection) throws(StorageError) in
                 try MetaTable(connection: connection).value(.clusterID) ?? 0
@@ -37,7 +37,7 @@ package enum ForcedCluster {
     /// Pages are not compared with their checksums before, which can take minutes: whoever needs this has no copy.
     package static func dropOtherMembers(
         in directory: DataDirectory
-    ) throws(OfflineError) -> (dropped: [String], cluster: UInt64) {
+    ) throws(CommandError) -> (dropped: [String], cluster: UInt64) {
         let recovery = try Recovery(StoppedStore(directory), name: nil, peerURLs: nil)
         let dropped = recovery.otherMembers
         try recovery.applyUncommitted()
@@ -51,21 +51,21 @@ package enum ForcedCluster {
     // MARK: once
 
     /// Whether the flag was heeded, and given at each start since.
-    package static func isApplied(in directory: DataDirectory) throws(OfflineError) -> Bool {
+    package static func isApplied(in directory: DataDirectory) throws(CommandError) -> Bool {
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.exists(directory.forcedMark)
         }
     }
 
     /// Notes that the flag was heeded: members that are there from now on stay.
-    package static func markApplied(in directory: DataDirectory) throws(OfflineError) {
+    package static func markApplied(in directory: DataDirectory) throws(CommandError) {
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.replace(directory.forcedMark, with: markText)
         }
     }
 
     /// A start without the flag: the next one with it is meant anew.
-    package static func clearMark(in directory: DataDirectory) throws(OfflineError) {
+    package static func clearMark(in directory: DataDirectory) throws(CommandError) {
         guard try isApplied(in: directory) else { return }
         try onDisk(of: directory) { (disk) throws(DiskError) in
             try disk.remove(directory.forcedMark)
@@ -75,7 +75,7 @@ package enum ForcedCluster {
 
     private static func onDisk<Result>(
         of directory: DataDirectory, _ body: (any Disk) throws(DiskError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         do throws(DiskError) {
             return try body(directory.disk)
         } catch {

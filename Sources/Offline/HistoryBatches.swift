@@ -16,7 +16,7 @@ final class HistoryBatches {
     private static let changesMax = 4000
     private static let bytesMax = 8 << 20
 
-    init(_ tables: any TableTarget) throws(OfflineError) {
+    init(_ tables: any TableTarget) throws(CommandError) {
         self.tables = tables
         writer = try withStorageErrors(in: tables.path) { () throws(StorageError) in
             try HistoryWriter(connection: tables.openConnection())
@@ -29,7 +29,7 @@ final class HistoryBatches {
     /// - Parameter byteCount: the size of its value.
     func write(
         _ byteCount: Int, _ change: (HistoryWriter) throws(StorageError) -> Void
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         if changes >= Self.changesMax || bytes >= Self.bytesMax {
             try tables.commit()
             try tables.begin()
@@ -41,7 +41,7 @@ final class HistoryBatches {
         count += 1
     }
 
-    func finish() throws(OfflineError) {
+    func finish() throws(CommandError) {
         try tables.commit()
     }
 }

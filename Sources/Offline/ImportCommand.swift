@@ -34,7 +34,7 @@ package enum ImportCommand {
     static let logFolder = CommandFlag(
         "source-wal-dir", default: "", "etcd's WAL directory, if it is not member/wal.")
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let plan = try StorePlan(flags)
         let source = flags.files[0]
         let options = try KineOptions(flags)
@@ -65,7 +65,7 @@ package enum ImportCommand {
         let store = try layout.openStore()
         var v2Outcome = EtcdV2Outcome.imported(keys: 0)
         try plan.make(of: store, replay: try layout.replay(after: store, disk: disk)) {
-            (builder) throws(OfflineError) in
+            (builder) throws(CommandError) in
             v2Outcome = try EtcdV2Content(beside: store, logFolder: layout.logFolder, disk: disk)
                 .copy(into: builder)
         }
@@ -75,7 +75,7 @@ package enum ImportCommand {
     /// - Parameter hasBump: whether the command line says how far the revision is to be raised.
     private static func make(
         _ plan: StorePlan, of source: KineSource, _ options: KineOptions, hasBump: Bool
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         guard let copy = try options.copy(source, into: plan.begin) else { return }
         var plan = plan
         if let bump = copy.bump, !hasBump { plan.bump = bump }

@@ -12,7 +12,7 @@ extension InputFile {
     private static let chunkBytes = 1 << 20
 
     /// Opens a file, and unpacks it if gzip packed it.
-    static func decompressed(_ path: String) throws(OfflineError) -> InputFile {
+    static func decompressed(_ path: String) throws(CommandError) -> InputFile {
         let file = try InputFile(path)
         guard file.byteCount > 18, try file.bytes(at: 0, 2) == gzipMagic else { return file }
         let target = try ScratchFile(for: path, beside: path, keepsName: true)
@@ -24,7 +24,7 @@ extension InputFile {
 
     private static func decompress(
         _ path: String, into target: ScratchFile, _ progress: Progress
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         guard let source = gzopen(path, "rb") else {
             throw .refused("cannot open \(path): \(String(cString: strerror(errno)))")
         }

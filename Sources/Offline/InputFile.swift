@@ -17,7 +17,7 @@ package final class InputFile: BoltSource {
     /// The length in bytes, or where the part that counts ends.
     private(set) var byteCount: UInt64
 
-    convenience init(_ path: String) throws(OfflineError) {
+    convenience init(_ path: String) throws(CommandError) {
         let opened = open(path, O_RDONLY | O_CLOEXEC)
         guard opened >= 0 else {
             throw .refused("cannot open \(path): \(String(cString: strerror(errno)))")
@@ -29,7 +29,7 @@ package final class InputFile: BoltSource {
     ///   - descriptor: is closed with this.
     ///   - path: what people call the file.
     ///   - reopeningPath: where it lies; if it is another name, that is removed.
-    init(_ descriptor: Int32, of path: String, reopeningPath: String) throws(OfflineError) {
+    init(_ descriptor: Int32, of path: String, reopeningPath: String) throws(CommandError) {
         self.path = path
         self.reopeningPath = reopeningPath
         ownsName = reopeningPath != path
@@ -59,7 +59,7 @@ package final class InputFile: BoltSource {
     }
 
     /// The start of a file, or all of it.
-    package static func contents(of path: String, bytesMax: Int) throws(OfflineError) -> [UInt8] {
+    package static func contents(of path: String, bytesMax: Int) throws(CommandError) -> [UInt8] {
         let file = try InputFile(path)
         return try file.bytes(at: 0, Int(min(file.byteCount, UInt64(bytesMax))))
     }
@@ -84,7 +84,7 @@ package final class InputFile: BoltSource {
     }
 
     /// Whether something of that name exists.
-    static func exists(_ path: String, _ disk: any Disk) throws(OfflineError) -> Bool {
+    static func exists(_ path: String, _ disk: any Disk) throws(CommandError) -> Bool {
         do throws(DiskError) {
             return try disk.exists(path)
         } catch {
@@ -148,7 +148,7 @@ package final class InputFile: BoltSource {
     /// The bytes at an offset, in `buffer` until that is used again.
     func chunk(
         at offset: UInt64, _ count: Int, in buffer: BoltBuffer
-    ) throws(OfflineError) -> UnsafeRawBufferPointer {
+    ) throws(CommandError) -> UnsafeRawBufferPointer {
         buffer.reserve(count)
         let chunk = buffer.prefix(count)
         try withFileErrors(path) { () throws(BoltError) in try read(into: chunk, at: offset) }
@@ -156,7 +156,7 @@ package final class InputFile: BoltSource {
     }
 
     /// A copy of the bytes at an offset.
-    func bytes(at offset: UInt64, _ count: Int) throws(OfflineError) -> [UInt8] {
+    func bytes(at offset: UInt64, _ count: Int) throws(CommandError) -> [UInt8] {
         let buffer = BoltBuffer(byteCount: count)
         defer { withExtendedLifetime(buffer) {} }
         return Array(try chunk(at: offset, count, in: buffer))
@@ -165,8 +165,8 @@ package final class InputFile: BoltSource {
     /// Passes all bytes from `start` to `end` to `body`, in order, with the offset of each part.
     func forEachChunk(
         from start: UInt64 = 0, upTo end: UInt64,
-        _ body: (UnsafeRawBufferPointer, UInt64) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ body: (UnsafeRawBufferPointer, UInt64) throws(CommandError) -> Void
+    ) throws(CommandError) {
         let buffer = BoltBuffer(byteCount: 1 << 20)
         var offset = start
         while offset < end {

@@ -24,12 +24,12 @@ package final class MartletImage {
     }
 
     /// Opens it and compares its head with its length.
-    package convenience init(_ file: InputFile) throws(OfflineError) {
+    package convenience init(_ file: InputFile) throws(CommandError) {
         try self.init(file, connection: nil)
     }
 
     /// - Parameter opened: a connection to a file that has no name any more.
-    init(_ file: InputFile, connection opened: Connection?) throws(OfflineError) {
+    init(_ file: InputFile, connection opened: Connection?) throws(CommandError) {
         self.file = file
         let buffer = BoltBuffer(byteCount: 100)
         let header = UnsafeRawBufferPointer(buffer.prefix(100))
@@ -65,7 +65,7 @@ package final class MartletImage {
     }
 
     /// Has SQLite look at every page, and compares the tables with each other.
-    func verify() throws(OfflineError) {
+    func verify() throws(CommandError) {
         try query { () throws(StorageError) in
             let check = self.connection.statement("PRAGMA integrity_check(1)")
             guard try check.step(), check.text(0) == "ok" else {
@@ -93,7 +93,7 @@ package final class MartletImage {
     }
 
     /// `verify` that fails soon once a signal is given.
-    package func verify(until signal: StopSignal) throws(OfflineError) {
+    package func verify(until signal: StopSignal) throws(CommandError) {
         // SQLite forgets an interruption that finds no statement under way: this one is until the end.
         let pendingStatement = try query { () throws(StorageError) in
             let pendingStatement = self.connection.statement("SELECT 1 UNION ALL SELECT 2")
@@ -101,15 +101,15 @@ package final class MartletImage {
             return pendingStatement
         }
         defer { pendingStatement.reset() }
-        try signal.interruptible(by: connection.interrupter) { () throws(OfflineError) in try verify() }
+        try signal.interruptible(by: connection.interrupter) { () throws(CommandError) in try verify() }
     }
 
     /// What the tables say of the state.
-    func header() throws(OfflineError) -> StateHeader {
+    func header() throws(CommandError) -> StateHeader {
         try query { () throws(StorageError) in try StateHeader(storedOn: self.connection) }
     }
 
-    func summary() throws(OfflineError) -> Summary {
+    func summary() throws(CommandError) -> Summary {
         var hash: UInt32 = 0
         try file.forEachChunk(upTo: file.byteCount) { chunk, _ in
             hash = martlet_crc32c(hash, chunk.baseAddress, chunk.count)
@@ -129,7 +129,7 @@ package final class MartletImage {
 
     private func query<Result>(
         _ body: () throws(StorageError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         do throws(StorageError) {
             return try body()
         } catch {

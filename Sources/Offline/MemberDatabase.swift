@@ -13,7 +13,7 @@ enum MemberDatabase {
     /// beside it, so it is compared with them here: who reads the file by itself can't tell a changed value.
     /// - Throws: `refused` if the log has more than the file, or can't be read; `store` if the member runs, or if a
     ///   page is damaged.
-    static func lock(_ path: String) throws(OfflineError) -> DataDirectory? {
+    static func lock(_ path: String) throws(CommandError) -> DataDirectory? {
         guard let directory = try folder(of: path) else { return nil }
         let disk = OverlayDisk()
         let member: DataDirectory
@@ -44,7 +44,7 @@ enum MemberDatabase {
     }
 
     /// The folder of the store that a database file belongs to; nil if there is none.
-    private static func folder(of path: String) throws(OfflineError) -> String? {
+    private static func folder(of path: String) throws(CommandError) -> String? {
         for name in [path, Paths.resolved(path) ?? path] where "/\(name)".hasSuffix("/db") {
             let layout = try DataLayout(DataDirectory.parent(of: name))
             try layout.checkConsistent()

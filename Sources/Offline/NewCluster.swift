@@ -13,7 +13,7 @@ struct NewCluster: Equatable {
     let members: [MemberRow]
     let identity: Identity
 
-    init(_ configuration: Configuration) throws(OfflineError) {
+    init(_ configuration: Configuration) throws(CommandError) {
         do throws(BootstrapError) {
             let own = try configuration.ownInitialMember()
             try configuration.checkAdvertisedURLs(of: own)

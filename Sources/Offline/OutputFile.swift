@@ -24,7 +24,7 @@ package final class OutputFile {
     /// - Parameter unfinishedSuffix: what the name ends with meanwhile.
     package init(
         _ path: String, disk: any Disk, unfinishedSuffix: String = OutputFile.unfinishedSuffix
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         self.path = path
         self.disk = disk
         scratch = path + unfinishedSuffix
@@ -66,13 +66,13 @@ package final class OutputFile {
     ///   - proceed: called before each part is read back; what it throws ends the work.
     ///   - check: looks at the whole file before it gets its name.
     package func finish(
-        byteCount: UInt64, hasChecksum: Bool = true, proceed: () throws(OfflineError) -> Void = {},
-        check: (_ path: String) throws(OfflineError) -> Void = { _ in }
-    ) throws(OfflineError) {
+        byteCount: UInt64, hasChecksum: Bool = true, proceed: () throws(CommandError) -> Void = {},
+        check: (_ path: String) throws(CommandError) -> Void = { _ in }
+    ) throws(CommandError) {
         if hasChecksum {
             let written = try InputFile(scratch)
             let digest = SHA256()
-            try written.forEachChunk(upTo: byteCount) { (chunk, _) throws(OfflineError) in
+            try written.forEachChunk(upTo: byteCount) { (chunk, _) throws(CommandError) in
                 try proceed()
                 digest.update(chunk)
             }

@@ -17,14 +17,14 @@ package struct OutputFormat: Sendable {
     }
 
     /// Prints the document, if one was asked for.
-    package func finish(_ fields: [(String, JSON)]) throws(OfflineError) {
+    package func finish(_ fields: [(String, JSON)]) throws(CommandError) {
         guard isJSON, !Console.write(Array((JSON(fields).text + "\n").utf8)) else { return }
         throw .refused("the result cannot be written to standard output")
     }
 }
 
 extension OutputFormat {
-    package init(_ flags: CommandFlags) throws(OfflineError) {
+    package init(_ flags: CommandFlags) throws(CommandError) {
         let format = flags.text("format").lowercased()
         guard ["table", "tabular", "json"].contains(format) else {
             throw .usage("--format: \"\(format)\" is not valid: expected table or json")

@@ -31,7 +31,7 @@ package enum RecoverCommand {
             shared: ["data-dir", "wal-dir", "name", "initial-advertise-peer-urls"]),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let (configuration, given) = try flags.settings()
         let bump = try flags.bump()
         let isDryRun = try flags.boolean("dry-run")
@@ -68,7 +68,7 @@ package enum RecoverCommand {
     }
 
     /// Fails if flags ask for what an interrupted recovery settled before its end.
-    private static func checkNothingIgnored(_ flags: CommandFlags) throws(OfflineError) {
+    private static func checkNothingIgnored(_ flags: CommandFlags) throws(CommandError) {
         let fixedFlags = ["name", "initial-advertise-peer-urls", "bump-revision", "mark-compacted"]
         let ignored = fixedFlags.filter { flags.isGiven($0) }
         guard !ignored.isEmpty else { return }

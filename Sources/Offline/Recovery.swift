@@ -23,7 +23,7 @@ final class Recovery {
     /// - Parameters:
     ///   - name: of the member from now on; nil for the one it has.
     ///   - peerURLs: where it can be reached from now on; nil for where it was.
-    init(_ store: StoppedStore, name: String?, peerURLs: [String]?) throws(OfflineError) {
+    init(_ store: StoppedStore, name: String?, peerURLs: [String]?) throws(CommandError) {
         self.store = store
         path = store.directory.root
         state = store.opened.pages.committedState
@@ -55,7 +55,7 @@ final class Recovery {
     }
 
     /// Looks at everything before anything is changed.
-    func inspect() throws(OfflineError) {
+    func inspect() throws(CommandError) {
         try store.checkPages()
         try applyUncommitted()
         (revision, keys) = try store.read { (connection) throws(StorageError) in
@@ -69,7 +69,7 @@ final class Recovery {
     }
 
     /// Applies what the log has beyond what is known to be committed.
-    func applyUncommitted() throws(OfflineError) {
+    func applyUncommitted() throws(CommandError) {
         uncommittedEntries = try store.applyUncommitted()
         state = store.opened.pages.committedState
     }
@@ -123,7 +123,7 @@ final class Recovery {
     }
 
     /// Brings the tables to the new cluster, durably.
-    func run(_ bump: RevisionBump) throws(OfflineError) {
+    func run(_ bump: RevisionBump) throws(CommandError) {
         var generator = SystemRandomNumberGenerator()
         let id = ClusterIdentity.addedMemberID(peerURLs: peerURLs, nonce: generator.next())
         let cluster = NewCluster(
@@ -141,7 +141,7 @@ final class Recovery {
     }
 
     /// Makes the directory the new member's.
-    func finish() throws(OfflineError) -> StoredIdentity {
+    func finish() throws(CommandError) -> StoredIdentity {
         // Read from the disk: after an interruption it is all that is known.
         let (rows, clusterID) = try Self.cluster(in: store.directory)
         guard let member = rows.first, rows.count == 1 else {
@@ -169,7 +169,7 @@ final class Recovery {
 
     private static func cluster(
         in directory: DataDirectory
-    ) throws(OfflineError) -> ([MemberRow], UInt64) {
+    ) throws(CommandError) -> ([MemberRow], UInt64) {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in
             let opened = try OpenedStore(directory: directory, disk: directory.disk, seed: 0)
             let reader = try opened.pages.openReader()

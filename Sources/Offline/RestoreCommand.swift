@@ -11,7 +11,7 @@ internal import Storage
 /// `martlet snapshot restore FILE`, or `--from` an archive.
 package enum RestoreCommand {
     /// Lists the archive in a directory or a bucket.
-    package typealias ArchiveOpener = @Sendable (String) throws(OfflineError) -> ArchiveCatalog
+    package typealias ArchiveOpener = @Sendable (String) throws(CommandError) -> ArchiveCatalog
 
     private static let spec = CommandSpec(
         usage: "snapshot restore [FILE]",
@@ -36,7 +36,7 @@ package enum RestoreCommand {
         shared: CommandSpec.clusterFlags)
 
     package static func command(openArchive: @escaping ArchiveOpener) -> Command {
-        Command(words: ["snapshot", "restore"], spec: spec) { (flags) throws(OfflineError) in
+        Command(words: ["snapshot", "restore"], spec: spec) { (flags) throws(CommandError) in
             let sources = flags.operands + [flags.text("from")].filter { !$0.isEmpty }
             guard sources.count == 1, let source = sources.first else {
                 throw .usage(
@@ -46,13 +46,13 @@ package enum RestoreCommand {
             guard ArchiveCatalog.isArchive(source) else {
                 return try restore(file: source, flags)
             }
-            try restore(flags) { () throws(OfflineError) in try openArchive(source) }
+            try restore(flags) { () throws(CommandError) in try openArchive(source) }
         }
     }
 
     private static func restore(
-        _ flags: CommandFlags, from open: () throws(OfflineError) -> ArchiveCatalog
-    ) throws(OfflineError) {
+        _ flags: CommandFlags, from open: () throws(CommandError) -> ArchiveCatalog
+    ) throws(CommandError) {
         var plan = try plan(flags)
         let point = try HistoryPoint("to", of: flags)
         var catalog = try open()
@@ -82,14 +82,14 @@ package enum RestoreCommand {
     }
 
     /// Reads the flags, and refuses a directory that is in use before the source is read.
-    private static func plan(_ flags: CommandFlags) throws(OfflineError) -> StorePlan {
+    private static func plan(_ flags: CommandFlags) throws(CommandError) -> StorePlan {
         var plan = try StorePlan(flags)
         plan.output = try OutputFormat(flags)
         try DataLayout(plan.directory).checkUnoccupied()
         return plan
     }
 
-    private static func restore(file: String, _ flags: CommandFlags) throws(OfflineError) {
+    private static func restore(file: String, _ flags: CommandFlags) throws(CommandError) {
         let plan = try plan(flags)
         try flags.refuse(
             ["to", "timeline"],
@@ -116,7 +116,7 @@ struct StorePlan {
     var bump: RevisionBump
     var output = OutputFormat.text
 
-    init(_ flags: CommandFlags) throws(OfflineError) {
+    init(_ flags: CommandFlags) throws(CommandError) {
         let configuration = try flags.configuration()
         cluster = try NewCluster(configuration)
         directory = try DefaultDataDirectory.path(configuration, isForNewStore: true)
@@ -124,12 +124,12 @@ struct StorePlan {
         bump = try flags.bump()
     }
 
-    func begin() throws(OfflineError) -> StoreBuilder {
+    func begin() throws(CommandError) -> StoreBuilder {
         try DataLayout(directory).beginStore(logFolder: logFolder)
     }
 
     /// Checks a database, and copies it into the new directory.
-    func adopt(_ image: MartletImage) throws(OfflineError) -> StoreBuilder {
+    func adopt(_ image: MartletImage) throws(CommandError) -> StoreBuilder {
         let progress = Progress("checking the database", total: 1)
         try image.verify()
         progress.finish()
@@ -139,7 +139,7 @@ struct StorePlan {
     }
 
     /// Makes the store of a file whose checksum was compared, if it has to have one.
-    func make(of snapshot: SnapshotFile) throws(OfflineError) {
+    func make(of snapshot: SnapshotFile) throws(CommandError) {
         switch snapshot.kind {
         case .martlet:
             let builder = try adopt(try MartletImage(snapshot.file))
@@ -157,8 +157,8 @@ struct StorePlan {
     /// - Parameter add: writes what neither of them has.
     func make(
         of store: EtcdStore, replay: EtcdReplay?,
-        add: (StoreBuilder) throws(OfflineError) -> Void = { _ in }
-    ) throws(OfflineError) {
+        add: (StoreBuilder) throws(CommandError) -> Void = { _ in }
+    ) throws(CommandError) {
         let summary = try store.verify(isQuiet: false)
         let builder = try begin()
         try EtcdImporter(store, into: builder, cluster: cluster).run()
@@ -177,7 +177,7 @@ struct StorePlan {
     func finish(
         _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
         point: JSON = .null
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let seededCluster = cluster.seeded(
             with: source + [UInt64(bump.amount), bump.marksCompacted ? 1 : 0])
         var revision: Int64 = 0

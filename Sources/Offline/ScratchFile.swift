@@ -23,7 +23,7 @@ package final class ScratchFile {
     ///   - keepsName: whether it can be opened by its name once it is read, until that is dropped.
     init(
         for source: String, beside siblingPath: String, keepsName: Bool = false
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let (descriptor, name) = try Self.create(for: source, beside: siblingPath)
         if !keepsName { unlink(name) }
         self.source = source
@@ -40,7 +40,7 @@ package final class ScratchFile {
     /// A new file: in TMPDIR if that is set, else beside `place` or where the system keeps such files.
     package static func create(
         for source: String, beside siblingPath: String, stem: String = ".martlet"
-    ) throws(OfflineError) -> (descriptor: Int32, name: String) {
+    ) throws(CommandError) -> (descriptor: Int32, name: String) {
         let folders =
             environmentValue("TMPDIR").map { [$0] } ?? [DataDirectory.parent(of: siblingPath)] + systemFolders
         var reason = ""
@@ -71,7 +71,7 @@ package final class ScratchFile {
     }
 
     /// Writes all of `bytes` at an offset.
-    func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(OfflineError) {
+    func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(CommandError) {
         guard let position = off_t(exactly: offset) else {
             throw .corrupt(file: source, reason: "it puts a page at offset \(offset)")
         }
@@ -89,12 +89,12 @@ package final class ScratchFile {
     }
 
     /// The file as it is now, to be read while more is written.
-    func reader() throws(OfflineError) -> InputFile {
+    func reader() throws(CommandError) -> InputFile {
         try InputFile(dup(descriptor), of: source, reopeningPath: source)
     }
 
     /// The file, to be read from now on.
-    consuming func intoInputFile() throws(OfflineError) -> InputFile {
+    consuming func intoInputFile() throws(CommandError) -> InputFile {
         isHandedOff = true
         return try InputFile(descriptor, of: source, reopeningPath: name ?? source)
     }

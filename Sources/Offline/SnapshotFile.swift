@@ -24,7 +24,7 @@ package struct SnapshotFile {
     private static let checksumBytes = 32
     private static let sectorBytes: UInt64 = 512
 
-    package init(path: String) throws(OfflineError) {
+    package init(path: String) throws(CommandError) {
         file = try InputFile.decompressed(path)
         var trailer: [UInt8]?
         if file.byteCount % Self.sectorBytes == UInt64(Self.checksumBytes) {
@@ -51,8 +51,8 @@ package struct SnapshotFile {
     ///
     /// - Parameter proceed: called before each part; what it throws ends the work.
     package func checkIntegrity(
-        isQuiet: Bool, proceed: () throws(OfflineError) -> Void = {}
-    ) throws(OfflineError) {
+        isQuiet: Bool, proceed: () throws(CommandError) -> Void = {}
+    ) throws(CommandError) {
         guard let checksum else {
             throw .refused(
                 "\(path) has no checksum at its end: it was not made by \"snapshot save\", or it is "
@@ -61,7 +61,7 @@ package struct SnapshotFile {
         }
         let digest = SHA256()
         let progress = Progress("comparing checksums", total: file.byteCount, isQuiet: isQuiet)
-        try file.forEachChunk(upTo: file.byteCount) { (chunk, offset) throws(OfflineError) in
+        try file.forEachChunk(upTo: file.byteCount) { (chunk, offset) throws(CommandError) in
             try proceed()
             digest.update(chunk)
             progress.update(offset)

@@ -21,7 +21,7 @@ package enum SnapshotStatusCommand {
             ], shared: []),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         guard let format = WriteOutFormat(rawValue: flags.text("write-out")) else {
             throw .usage("--write-out: expected simple, table or json")
         }

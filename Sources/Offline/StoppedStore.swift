@@ -12,7 +12,7 @@ final class StoppedStore {
     let opened: OpenedStore
 
     /// Whether a directory has a store, or the beginnings of one.
-    static func exists(in directory: String) throws(OfflineError) -> Bool {
+    static func exists(in directory: String) throws(CommandError) -> Bool {
         let layout = try DataLayout(directory)
         return layout.hasStore || layout.isUnmounted
     }
@@ -23,7 +23,7 @@ final class StoppedStore {
     ///   - writes: false to leave every file as it is.
     ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
     convenience init(_ path: String, writes: Bool = true, logFolder: String? = nil)
-        throws(OfflineError)
+        throws(CommandError)
     {
         guard InputFile.isDirectory(path) else { throw .refused("\(path) is not a directory") }
         let layout = try DataLayout(path)
@@ -44,7 +44,7 @@ final class StoppedStore {
     }
 
     /// Opens that of a directory which this process has locked.
-    init(_ directory: DataDirectory) throws(OfflineError) {
+    init(_ directory: DataDirectory) throws(CommandError) {
         self.directory = directory
         let path = directory.path
         (identity, opened) = try withStorageErrors(in: path) { () throws(StorageError) in
@@ -64,19 +64,19 @@ final class StoppedStore {
     /// Applies entries of the log that are not known to be committed; returns how many.
     ///
     /// Whoever wrote them may have been told that they are: this member cannot know.
-    func applyUncommitted() throws(OfflineError) -> Int {
+    func applyUncommitted() throws(CommandError) -> Int {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in try opened.applyRest() }
     }
 
     /// Compares every page with its checksum.
-    func checkPages() throws(OfflineError) {
+    func checkPages() throws(CommandError) {
         try opened.pages.checkAll(in: directory.path)
     }
 
     /// Reads the tables as of everything that was applied.
     func read<Result>(
         _ body: (Connection) throws(StorageError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try body(try opened.pages.openReader().connection)
         }
@@ -88,7 +88,7 @@ extension PageStore {
     ///
     /// - Parameter directory: the one it lies in.
     /// - Throws: `store` with the first page that is damaged.
-    func checkAll(in directory: String) throws(OfflineError) {
+    func checkAll(in directory: String) throws(CommandError) {
         let total = UInt64(checkpointState.pageCount)
         let progress = Progress("checking pages", total: total)
         var next: UInt32? = total > 0 ? 1 : nil

@@ -34,13 +34,13 @@ final class StoppedTables: TableTarget {
         return opened
     }
 
-    func begin() throws(OfflineError) {
+    func begin() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try openConnection().execute("BEGIN IMMEDIATE")
         }
     }
 
-    func commit() throws(OfflineError) {
+    func commit() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             let connection = try openConnection()
             let header = try StateHeader(storedOn: connection)
@@ -53,7 +53,7 @@ final class StoppedTables: TableTarget {
     }
 
     /// Puts the store in the place of the one on the disk, durably.
-    func finish() throws(OfflineError) {
+    func finish() throws(CommandError) {
         writer = nil
         try withStorageErrors(in: path) { () throws(StorageError) in
             let disk = store.directory.disk

@@ -35,7 +35,7 @@ final class StoreBuilder: TableTarget {
     init(
         path: String, logFolder: String? = nil, disk: any Disk,
         segmentBytes: Int = Storage.LogLimits.segmentBytes
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         self.path = path
         self.segmentBytes = segmentBytes
         isQuiet = false
@@ -48,7 +48,7 @@ final class StoreBuilder: TableTarget {
     /// Begins in a directory that this process has locked and that has no owner yet; what was begun in it goes.
     init(
         in directory: DataDirectory, segmentBytes: Int = Storage.LogLimits.segmentBytes
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         path = directory.path
         disk = directory.disk
         isQuiet = true
@@ -58,7 +58,7 @@ final class StoreBuilder: TableTarget {
     }
 
     /// Copies a database that was checked.
-    func adopt(_ image: MartletImage, at start: LogStart = .first) throws(OfflineError) {
+    func adopt(_ image: MartletImage, at start: LogStart = .first) throws(CommandError) {
         let progress = Progress(
             "copying pages", total: image.file.byteCount, isQuiet: isQuiet)
         try adopt(pageCount: image.pageCount, header: try image.header(), at: start) {
@@ -79,7 +79,7 @@ final class StoreBuilder: TableTarget {
     func adopt(
         pageCount: UInt32, header: StateHeader, at start: LogStart = .first,
         read: (UnsafeMutableRawBufferPointer, UInt64) throws(StorageError) -> Void
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try PageStore.create(
                 disk: disk, directory: path, pageCount: pageCount, header: header,
@@ -106,14 +106,14 @@ final class StoreBuilder: TableTarget {
     }
 
     /// Begins a transaction.
-    func begin() throws(OfflineError) {
+    func begin() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().1.execute("BEGIN IMMEDIATE")
         }
     }
 
     /// Ends a transaction; what it wrote becomes one step of the store's history.
-    func commit() throws(OfflineError) {
+    func commit() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             let (pages, connection) = try open()
             let header = try StateHeader(storedOn: connection)
@@ -127,14 +127,14 @@ final class StoreBuilder: TableTarget {
     }
 
     /// The hash of all pages as they are now.
-    func databaseHash() throws(OfflineError) -> UInt64 {
+    func databaseHash() throws(CommandError) -> UInt64 {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().0.committedState.databaseHash
         }
     }
 
     /// Makes the file of the database whole by itself, and closes it.
-    func closeDatabase() throws(OfflineError) {
+    func closeDatabase() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().0.checkpointWithoutLog()
             // The connection goes before the pages beneath it.
@@ -150,7 +150,7 @@ final class StoreBuilder: TableTarget {
     ///   - termMin: the member's current term is at least this; unlike the log's start, it may differ between members.
     func finish(
         _ identity: StoredIdentity, seed: UInt64, termMin: UInt64 = 0
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         try closeDatabase()
         try withStorageErrors(in: path) { () throws(StorageError) in
             let (log, _) = try LogStore.open(

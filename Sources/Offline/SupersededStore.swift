@@ -9,7 +9,7 @@ package enum SupersededStore {
     /// Writes the whole log into the database file, and moves that out of the way.
     ///
     /// - Returns: the new path of the file; nil if the store was empty.
-    package static func setAside(in directory: DataDirectory) throws(OfflineError) -> String? {
+    package static func setAside(in directory: DataDirectory) throws(CommandError) -> String? {
         let hasTables = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             guard try directory.identity() != nil else { return false }
             let opened = try OpenedStore(directory: directory, disk: directory.disk, seed: 0)
@@ -21,7 +21,7 @@ package enum SupersededStore {
         }
     }
 
-    private static func complete(_ store: StoppedStore) throws(OfflineError) {
+    private static func complete(_ store: StoppedStore) throws(CommandError) {
         _ = try store.applyUncommitted()
         let pages = store.opened.pages
         guard pages.committedState.databaseHash != pages.checkpointState.databaseHash else {

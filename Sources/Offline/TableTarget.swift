@@ -10,15 +10,15 @@ protocol TableTarget: AnyObject {
     var path: String { get }
     /// The connection, for statements that outlive one transaction.
     func openConnection() throws(StorageError) -> Connection
-    func begin() throws(OfflineError)
-    func commit() throws(OfflineError)
+    func begin() throws(CommandError)
+    func commit() throws(CommandError)
 }
 
 extension TableTarget {
     /// Runs one transaction.
     func write(
         _ body: (Connection) throws(StorageError) -> Void
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         try begin()
         try withStorageErrors(in: path) { () throws(StorageError) in try body(try openConnection()) }
         try commit()
@@ -33,7 +33,7 @@ package final class ScratchTables: TableTarget {
     /// - Parameters:
     ///   - source: what is read into them, for messages.
     ///   - siblingPath: beside which they lie, unless TMPDIR says another folder.
-    package init(for source: String, beside siblingPath: String) throws(OfflineError) {
+    package init(for source: String, beside siblingPath: String) throws(CommandError) {
         let (descriptor, name) = try ScratchFile.create(for: source, beside: siblingPath)
         close(descriptor)
         defer { unlink(name) }
@@ -51,11 +51,11 @@ package final class ScratchTables: TableTarget {
 
     package func openConnection() -> Connection { connection }
 
-    func begin() throws(OfflineError) { try execute("BEGIN IMMEDIATE") }
+    func begin() throws(CommandError) { try execute("BEGIN IMMEDIATE") }
 
-    func commit() throws(OfflineError) { try execute("COMMIT") }
+    func commit() throws(CommandError) { try execute("COMMIT") }
 
-    private func execute(_ sql: String) throws(OfflineError) {
+    private func execute(_ sql: String) throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in try connection.execute(sql) }
     }
 }

@@ -11,14 +11,14 @@ enum V2Export {
     case file(OutputFile)
 
     /// - Parameter path: empty for standard output.
-    init(_ path: String) throws(OfflineError) {
+    init(_ path: String) throws(CommandError) {
         self = path.isEmpty ? .standardOutput : .file(try OutputFile(path, disk: PosixDisk()))
     }
 
     /// Writes what a store has.
     ///
     /// - Parameter source: the store, for messages.
-    func write(_ connection: Connection, from source: String) throws(OfflineError) {
+    func write(_ connection: Connection, from source: String) throws(CommandError) {
         var dump = try withStorageErrors(in: source) { () throws(StorageError) in
             try V2Dump(KeyReader(connection: connection).tree)
         }
@@ -40,7 +40,7 @@ enum V2Export {
     /// Writes what the data directory of an etcd has, by way of the tables that an import makes.
     ///
     /// - Parameter logFolder: where that has its log, if not beside its database.
-    func write(ofEtcd directory: String, logFolder: String) throws(OfflineError) {
+    func write(ofEtcd directory: String, logFolder: String) throws(CommandError) {
         let disk = PosixDisk()
         let layout = try EtcdDirectory(directory, logFolder: logFolder, disk: disk)
         let tables = try ScratchTables(for: directory, beside: directory)

@@ -36,7 +36,7 @@ extension ArchiveCatalog {
     ///   - latest: a revision that the store had not passed at the time of the point, if that is known.
     package func resolve(
         _ point: HistoryPoint?, on named: UInt64?, notAfter latest: Int64? = nil
-    ) throws(OfflineError) -> ArchiveTarget {
+    ) throws(CommandError) -> ArchiveTarget {
         let timeline = if let named { named } else { try newestTimeline() }
         let lineage = chains(of: timeline)
         guard let newest = lineage.first?.chain, newest.name.timeline == timeline else {
@@ -73,7 +73,7 @@ extension ArchiveCatalog {
 
     private func find(
         _ revision: Int64, in lineage: [Candidate], orElse branches: [ArchiveChain]
-    ) throws(OfflineError) -> ArchiveTarget {
+    ) throws(CommandError) -> ArchiveTarget {
         let timeline = lineage[0].chain.name.timeline
         func covers(_ chain: ArchiveChain) -> Bool {
             let last = ownRevision(of: chain, on: timeline) ?? chain.end?.revision ?? 0
@@ -97,7 +97,7 @@ extension ArchiveCatalog {
     private func find(
         _ point: HistoryPoint?, at second: Int64, in candidates: [ArchiveChain],
         notAfter latest: Int64?
-    ) throws(OfflineError) -> ArchiveTarget {
+    ) throws(CommandError) -> ArchiveTarget {
         let timeline = candidates[0].name.timeline
         // From then on, whatever another timeline has was written beside the cluster.
         let start = ownChains(of: timeline).last?.bases[0].since ?? .max
@@ -158,7 +158,7 @@ extension ArchiveCatalog {
     ///
     /// - Parameter now: the reader's clock, which is a witness too.
     package func lookUp(_ second: Int64, in chain: ArchiveChain, now: Int64? = nil)
-        throws(OfflineError)
+        throws(CommandError)
         -> ArchiveChain.TimeLookupResult?
     {
         var jumps = chain.clockJumps.including(
@@ -185,7 +185,7 @@ extension ArchiveCatalog {
     ///
     /// - Parameter isAnyTimeline: whether those of other timelines count.
     private func checkNothingNewer(than chain: ArchiveChain, isAnyTimeline: Bool)
-        throws(OfflineError)
+        throws(CommandError)
     {
         guard let end = chain.end else { return }
         let remedy =
@@ -303,7 +303,7 @@ extension ArchiveCatalog {
         return archived.compactMap(\.end?.revision).max() ?? 0
     }
 
-    private func outOfRangeError(_ point: String, _ chains: [ArchiveChain]) -> OfflineError {
+    private func outOfRangeError(_ point: String, _ chains: [ArchiveChain]) -> CommandError {
         let backups = scheduled.last.map {
             "\n  scheduled backups up to revision \($0.revision): \($0.path)"
         }

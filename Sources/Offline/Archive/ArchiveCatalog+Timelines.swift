@@ -20,7 +20,7 @@ extension ArchiveCatalog {
     /// The value of `--timeline`; nil if it is empty.
     ///
     /// If it names a chain, the other chains of its timeline are left out, except those that it replaced.
-    package mutating func timeline(named text: String) throws(OfflineError) -> UInt64? {
+    package mutating func timeline(named text: String) throws(CommandError) -> UInt64? {
         guard !text.isEmpty else { return nil }
         if let chain = chains.first(where: { [$0.name.text, $0.name.path].contains(text) }) {
             chains.removeAll {
@@ -38,7 +38,7 @@ extension ArchiveCatalog {
     /// The timeline that began after all others had ended.
     ///
     /// - Throws: if there is none, or if it may be a cluster that was bootstrapped empty by mistake.
-    package func newestTimeline() throws(OfflineError) -> UInt64 {
+    package func newestTimeline() throws(CommandError) -> UInt64 {
         let heads = chains.heads.map(\.name.timeline)
         guard let newest = heads.first else {
             throw .refused("\(store.location) has no complete base")
@@ -67,7 +67,7 @@ extension ArchiveCatalog {
     }
 
     /// Refuses a chain if another of its timeline was written at the same time, and neither has been replaced.
-    package func checkConcurrentChains(of chain: ArchiveChain) throws(OfflineError) {
+    package func checkConcurrentChains(of chain: ArchiveChain) throws(CommandError) {
         let own = ownChains(of: chain.name.timeline)
         let names = own.conflictingChains(of: chain).map(\.name.text)
         guard !names.isEmpty, own.heads.contains(where: { $0.name == chain.name }) else { return }

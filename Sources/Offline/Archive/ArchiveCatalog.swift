@@ -9,7 +9,7 @@ internal import Storage
 /// Runs a piece of the archive for a command.
 package func withArchiveErrors<Result>(
     _ body: () throws(ArchiveError) -> Result
-) throws(OfflineError) -> Result {
+) throws(CommandError) -> Result {
     do throws(ArchiveError) { return try body() } catch { throw .refused("\(error)") }
 }
 
@@ -28,7 +28,7 @@ package struct ScheduledBackup: Equatable {
     /// The timeline that its cluster was restored from, or 0; nil if the file cannot be read here.
     func parent() -> UInt64? {
         guard InputFile.isFile(path) else { return nil }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             let image = try MartletImage(try SnapshotFile(path: path).file)
             return try withFileErrors(path) { () throws(StorageError) in
                 try StoreTimeline(storedOn: image.connection)?.parent
@@ -50,7 +50,7 @@ package struct ArchiveCatalog {
     package let scheduled: [ScheduledBackup]
 
     /// - Parameter scheduled: to be listed before the archive, which then is no older.
-    package init(_ store: any ArchiveStore, scheduled: [ScheduledBackup] = []) throws(OfflineError)
+    package init(_ store: any ArchiveStore, scheduled: [ScheduledBackup] = []) throws(CommandError)
     {
         self.store = store
         self.scheduled = scheduled.sorted { ($0.second, $0.revision) < ($1.second, $1.revision) }
@@ -60,7 +60,7 @@ package struct ArchiveCatalog {
     }
 
     /// Lists the archive again, beside the same scheduled backups.
-    package func refreshed() throws(OfflineError) -> ArchiveCatalog {
+    package func refreshed() throws(CommandError) -> ArchiveCatalog {
         try ArchiveCatalog(store, scheduled: scheduled)
     }
 

@@ -23,7 +23,7 @@ package final class ArchiveRebuild {
     var isQuiet = false
 
     /// - Parameter siblingPath: beside which the file lies, unless TMPDIR names another directory.
-    package init(from store: any ArchiveStore, beside siblingPath: String) throws(OfflineError) {
+    package init(from store: any ArchiveStore, beside siblingPath: String) throws(CommandError) {
         let (descriptor, name) = try ScratchFile.create(for: store.location, beside: siblingPath)
         defer { unlink(name) }
         (self.store, self.descriptor) = (store, descriptor)
@@ -43,7 +43,7 @@ package final class ArchiveRebuild {
     deinit { close(descriptor) }
 
     /// Rebuilds a state exactly.
-    package func run(to target: ArchiveTarget) throws(OfflineError) -> PastDatabase {
+    package func run(to target: ArchiveTarget) throws(CommandError) -> PastDatabase {
         try withReplay(target.chain, from: target.revision, before: target.second) {
             (replay) throws(ArchiveError) in
             let startRevision = replay.revision
@@ -102,7 +102,7 @@ package final class ArchiveRebuild {
     package func visit(
         _ chain: ArchiveChain, after start: Int64, through end: Int64,
         _ visit: (KeyReader, Int64) throws(StorageError) -> Void
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         try withReplay(chain, from: start, before: nil) { (replay) throws(ArchiveError) in
             var visitedRevision = start
             func visitCurrent() throws(ArchiveError) {
@@ -125,7 +125,7 @@ package final class ArchiveRebuild {
     /// - Returns: the last revision that can be restored from the base, and what is wrong after it.
     package func verify(
         _ base: BaseName, of chain: ArchiveChain, until next: BaseName?
-    ) throws(OfflineError) -> (lastRevision: Int64?, fault: String?) {
+    ) throws(CommandError) -> (lastRevision: Int64?, fault: String?) {
         var replay: ArchiveReplay?
         do throws(ArchiveError) {
             let loaded = try load(base, of: chain)
@@ -143,10 +143,10 @@ package final class ArchiveRebuild {
     }
 
     /// Checks the rebuilt database as a restore does.
-    package func verifyDatabase() throws(OfflineError) { try image().verify() }
+    package func verifyDatabase() throws(CommandError) { try image().verify() }
 
     /// The rebuilt database as a backup file.
-    func image() throws(OfflineError) -> MartletImage {
+    func image() throws(CommandError) -> MartletImage {
         let input = try InputFile(
             dup(descriptor), of: store.location, reopeningPath: store.location)
         return try MartletImage(input, connection: connection)
@@ -156,7 +156,7 @@ package final class ArchiveRebuild {
     private func withReplay(
         _ chain: ArchiveChain, from revision: Int64, before second: Int64?,
         _ body: (ArchiveReplay) throws(ArchiveError) -> Void
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         var bases = chain.bases.filter {
             $0.end.revision < revision || $0.end.revision == revision && $0.since <= second ?? .max
         }
@@ -194,7 +194,7 @@ package final class ArchiveRebuild {
         connection.releaseCache()
     }
 
-    private func failure(_ error: ArchiveError, after revision: Int64?) -> OfflineError {
+    private func failure(_ error: ArchiveError, after revision: Int64?) -> CommandError {
         if case .storage(.disk(let cause)) = error {
             return .refused("\(cause). Set TMPDIR to a directory with space for the whole database")
         }

@@ -46,7 +46,7 @@ package final class DirectoryArchive: ArchiveStore {
         guard InputFile.isFile(name) else {
             throw .corrupt(file: name, reason: "it is not a regular file")
         }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             // The directory may be read-only, which `Disk` does not allow.
             return try InputFile.contents(of: name, bytesMax: Self.fileBytesMax)
         } catch .corrupt(_, let reason) {

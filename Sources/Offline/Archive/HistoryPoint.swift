@@ -24,12 +24,12 @@ package struct HistoryPoint: Equatable, Sendable {
     package init(revision: Int64) { (kind, text) = (.revision(revision), "\(revision)") }
 
     /// Reads the value of a flag; nil if the flag is not given and has no default.
-    package init?(_ flag: String, of flags: CommandFlags) throws(OfflineError) {
+    package init?(_ flag: String, of flags: CommandFlags) throws(CommandError) {
         guard flags.isGiven(flag) || !flags.text(flag).isEmpty else { return nil }
         try self.init(flags.text(flag), flag: flag, now: WallClock.secondsSince1970)
     }
 
-    init(_ input: String, flag: String, now: Int64) throws(OfflineError) {
+    init(_ input: String, flag: String, now: Int64) throws(CommandError) {
         text = input.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         if let revision = Int64(text), (1..<1 << 42).contains(revision) {
             kind = .revision(revision)
@@ -77,7 +77,7 @@ package struct HistoryPoint: Equatable, Sendable {
     var isNow: Bool { text.lowercased() == "now" }
 
     /// The one revision of a time, from those that the recorded times allow.
-    package func revision(from lookup: TimeLookup, in source: String) throws(OfflineError) -> Int64
+    package func revision(from lookup: TimeLookup, in source: String) throws(CommandError) -> Int64
     {
         let (earliest, latest) = (lookup.revisions.lowerBound, lookup.revisions.upperBound)
         guard earliest < latest else { return latest }

@@ -15,7 +15,7 @@ package final class PastDatabase {
     /// Keeps the file.
     private let owner: AnyObject
 
-    init(_ connection: Connection, name: String, owner: AnyObject) throws(OfflineError) {
+    init(_ connection: Connection, name: String, owner: AnyObject) throws(CommandError) {
         let reader = KeyReader(connection: connection)
         (self.name, self.reader, self.owner) = (name, reader, owner)
         (revision, compacted) = try withFileErrors(name) { () throws(StorageError) in
@@ -28,7 +28,7 @@ package final class PastDatabase {
     }
 
     /// Opens a backup or a snapshot after comparing its checksum; of etcd's only some keys are loaded.
-    package static func open(_ path: String, for bounds: KeyBounds) throws(OfflineError)
+    package static func open(_ path: String, for bounds: KeyBounds) throws(CommandError)
         -> PastDatabase
     {
         let snapshot = try SnapshotFile(path: path)
@@ -48,7 +48,7 @@ package final class PastDatabase {
     }
 
     private static func load(_ store: EtcdStore, _ bounds: KeyBounds, into tables: ScratchTables)
-        throws(OfflineError)
+        throws(CommandError)
     {
         let path = store.file.path
         let revision = try store.verify(isQuiet: false).revision
@@ -75,21 +75,21 @@ package final class PastDatabase {
     }
 
     /// The ID of its timeline; nil for etcd's.
-    package func timeline() throws(OfflineError) -> UInt64? {
+    package func timeline() throws(CommandError) -> UInt64? {
         try withFileErrors(name) { () throws(StorageError) in
             try StoreTimeline(storedOn: reader.connection)?.id
         }
     }
 
     /// When a revision was made; nil if that is not recorded.
-    package func second(of revision: Int64) throws(OfflineError) -> Int64? {
+    package func second(of revision: Int64) throws(CommandError) -> Int64? {
         try withFileErrors(name) { () throws(StorageError) in
             try RevisionTimes(connection: reader.connection).second(of: revision)
         }
     }
 
     /// The revision of a point; nil stands for the newest.
-    package func revision(at point: HistoryPoint?) throws(OfflineError) -> Int64 {
+    package func revision(at point: HistoryPoint?) throws(CommandError) -> Int64 {
         guard let point, !point.isNow else { return revision }
         let found: Int64
         switch point.kind {
@@ -120,14 +120,14 @@ package final class PastDatabase {
     /// The keys of a range at a revision, in ascending order: each call returns the next, and nil after the last.
     package func keys(
         in bounds: KeyBounds, at revision: Int64
-    ) throws(OfflineError) -> () throws(OfflineError) -> WireKeyValue? {
+    ) throws(CommandError) -> () throws(CommandError) -> WireKeyValue? {
         // Its own reader, because one has only one cursor at a time.
         let cursor = try withFileErrors(name) { () throws(StorageError) in
             try RangeCursor.make(
                 reader: KeyReader(connection: reader.connection), bounds: bounds,
                 at: revision == self.revision ? nil : revision, values: .full)
         }
-        return { [self] () throws(OfflineError) in
+        return { [self] () throws(CommandError) in
             try withFileErrors(name) { () throws(StorageError) -> WireKeyValue? in
                 guard try cursor.next() else { return nil }
                 let value = try cursor.withValue { Bytes(Array($0)) }

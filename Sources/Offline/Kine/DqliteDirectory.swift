@@ -30,7 +30,7 @@ final class DqliteDirectory {
     private static let uncommittedEntriesMax: UInt64 = 32
 
     /// Looks at a directory's names; nil if it is none of dqlite.
-    init?(_ path: String, disk: any Disk) throws(OfflineError) {
+    init?(_ path: String, disk: any Disk) throws(CommandError) {
         let names: [String]
         do throws(DiskError) {
             names = try disk.list(path)
@@ -56,7 +56,7 @@ final class DqliteDirectory {
     }
 
     /// Servers lock the directory since dqlite 1.16.5; older ones are told by the segments that they write.
-    private func checkStopped() throws(OfflineError) {
+    private func checkStopped() throws(CommandError) {
         var isUsed = lock?.lockShared() == false
         for path in log.openPaths where !isUsed {
             isUsed = try InputFile(path).isOpenForWriting
@@ -67,13 +67,13 @@ final class DqliteDirectory {
     }
 
     /// Where the log ends; only entries are looked at.
-    func end() throws(OfflineError) -> DqliteLog.End {
+    func end() throws(CommandError) -> DqliteLog.End {
         let newest = snapshots.first.map { ($0.index, $0.term) } ?? (0, 0)
         return try log.read(after: newest) { _, _ in }
     }
 
     /// Which entries there are, those of before the newest snapshot included as far as they are left.
-    func outline() throws(OfflineError) -> EtcdLogOutline {
+    func outline() throws(CommandError) -> EtcdLogOutline {
         let newest = snapshots.first.map { ($0.index, $0.term) } ?? (0, 0)
         var outline = EtcdLogOutline.empty
         // A node that was sent a snapshot begins its log behind it.
@@ -88,8 +88,8 @@ final class DqliteDirectory {
 
     private func appendEntries(
         after index: (UInt64, UInt64), in outline: inout EtcdLogOutline
-    ) throws(OfflineError) {
-        _ = try log.read(after: index) { (entry, file) throws(OfflineError) in
+    ) throws(CommandError) {
+        _ = try log.read(after: index) { (entry, file) throws(CommandError) in
             var sum: UInt32 = 0
             try file.forEachChunk(
                 from: entry.offset, upTo: entry.offset + UInt64(entry.byteCount)
@@ -107,12 +107,12 @@ final class DqliteDirectory {
     ///   - revision: if it is given, the database is that in which this revision is there and not yet compacted.
     func reconstruct(
         beside siblingPath: String, through revision: Int64? = nil
-    ) throws(OfflineError) -> State {
+    ) throws(CommandError) -> State {
         var corruptSnapshots: [String] = []
         var oldest: Int64 = 0
         for snapshot in snapshots {
             let database = try ScratchFile(for: path, beside: siblingPath)
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 try snapshot.decompress(into: database, beside: siblingPath)
             } catch .corrupt(let file, let reason) {
                 corruptSnapshots.append("\(file): \(reason)")
@@ -154,8 +154,8 @@ final class DqliteDirectory {
     private func replay(
         on database: ScratchFile, _ snapshot: DqliteSnapshot?, _ corruptSnapshots: [String],
         through revision: Int64?
-    ) throws(OfflineError) -> State {
-        func isReached() throws(OfflineError) -> Bool {
+    ) throws(CommandError) -> State {
+        func isReached() throws(CommandError) -> Bool {
             guard let revision else { return false }
             return try KineRows.revisions(in: database.reader()).last >= revision
         }
@@ -163,7 +163,7 @@ final class DqliteDirectory {
         let replay = DqliteReplay(on: database)
         var members: [DqliteMember]?
         var end = try log.read(after: (snapshot?.index ?? 0, snapshot?.term ?? 0)) {
-            (entry, file) throws(OfflineError) in
+            (entry, file) throws(CommandError) in
             switch entry.type {
             case DqliteEntry.command where isComplete: break
             case DqliteEntry.command:
@@ -193,7 +193,7 @@ final class DqliteDirectory {
             end.corruption.notes.append("\(path): \(note)")
         }
         if members == nil, let snapshot {
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 members = try snapshot.members()
             } catch {
                 end.corruption.notes.append("\(error). It only lists the old cluster's nodes")

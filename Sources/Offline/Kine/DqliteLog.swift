@@ -85,8 +85,8 @@ struct DqliteLog {
     /// - Parameter snapshot: the last entry that is in it; 0 and 0 without one.
     func read(
         after snapshot: (index: UInt64, term: UInt64),
-        _ body: (DqliteEntry, InputFile) throws(OfflineError) -> Void
-    ) throws(OfflineError) -> End {
+        _ body: (DqliteEntry, InputFile) throws(CommandError) -> Void
+    ) throws(CommandError) -> End {
         var end = End(index: snapshot.index, term: snapshot.term)
         var next = snapshot.index + 1
         for (position, segment) in closed.enumerated() where segment.last > snapshot.index {
@@ -127,8 +127,8 @@ struct DqliteLog {
 
     private func readOpen(
         from first: UInt64, _ snapshot: UInt64, _ end: inout End,
-        _ body: (DqliteEntry, InputFile) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ body: (DqliteEntry, InputFile) throws(CommandError) -> Void
+    ) throws(CommandError) {
         var next = first
         var torn: String?
         for (position, segment) in open.enumerated() {
@@ -171,8 +171,8 @@ struct DqliteLog {
 
     private func deliver(
         _ entries: [DqliteEntry], of segment: DqliteSegment, _ snapshot: UInt64, _ end: inout End,
-        _ body: (DqliteEntry, InputFile) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ body: (DqliteEntry, InputFile) throws(CommandError) -> Void
+    ) throws(CommandError) {
         for entry in entries where entry.index > snapshot {
             try body(entry, segment.file)
             (end.index, end.term) = (entry.index, entry.term)

@@ -12,7 +12,7 @@ struct DqliteNodes {
     let notes: [String]
 
     /// - Throws: `refused` if one of them is of another cluster, or if that can't be told.
-    init(_ nodes: [DqliteDirectory]) throws(OfflineError) {
+    init(_ nodes: [DqliteDirectory]) throws(CommandError) {
         var newest = nodes[0]
         var notes: [String] = []
         if nodes.count > 1 {
@@ -35,7 +35,7 @@ struct DqliteNodes {
 
     private static func check(
         _ relation: EtcdLogOutline.Relation, of node: DqliteDirectory, _ newest: DqliteDirectory
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         switch relation {
         case .common: return
         case .diverged(let entry):

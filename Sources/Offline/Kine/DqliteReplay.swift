@@ -36,7 +36,7 @@ final class DqliteReplay {
     }
 
     /// Carries out a command.
-    func apply(_ entry: DqliteEntry, in file: InputFile) throws(OfflineError) {
+    func apply(_ entry: DqliteEntry, in file: InputFile) throws(CommandError) {
         let header = try file.chunk(
             at: entry.offset, min(entry.byteCount, Self.headerBytesMax), in: header)
         guard header.count >= 8, header[0] == Self.format else { throw unknownCommandError(entry, file) }
@@ -54,7 +54,7 @@ final class DqliteReplay {
         }
     }
 
-    private func unknownCommandError(_ entry: DqliteEntry, _ file: InputFile) -> OfflineError {
+    private func unknownCommandError(_ entry: DqliteEntry, _ file: InputFile) -> CommandError {
         .refused("\(file.path): entry \(entry.index) is an unknown command")
     }
 
@@ -79,7 +79,7 @@ final class DqliteReplay {
         return (pages, header[fields + 12] != 0)
     }
 
-    private func write(_ pages: Pages, _ entry: DqliteEntry) throws(OfflineError) {
+    private func write(_ pages: Pages, _ entry: DqliteEntry) throws(CommandError) {
         var done: UInt64 = 0
         while done < pages.count {
             let count = min(Self.pagesPerChunk, pages.count - done)

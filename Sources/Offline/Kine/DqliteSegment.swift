@@ -49,7 +49,7 @@ final class DqliteSegment {
     /// What the server prepares and writes at once.
     private static let blockBytes: UInt64 = 4096
 
-    init(_ path: String) throws(OfflineError) {
+    init(_ path: String) throws(CommandError) {
         file = try InputFile(path)
     }
 
@@ -61,7 +61,7 @@ final class DqliteSegment {
     /// - Parameters:
     ///   - first: the index of its first entry.
     ///   - snapshot: the data of entries up to there is not needed, and not looked at.
-    func next(_ first: UInt64, after snapshot: UInt64) throws(OfflineError) -> Part {
+    func next(_ first: UInt64, after snapshot: UInt64) throws(CommandError) -> Part {
         if offset == 0 {
             guard file.byteCount >= 8 else { return .broken(reason: "it is truncated") }
             let format = try file.chunk(at: 0, 8, in: buffer).boltInteger(at: 0, as: UInt64.self)
@@ -88,7 +88,7 @@ final class DqliteSegment {
     }
 
     /// Compares the data of the present batch with its checksum.
-    private func matchesChecksum(from start: UInt64, to end: UInt64) throws(OfflineError) -> Bool {
+    private func matchesChecksum(from start: UInt64, to end: UInt64) throws(CommandError) -> Bool {
         var sum: UInt32 = 0
         try file.forEachChunk(from: start, upTo: end) { chunk, _ in
             sum = DqliteChecksum.of(chunk, after: sum)
@@ -97,7 +97,7 @@ final class DqliteSegment {
     }
 
     /// Whether a batch that begins behind what is broken was written whole; a crash leaves none.
-    func hasLaterBatch() throws(OfflineError) -> Bool {
+    func hasLaterBatch() throws(CommandError) -> Bool {
         var found = false
         let searchBuffer = BoltBuffer()
         var position = max(offset, 8) + 8
@@ -121,7 +121,7 @@ final class DqliteSegment {
     }
 
     /// The entries of the batch whose head is at an offset; nil if there is none.
-    private func batch(at offset: UInt64, first: UInt64) throws(OfflineError) -> [DqliteEntry]? {
+    private func batch(at offset: UInt64, first: UInt64) throws(CommandError) -> [DqliteEntry]? {
         guard offset + UInt64(Self.prefixBytes) <= file.byteCount else { return nil }
         let prefix = try file.chunk(at: offset, Self.prefixBytes, in: buffer)
         let (sum, count): (UInt32, UInt64) = (prefix.boltInteger(at: 0), prefix.boltInteger(at: 8))
@@ -149,7 +149,7 @@ final class DqliteSegment {
     private static func padded(_ byteCount: Int) -> UInt64 { (UInt64(byteCount) + 7) & ~7 }
 
     /// Whether only zeroes follow.
-    private func isEmpty(from start: UInt64) throws(OfflineError) -> Bool {
+    private func isEmpty(from start: UInt64) throws(CommandError) -> Bool {
         var isEmpty = true
         try file.forEachChunk(from: start, upTo: file.byteCount) { chunk, _ in
             guard isEmpty else { return }

@@ -34,9 +34,9 @@ struct DqliteSnapshot: Equatable {
     }
 
     /// The nodes at that time.
-    func members() throws(OfflineError) -> [DqliteMember] {
+    func members() throws(CommandError) -> [DqliteMember] {
         let file = try InputFile("\(path).meta")
-        let checksumError = OfflineError.corrupt(
+        let checksumError = CommandError.corrupt(
             file: file.path, reason: "it does not match its checksum")
         guard (32...UInt64(DqliteMember.listBytesMax)).contains(file.byteCount) else {
             throw checksumError
@@ -53,7 +53,7 @@ struct DqliteSnapshot: Equatable {
     }
 
     /// Unpacks the database into an empty file.
-    func decompress(into target: ScratchFile, beside siblingPath: String) throws(OfflineError) {
+    func decompress(into target: ScratchFile, beside siblingPath: String) throws(CommandError) {
         let file = try InputFile(path)
         let content = try DqliteContent(file)
         let progress = Progress(
@@ -70,12 +70,12 @@ struct DqliteSnapshot: Equatable {
         if count == 1 {
             _ = try content.name()
             let (mainBytes, logBytes) = (try content.integer(), try content.integer())
-            try content.take(mainBytes) { (chunk, offset) throws(OfflineError) in
+            try content.take(mainBytes) { (chunk, offset) throws(CommandError) in
                 progress.update(content.bytesRead)
                 try target.write(chunk, at: offset)
             }
             let log = try ScratchFile(for: path, beside: siblingPath)
-            try content.take(logBytes) { (chunk, offset) throws(OfflineError) in
+            try content.take(logBytes) { (chunk, offset) throws(CommandError) in
                 progress.update(content.bytesRead)
                 try log.write(chunk, at: offset)
             }
@@ -104,7 +104,7 @@ private final class DqliteContent {
     private static let chunkBytes: UInt64 = 1 << 20
     private static let nameBytesMax = 512
 
-    init(_ file: InputFile) throws(OfflineError) {
+    init(_ file: InputFile) throws(CommandError) {
         self.file = file
         guard file.byteCount >= 16 else {
             throw .corrupt(file: file.path, reason: "it is truncated")
@@ -114,7 +114,7 @@ private final class DqliteContent {
     }
 
     /// Makes the next part the rest; false at the end.
-    private func fill() throws(OfflineError) -> Bool {
+    private func fill() throws(CommandError) -> Bool {
         guard rest.isEmpty else { return true }
         if let frame {
             guard let chunk = try frame.next() else { return false }
@@ -131,8 +131,8 @@ private final class DqliteContent {
 
     /// Passes the next bytes on, with how many there were before.
     func take(
-        _ count: UInt64, _ body: (UnsafeRawBufferPointer, UInt64) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ count: UInt64, _ body: (UnsafeRawBufferPointer, UInt64) throws(CommandError) -> Void
+    ) throws(CommandError) {
         var done: UInt64 = 0
         while done < count {
             guard try fill() else {
@@ -145,13 +145,13 @@ private final class DqliteContent {
         }
     }
 
-    func integer() throws(OfflineError) -> UInt64 {
+    func integer() throws(CommandError) -> UInt64 {
         var bytes: [UInt8] = []
         try take(8) { chunk, _ in bytes += chunk }
         return bytes.withUnsafeBytes { $0.boltInteger(at: 0) }
     }
 
-    func name() throws(OfflineError) -> [UInt8] {
+    func name() throws(CommandError) -> [UInt8] {
         var name: [UInt8] = []
         while name.last != 0 {
             guard name.count < Self.nameBytesMax else {
@@ -163,7 +163,7 @@ private final class DqliteContent {
     }
 
     /// Reads up to the end, so that the checksum is compared.
-    func finish() throws(OfflineError) {
+    func finish() throws(CommandError) {
         guard rest.isEmpty, try !fill() else {
             throw .corrupt(file: file.path, reason: "unexpected data follows its databases")
         }

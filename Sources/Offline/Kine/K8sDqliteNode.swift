@@ -28,7 +28,7 @@ package final class K8sDqliteNode {
     /// Reads the whole directory; nil if dqlite has written nothing there.
     ///
     /// - Parameter siblingPath: beside which its database lies meanwhile.
-    package init?(_ path: String, beside siblingPath: String, disk: any Disk) throws(OfflineError) {
+    package init?(_ path: String, beside siblingPath: String, disk: any Disk) throws(CommandError) {
         guard let directory = try DqliteDirectory(path, disk: disk) else { return nil }
         guard let source = try KineSource.open([path], beside: siblingPath, disk: disk) else {
             return nil
@@ -56,13 +56,13 @@ package final class K8sDqliteNode {
     /// The last entry of a directory as it is now; nil if dqlite has none there.
     package static func end(
         of path: String, disk: any Disk
-    ) throws(OfflineError) -> (term: UInt64, index: UInt64)? {
+    ) throws(CommandError) -> (term: UInt64, index: UInt64)? {
         guard let end = try DqliteDirectory(path, disk: disk)?.end() else { return nil }
         return (end.term, end.index)
     }
 
     /// Makes the tables of a new store, with all that the node had.
-    func copy(into builder: StoreBuilder) throws(OfflineError) {
+    func copy(into builder: StoreBuilder) throws(CommandError) {
         guard let cluster else { preconditionFailure("a cluster without members") }
         let newCluster = NewCluster(members: cluster.members, identity: cluster.identity)
         _ = try KineImporter(source.content, into: builder, keepsHistory: false).run()

@@ -30,9 +30,9 @@ protocol KineContent: AnyObject {
     /// What can't be read, as far as it has come to light.
     var corruption: KineCorruption { get }
     /// Passes the keys as they are now, in the order of their last changes.
-    func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
+    func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
     /// Passes every change that is left, in order.
-    func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
+    func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
     /// How many keys have each time to live, in seconds.
-    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)]
+    func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)]
 }

@@ -16,8 +16,8 @@ final class KineDatabase {
     /// Opens the files of a stopped server; nil if the database has no such table.
     convenience init?(
         _ path: String, through revision: Int64?, disk: any Disk
-    ) throws(OfflineError) {
-        func sibling(_ suffix: String) throws(OfflineError) -> InputFile? {
+    ) throws(CommandError) {
+        func sibling(_ suffix: String) throws(CommandError) -> InputFile? {
             guard try InputFile.exists(path + suffix, disk) else { return nil }
             return try InputFile(path + suffix)
         }
@@ -33,8 +33,8 @@ final class KineDatabase {
         let index = try sibling("-shm")
         var log: SQLiteLog?
         var loss: String?
-        do throws(OfflineError) {
-            log = try sibling("-wal").flatMap { (file) throws(OfflineError) in
+        do throws(CommandError) {
+            log = try sibling("-wal").flatMap { (file) throws(CommandError) in
                 try SQLiteLog(file, index: index)
             }
             if log == nil, let frames = try index.flatMap(SQLiteLog.frames(indexedBy:)),
@@ -63,7 +63,7 @@ final class KineDatabase {
     /// nothing else tells of.
     ///
     /// - Parameter revision: as of which the keys are wanted; nil for the last.
-    init?(_ file: InputFile, log: SQLiteLog?, through revision: Int64?) throws(OfflineError) {
+    init?(_ file: InputFile, log: SQLiteLog?, through revision: Int64?) throws(CommandError) {
         files = [file, log?.file].compactMap { $0.map { ($0, $0.changeStamp) } }
         let layers = try LayeredDatabase(file, log: log)
         let connection = try layers.connection()
@@ -84,7 +84,7 @@ final class KineDatabase {
     /// What SQLite finds wrong with a database first; nil if all is well.
     private static func fault(
         of connection: Connection, _ file: InputFile
-    ) throws(OfflineError) -> String? {
+    ) throws(CommandError) -> String? {
         let progress = Progress(
             "checking \(file.path)", total: 1, isQuiet: file.byteCount < 1 << 28)
         progress.update(0)
@@ -103,7 +103,7 @@ final class KineDatabase {
     }
 
     /// Makes sure that no server was started on the files: SQLite's locks keep none out.
-    func checkUnchanged() throws(OfflineError) {
+    func checkUnchanged() throws(CommandError) {
         for (file, stamp) in files where file.changeStamp != stamp || file.isOpenForWriting {
             throw .refused(
                 "\(file.path) was modified while it was being read: stop its server first")

@@ -23,7 +23,7 @@ final class KineImporter {
     }
 
     /// Fills the tables, which have no members yet; returns a number that tells their content.
-    func run() throws(OfflineError) -> UInt64 {
+    func run() throws(CommandError) -> UInt64 {
         try tables.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
             try FormatTable(connection: connection).beginCluster()
@@ -46,11 +46,11 @@ final class KineImporter {
         return UInt64(sourceDigest.value)
     }
 
-    private func copy() throws(OfflineError) {
+    private func copy() throws(CommandError) {
         let batches = try HistoryBatches(tables)
         let progress = Progress(
             "importing", total: UInt64(keepsHistory ? content.revision : Int64(content.keyCount)))
-        let add = { (row: KineRow) throws(OfflineError) in
+        let add = { (row: KineRow) throws(CommandError) in
             try batches.write(row.value.count) { (writer) throws(StorageError) in
                 try writer.add(row)
             }
@@ -70,7 +70,7 @@ final class KineImporter {
     }
 
     /// Reads all that was written, and compares it with what the source gave.
-    private func verifyWritten() throws(OfflineError) {
+    private func verifyWritten() throws(CommandError) {
         var written = HistoryDigest()
         try withStorageErrors(in: tables.path) { () throws(StorageError) in
             let reader = KeyReader(connection: try tables.openConnection())

@@ -33,7 +33,7 @@ struct KineOptions {
         ),
     ]
 
-    init(_ flags: CommandFlags) throws(OfflineError) {
+    init(_ flags: CommandFlags) throws(CommandError) {
         self.flags = flags
         isDryRun = try flags.boolean("dry-run")
         keepsHistory = try flags.boolean("history")
@@ -46,7 +46,7 @@ struct KineOptions {
     /// Opens what the command line names; nil if that is neither of k8s-dqlite nor of kine.
     ///
     /// - Parameter siblingPath: beside which a database lies while it is read, if it has to be unpacked.
-    func open(beside siblingPath: String) throws(OfflineError) -> KineSource? {
+    func open(beside siblingPath: String) throws(CommandError) -> KineSource? {
         let disk = PosixDisk()
         for path in flags.files where InputFile.isFile("\(path)/\(K8sDqliteSettings.migratedName)")
         {
@@ -80,7 +80,7 @@ struct KineOptions {
     }
 
     /// Ends the command if it was asked for something that other sources don't have.
-    func rejectIfSet() throws(OfflineError) {
+    func rejectIfSet() throws(CommandError) {
         // A name that was mistyped is no source of another kind.
         for path in flags.files where !InputFile.isDirectory(path) { _ = try InputFile(path) }
         let source = flags.files[0]
@@ -106,8 +106,8 @@ struct KineOptions {
     ///
     /// - Parameter begin: makes the tables, once it is clear that they are wanted.
     func copy<Tables: TableTarget>(
-        _ source: KineSource, into begin: () throws(OfflineError) -> Tables
-    ) throws(OfflineError) -> Copy<Tables>? {
+        _ source: KineSource, into begin: () throws(CommandError) -> Tables
+    ) throws(CommandError) -> Copy<Tables>? {
         let summary = source.summary
         guard !isDryRun else {
             summary.lines.forEach { Console.printLine($0) }

@@ -63,7 +63,7 @@ final class KineRows: KineContent {
     /// The last revision in a database, and up to which its server had let go of what was before; 0 for none.
     static func revisions(
         in file: InputFile
-    ) throws(OfflineError) -> (last: Int64, compacted: Int64) {
+    ) throws(CommandError) -> (last: Int64, compacted: Int64) {
         guard file.byteCount > 0 else { return (0, 0) }
         let database = try LayeredDatabase(file, log: nil)
         let connection = try database.connection()
@@ -83,7 +83,7 @@ final class KineRows: KineContent {
     /// Reads what there is of each key, without the values.
     ///
     /// - Parameter limit: the last revision that is wanted; nil for all.
-    init(_ source: LayeredDatabase, through limit: Int64? = nil) throws(OfflineError) {
+    init(_ source: LayeredDatabase, through limit: Int64? = nil) throws(CommandError) {
         self.source = source
         self.limit = limit
         path = source.file.path
@@ -119,7 +119,7 @@ final class KineRows: KineContent {
     }
 
     /// How many keys have each time to live, in seconds.
-    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)] {
+    func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)] {
         var counts: [(seconds: Int64, keyCount: Int64)] = []
         try Self.withKeyIndex(path) { () throws(StorageError) in
             let groups = self.keys.statement(
@@ -130,7 +130,7 @@ final class KineRows: KineContent {
     }
 
     /// Passes the keys as they are now, in the order of their last changes.
-    func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
+    func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         let order = keys.statement(
             "SELECT id, birth, version, lease FROM key WHERE NOT isDeleted ORDER BY id")
         let content = try source.connection().statement(
@@ -159,7 +159,7 @@ final class KineRows: KineContent {
     }
 
     /// Names a key whose value can't be read.
-    private func recordUnreadable(_ id: Int64) throws(OfflineError) {
+    private func recordUnreadable(_ id: Int64) throws(CommandError) {
         keyCount -= 1
         let key = try Self.withKeyIndex(path) { () throws(StorageError) in
             let name = self.keys.statement("SELECT name FROM key WHERE id = ?1")
@@ -170,7 +170,7 @@ final class KineRows: KineContent {
     }
 
     /// Passes every change that is left, in order.
-    func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
+    func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         try Self.withKeyIndex(path) { () throws(StorageError) in try self.keys.execute("DELETE FROM key")
         }
         try scan("\(Self.value), \(Self.valueBytes)", body)
@@ -178,8 +178,8 @@ final class KineRows: KineContent {
 
     /// Reads all rows, and notes what they say of their keys.
     private func scan(
-        _ columns: String, _ body: (KineRow) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ columns: String, _ body: (KineRow) throws(CommandError) -> Void
+    ) throws(CommandError) {
         let rows = try source.connection().statement(
             """
             SELECT id, name, created, deleted, create_revision, prev_revision, lease, \(columns) \
@@ -212,7 +212,7 @@ final class KineRows: KineContent {
     }
 
     /// Names the keys whose newest change is in rows that can't be read: an index has keys and revisions, too.
-    private func reportLostKeys() throws(OfflineError) {
+    private func reportLostKeys() throws(CommandError) {
         let lost = try Self.withKeyIndex(path) { () throws(StorageError) in
             try self.keys.execute(
                 "DROP TABLE IF EXISTS lost; CREATE TABLE lost(name BLOB PRIMARY KEY, id) WITHOUT ROWID"
@@ -257,7 +257,7 @@ final class KineRows: KineContent {
     }
 
     /// Goes on to the next row that can be read, and says what is left out.
-    private func next(_ rows: Statement) throws(OfflineError) -> Bool {
+    private func next(_ rows: Statement) throws(CommandError) -> Bool {
         while true {
             do throws(StorageError) {
                 return try rows.step()
@@ -279,11 +279,11 @@ final class KineRows: KineContent {
     }
 
     /// The first row behind pages that can't be read; nil if there is none.
-    private func firstReadable(after revision: Int64) throws(OfflineError) -> Int64? {
+    private func firstReadable(after revision: Int64) throws(CommandError) -> Int64? {
         let probe = try source.connection().statement(
             "SELECT id FROM kine NOT INDEXED WHERE id > ?1 ORDER BY id LIMIT 1")
         /// Whether what follows on a revision can be read.
-        func isReadable(_ id: Int64) throws(OfflineError) -> Bool {
+        func isReadable(_ id: Int64) throws(CommandError) -> Bool {
             probe.reset()
             probe.bind(1, id)
             do throws(StorageError) {
@@ -309,7 +309,7 @@ final class KineRows: KineContent {
     }
 
     /// Reads the present row; nil if it is not for clients.
-    private func change(in rows: Statement) throws(OfflineError) -> KineRow? {
+    private func change(in rows: Statement) throws(CommandError) -> KineRow? {
         let (id, key) = (rows.integer(0), rows.bytes(1))
         let (isCreated, isDeleted) = (rows.integer(2) != 0, rows.integer(3) != 0)
         if isDeleted, !isCreated, key.elementsEqual("gap-\(id)".utf8) { return nil }
@@ -345,7 +345,7 @@ final class KineRows: KineContent {
     /// Works on what is known of the keys, which fails for want of room at the most.
     private static func withKeyIndex<Result>(
         _ path: String, _ body: () throws(StorageError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         do throws(StorageError) {
             return try body()
         } catch {

@@ -29,12 +29,12 @@ final class KineSource {
     }
 
     /// Makes sure that nobody has written what was read meanwhile.
-    func checkUnchanged() throws(OfflineError) {
+    func checkUnchanged() throws(CommandError) {
         try database?.checkUnchanged()
     }
 
     /// Whether a path is a directory of k8s-dqlite, or one with a database of kine.
-    static func isDirectory(_ path: String, disk: any Disk) throws(OfflineError) -> Bool {
+    static func isDirectory(_ path: String, disk: any Disk) throws(CommandError) -> Bool {
         guard InputFile.isDirectory(path) else { return false }
         let isNode = try DqliteDirectory(path, disk: disk) != nil
         return isNode || databasePath(path) != path
@@ -48,7 +48,7 @@ final class KineSource {
     ///   - siblingPath: beside which a database lies while it is read, if it has to be unpacked.
     static func open(
         _ paths: [String], through revision: Int64? = nil, beside siblingPath: String, disk: any Disk
-    ) throws(OfflineError) -> KineSource? {
+    ) throws(CommandError) -> KineSource? {
         let startTime = MonotonicClock.nanoseconds
         var nodes: [DqliteDirectory] = []
         for path in paths where InputFile.isDirectory(path) {
@@ -96,7 +96,7 @@ final class KineSource {
     private static let databaseNames = ["state.db", "k8s"]
 
     /// Makes sure that a database is not given by the files beside it alone.
-    private static func checkMainFileGiven(of path: String) throws(OfflineError) {
+    private static func checkMainFileGiven(of path: String) throws(CommandError) {
         for suffix in ["-wal", "-shm"] where path.hasSuffix(suffix) {
             let file = String(path.dropLast(suffix.count))
             guard InputFile.isFile(file) else { continue }
@@ -109,7 +109,7 @@ final class KineSource {
     }
 
     /// How a file begins, once it is unpacked if gzip has packed it.
-    private static func firstBlock(_ path: String) throws(OfflineError) -> [UInt8] {
+    private static func firstBlock(_ path: String) throws(CommandError) -> [UInt8] {
         guard let file = gzopen(path, "rb") else { return [] }
         defer { gzclose_r(file) }
         var block = [UInt8](repeating: 0, count: 512)
@@ -120,7 +120,7 @@ final class KineSource {
     private static func open(
         _ directories: [DqliteDirectory], through revision: Int64?, beside siblingPath: String,
         since startTime: UInt64
-    ) throws(OfflineError) -> KineSource {
+    ) throws(CommandError) -> KineSource {
         let nodes = try DqliteNodes(directories)
         let newest = nodes.newest
         let state = try newest.reconstruct(beside: siblingPath, through: revision)

@@ -19,7 +19,7 @@ final class LZ4Frame {
 
     private static let chunkBytes: UInt64 = 64 << 10
 
-    init(_ file: InputFile) throws(OfflineError) {
+    init(_ file: InputFile) throws(CommandError) {
         self.file = file
         guard LZ4F_isError(LZ4F_createDecompressionContext(&context, UInt32(LZ4F_VERSION))) == 0
         else { throw .refused("out of memory") }
@@ -30,7 +30,7 @@ final class LZ4Frame {
     }
 
     /// The next part of the content, valid until the next call; nil at its end, once the checksum was compared.
-    func next() throws(OfflineError) -> UnsafeRawBufferPointer? {
+    func next() throws(CommandError) -> UnsafeRawBufferPointer? {
         while !isFinished {
             let source = try file.chunk(
                 at: offset, Int(min(Self.chunkBytes, file.byteCount - offset)), in: compressed)
@@ -50,7 +50,7 @@ final class LZ4Frame {
         return nil
     }
 
-    private func corruptionError(_ reason: String) -> OfflineError {
+    private func corruptionError(_ reason: String) -> CommandError {
         .corrupt(file: file.path, reason: "LZ4 frame, at offset \(offset): \(reason)")
     }
 }

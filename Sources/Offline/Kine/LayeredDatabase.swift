@@ -30,13 +30,13 @@ final class LayeredDatabase {
     private static let rowBytesMax: Int32 = 32 << 20
 
     /// Whether a file begins as one of SQLite, or is empty, so that its log has everything.
-    static func recognizes(_ file: InputFile) throws(OfflineError) -> Bool {
+    static func recognizes(_ file: InputFile) throws(CommandError) -> Bool {
         guard file.byteCount >= UInt64(headerBytes) else { return file.byteCount == 0 }
         return try file.bytes(at: 0, magic.count) == magic
     }
 
     /// - Parameter log: of the same database; it may have all of it, and the file nothing.
-    init(_ file: InputFile, log: SQLiteLog?) throws(OfflineError) {
+    init(_ file: InputFile, log: SQLiteLog?) throws(CommandError) {
         self.file = file
         self.log = log
         var (size, pages) = (log?.pageBytes ?? 0, log?.pageCount ?? 0)
@@ -83,7 +83,7 @@ final class LayeredDatabase {
     }
 
     /// The connection that reads it; nobody may keep that for longer than this lives.
-    func connection() throws(OfflineError) -> Connection {
+    func connection() throws(CommandError) -> Connection {
         if let opened { return opened }
         do throws(StorageError) {
             // A connection makes the process's settings of SQLite, which have to come before its first use.

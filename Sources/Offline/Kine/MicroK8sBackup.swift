@@ -39,7 +39,7 @@ final class MicroK8sBackup: KineContent {
     }
 
     /// Reads the heads of an unpacked archive.
-    init(_ file: InputFile) throws(OfflineError) {
+    init(_ file: InputFile) throws(CommandError) {
         self.file = file
         let buffer = BoltBuffer()
         var offset: UInt64 = 0
@@ -78,12 +78,12 @@ final class MicroK8sBackup: KineContent {
         }
     }
 
-    private func corruptionError(_ reason: String) -> OfflineError {
+    private func corruptionError(_ reason: String) -> CommandError {
         .corrupt(file: file.path, reason: reason)
     }
 
     /// Notes a file if it is one of a pair.
-    private func add(_ name: [UInt8], _ offset: UInt64, _ byteCount: UInt64) throws(OfflineError) {
+    private func add(_ name: [UInt8], _ offset: UInt64, _ byteCount: UInt64) throws(CommandError) {
         let last = String(
             decoding: name.split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self)
         let (stem, suffix) = last.splitOnce(at: ".")
@@ -116,7 +116,7 @@ final class MicroK8sBackup: KineContent {
         }
     }
 
-    func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
+    func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         let (keys, values) = (BoltBuffer(), BoltBuffer())
         var revision: Int64 = 0
         for pair in pairs {
@@ -130,9 +130,9 @@ final class MicroK8sBackup: KineContent {
         }
     }
 
-    func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError) {
+    func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         try forEachKey(body)
     }
 
-    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)] { [] }
+    func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)] { [] }
 }

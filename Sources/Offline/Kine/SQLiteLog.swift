@@ -35,7 +35,7 @@ final class SQLiteLog {
     /// Reads all of a log; nil if it is empty.
     ///
     /// - Parameter index: the file `-shm` beside it, if there is one: a cut log is told by it.
-    init?(_ file: InputFile, index: InputFile? = nil) throws(OfflineError) {
+    init?(_ file: InputFile, index: InputFile? = nil) throws(CommandError) {
         guard file.byteCount > 0 else { return nil }
         self.file = file
         let buffer = BoltBuffer()
@@ -70,7 +70,7 @@ final class SQLiteLog {
     /// How many frames a server had committed by its index, and of which round; nil if that is damaged.
     static func frames(
         indexedBy index: InputFile
-    ) throws(OfflineError) -> (count: UInt32, salt: UInt64)? {
+    ) throws(CommandError) -> (count: UInt32, salt: UInt64)? {
         // Two copies of: version 4, unused 4, changes 4, flags 4, frames 4, pages 4, checksum 8, salt 8, checksum 8.
         let headerBytes = 48
         guard index.byteCount >= UInt64(2 * headerBytes) else { return nil }
@@ -85,14 +85,14 @@ final class SQLiteLog {
     }
 
     /// Notes the newest committed version of each page.
-    private func scan(after sum: SQLiteLogChecksum) throws(OfflineError) {
+    private func scan(after sum: SQLiteLogChecksum) throws(CommandError) {
         var sum = sum
         var pending: [(page: UInt32, frame: UInt32)] = []
         var broken: UInt64?
         var isAtEnd = true
         let progress = Progress(
             "reading \(file.path)", total: file.byteCount, isQuiet: file.byteCount < 1 << 30)
-        try forEachFrame(from: 0) { (number, frame) throws(OfflineError) in
+        try forEachFrame(from: 0) { (number, frame) throws(CommandError) in
             progress.update(number * UInt64(self.frameBytes))
             let (page, size) = (frame.bigEndianUInt32(at: 0), frame.bigEndianUInt32(at: 4))
             sum.update(UnsafeRawBufferPointer(rebasing: frame[..<8]))
@@ -142,10 +142,10 @@ final class SQLiteLog {
     }
 
     /// How many transactions of this log end behind a broken frame.
-    private func commits(from broken: UInt64?) throws(OfflineError) -> Int {
+    private func commits(from broken: UInt64?) throws(CommandError) -> Int {
         guard let broken else { return 0 }
         var commits = 0
-        try forEachFrame(from: broken) { (_, frame) throws(OfflineError) in
+        try forEachFrame(from: broken) { (_, frame) throws(CommandError) in
             if self.hasCurrentSalt(frame), frame.bigEndianUInt32(at: 4) > 0 { commits += 1 }
             return true
         }
@@ -170,8 +170,8 @@ final class SQLiteLog {
     /// Passes whole frames on, until `body` returns false.
     private func forEachFrame(
         from first: UInt64,
-        _ body: (UInt64, UnsafeRawBufferPointer) throws(OfflineError) -> Bool
-    ) throws(OfflineError) {
+        _ body: (UInt64, UnsafeRawBufferPointer) throws(CommandError) -> Bool
+    ) throws(CommandError) {
         let buffer = BoltBuffer()
         let framesPerChunk = UInt64(max(1, (1 << 20) / frameBytes))
         var number = first
@@ -200,7 +200,7 @@ final class SQLiteLog {
     }
 
     /// Writes the newest version of each page over a database.
-    func apply(to database: ScratchFile) throws(OfflineError) {
+    func apply(to database: ScratchFile) throws(CommandError) {
         let buffer = BoltBuffer()
         for page in 0..<UInt64(min(newest.count, Int(pageCount))) {
             guard let offset = offset(ofPage: page + 1) else { continue }

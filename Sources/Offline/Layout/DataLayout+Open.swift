@@ -17,7 +17,7 @@ extension DataLayout {
     }
 
     /// Finishes an upgrade or downgrade of the layout that was interrupted, by upgrading.
-    package func finishingInterruptedMove(on disk: PosixDisk) throws(OfflineError) -> DataLayout {
+    package func finishingInterruptedMove(on disk: PosixDisk) throws(CommandError) -> DataLayout {
         guard marker.isMoving, !isUnmounted else { return self }
         try LayoutMove(self, on: disk).upgrade()
         return try DataLayout(root)
@@ -32,10 +32,10 @@ extension DataLayout {
     package func open(
         logFolder: String?, on disk: PosixDisk, upgrades: Bool = true,
         report: (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
-    ) throws(OfflineError) -> DataDirectory {
+    ) throws(CommandError) -> DataDirectory {
         var isOld = upgrades ? hasOldStore : !hasNewStore && !marker.isCurrent
         if isOld, upgrades {
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 try LayoutMove(self, on: disk).upgrade()
                 report(
                     "moved the store to \(newFolder); run \"martlet downgrade\" before starting a release that "
@@ -75,7 +75,7 @@ extension DataLayout {
 
     /// Creates the store's folder; parents outside the data directory let any user through.
     func createFolders(for path: String, logFolder: String?, on disk: PosixDisk)
-        throws(OfflineError)
+        throws(CommandError)
     {
         try withDiskErrors(of: root) { () throws(DiskError) in
             try Paths.createParents(of: root, on: disk)
@@ -119,7 +119,7 @@ extension DataLayout {
     /// - Parameters:
     ///   - writes: false to leave every file as it is; that works on a read-only mount too.
     ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
-    func openStopped(writes: Bool, logFolder: String?) throws(OfflineError) -> DataDirectory {
+    func openStopped(writes: Bool, logFolder: String?) throws(CommandError) -> DataDirectory {
         try checkConsistent()
         let (directory, other) = try withStorageErrors(in: folder) { () throws(StorageError) in
             var directory = try DataDirectory(
@@ -145,7 +145,7 @@ extension DataLayout {
     }
 
     /// Refuses a directory in which a command could see only a part of the data.
-    func checkConsistent() throws(OfflineError) {
+    func checkConsistent() throws(CommandError) {
         guard !isUnmounted else { throw .refused(text(of: .store(.unmounted), walDirectory: "")) }
         guard !marker.isMoving else {
             throw .refused(
@@ -158,7 +158,7 @@ extension DataLayout {
     /// Begins a new store, for a restore or an import.
     ///
     /// - Throws: `occupied` unless the directory is empty but for what Martlet leaves there without a store.
-    func beginStore(logFolder: String?) throws(OfflineError) -> StoreBuilder {
+    func beginStore(logFolder: String?) throws(CommandError) -> StoreBuilder {
         try checkConsistent()
         let disk = disk(inheritsFromParent: true)
         // What an older release left unfinished is finished in its layout, and upgraded by the first start.
@@ -179,7 +179,7 @@ extension DataLayout {
     }
 
     /// Throws what `beginStore` would for a directory that is in use, and changes nothing.
-    func checkUnoccupied() throws(OfflineError) {
+    func checkUnoccupied() throws(CommandError) {
         try checkConsistent()
         let store = hasOldStore ? root : newFolder
         let mayBegin = try withDiskErrors(of: root) { () throws(DiskError) in

@@ -13,7 +13,7 @@ extension DataLayout {
     /// - Throws: if another process uses the directory, or the store and its log in `--wal-dir` do not belong together.
     package func survey(
         etcd: EtcdFiles, logFolder: String?
-    ) throws(OfflineError) -> (store: StoreFinding, etcd: EtcdFinding) {
+    ) throws(CommandError) -> (store: StoreFinding, etcd: EtcdFinding) {
         if isUnmounted { return (.unmounted, .none) }
         try checkMemberIsNotFile()
         if hasOldStore, hasNewStore { return (.duplicate, .none) }
@@ -37,7 +37,7 @@ extension DataLayout {
         return (store, etcdState)
     }
 
-    private func storeState(logFolder: String?) throws(OfflineError) -> (
+    private func storeState(logFolder: String?) throws(CommandError) -> (
         StoreFinding, MigrationState?
     ) {
         try withStorageErrors(in: folder) { () throws(StorageError) in
@@ -52,7 +52,7 @@ extension DataLayout {
         }
     }
 
-    private func checkMemberIsNotFile() throws(OfflineError) {
+    private func checkMemberIsNotFile() throws(CommandError) {
         guard InputFile.isFile(member),
             try !withDiskErrors(of: root, { () throws(DiskError) in try hasMigrationNote() })
         else { return }
@@ -60,7 +60,7 @@ extension DataLayout {
     }
 
     /// What a directory without a store shows of an earlier one.
-    private func formerStoreFinding(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(OfflineError)
+    private func formerStoreFinding(_ etcd: EtcdFiles, _ etcdState: EtcdFinding) throws(CommandError)
         -> StoreFinding
     {
         try withDiskErrors(of: root) { () throws(DiskError) in

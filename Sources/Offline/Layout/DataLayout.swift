@@ -32,7 +32,7 @@ package struct DataLayout {
     /// Looks at a directory, which need not exist.
     ///
     /// - Parameter path: the data directory; the folder of its store stands for it too.
-    package init(_ path: String) throws(OfflineError) {
+    package init(_ path: String) throws(CommandError) {
         let root = Self.root(of: DataDirectory.trimmed(path))
         self.root = root
         (marker, hasOldStore, hasNewStore) = try withDiskErrors(of: root) { () throws(DiskError) in
@@ -128,7 +128,7 @@ package struct DataLayout {
 /// Runs file operations in a data directory, which an error then names.
 func withDiskErrors<Result>(
     of directory: String, _ body: () throws(DiskError) -> Result
-) throws(OfflineError) -> Result {
+) throws(CommandError) -> Result {
     do throws(DiskError) {
         return try body()
     } catch {

@@ -13,7 +13,7 @@ package enum DefaultDataDirectory {
     ///   - isForNewStore: whether a command is to create a store, which it can't do over data in NAME.etcd.
     package static func path(
         _ configuration: Configuration, isCalledEtcd: Bool = false, isForNewStore: Bool = false
-    ) throws(OfflineError) -> String {
+    ) throws(CommandError) -> String {
         let (martletDefault, etcdDefault) = (configuration.dataDirectory, "\(configuration.name).etcd")
         guard !configuration.isDataDirectoryGiven, try !hasData(martletDefault) else { return martletDefault }
         guard InputFile.isDirectory(etcdDefault) else {
@@ -24,7 +24,7 @@ package enum DefaultDataDirectory {
     }
 
     /// A warning if both defaults hold data; nil otherwise.
-    package static func warning(_ configuration: Configuration) throws(OfflineError) -> String? {
+    package static func warning(_ configuration: Configuration) throws(CommandError) -> String? {
         let (martletDefault, etcdDefault) = (configuration.dataDirectory, "\(configuration.name).etcd")
         guard !configuration.isDataDirectoryGiven, try hasData(martletDefault), try hasData(etcdDefault) else {
             return nil
@@ -32,7 +32,7 @@ package enum DefaultDataDirectory {
         return "both \(martletDefault) and \(etcdDefault) hold data, and \(martletDefault) is used: choose one with --data-dir"
     }
 
-    private static func hasData(_ path: String) throws(OfflineError) -> Bool {
+    private static func hasData(_ path: String) throws(CommandError) -> Bool {
         guard InputFile.isDirectory(path) else { return false }
         let snap = "\(path)/member/snap"
         let layout = try DataLayout(path)

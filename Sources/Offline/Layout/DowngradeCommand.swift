@@ -19,7 +19,7 @@ package enum DowngradeCommand {
             fileCount: 0, flags: [], shared: ["data-dir", "name"]),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let layout = try DataLayout(DefaultDataDirectory.path(try flags.configuration()))
         let root = layout.root
         // A move to a volume of its own can only be finished, not undone.
@@ -56,7 +56,7 @@ package enum DowngradeCommand {
     }
 
     /// The older release would refuse such a store too, but without saying what to do.
-    private static func refuseNewerFormat(in layout: DataLayout) throws(OfflineError) {
+    private static func refuseNewerFormat(in layout: DataLayout) throws(CommandError) {
         let state = try withStorageErrors(in: layout.root) { () throws(StorageError) in
             try PageStore.storedState(disk: PosixDisk(), directory: layout.newFolder)
         }

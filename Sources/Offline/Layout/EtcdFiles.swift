@@ -41,7 +41,7 @@ package struct EtcdFiles {
     /// Classifies the files, short of comparing them with a store.
     ///
     /// - Parameter besideStore: whether Martlet has a store here; a WAL alone is then the one that it was made of.
-    func state(besideStore: Bool) throws(OfflineError) -> EtcdFinding {
+    func state(besideStore: Bool) throws(CommandError) -> EtcdFinding {
         let state = try withDiskErrors(of: layout.root) { () throws(DiskError) in
             try stateByNames(besideStore: besideStore)
         }
@@ -82,14 +82,14 @@ package struct EtcdFiles {
         return .complete
     }
 
-    private func directory() throws(OfflineError) -> EtcdDirectory {
+    private func directory() throws(CommandError) -> EtcdDirectory {
         EtcdDirectory(
             database: database,
             logFolder: try withDiskErrors(of: layout.root) { () throws(DiskError) in try walFolder() })
     }
 
     /// Reads etcd's data, which has to be `complete`; etcd can't start as long as the result lives.
-    package func open() throws(OfflineError) -> EtcdMember {
+    package func open() throws(CommandError) -> EtcdMember {
         let directory = try directory()
         let member = try EtcdMember(directory, disk: PosixDisk())
         guard walDirectory.isEmpty || directory.logFolder == walDirectory || !member.isAheadOfLog

@@ -29,7 +29,7 @@ struct LayoutMove {
     // MARK: upgrade
 
     /// Moves the store from DATA to DATA/member/martlet; the marker says "moving" until the store is opened.
-    func upgrade() throws(OfflineError) {
+    func upgrade() throws(CommandError) {
         // Only an older release that was started on the half-filled folder leaves both.
         guard !["\(folder)/identity", parkedIdentity].allSatisfy(InputFile.isFile) else {
             throw .refused(
@@ -108,7 +108,7 @@ struct LayoutMove {
     // MARK: downgrade
 
     /// Moves the store back to DATA.
-    func downgrade() throws(OfflineError) {
+    func downgrade() throws(CommandError) {
         let locks = try withDiskErrors(of: root) { () throws(DiskError) in
             (try disk.lock("\(folder)/LOCK"), try disk.lock("\(root)/LOCK"))
         }
@@ -153,7 +153,7 @@ struct LayoutMove {
         return Paths.resolved("\(folder)/\(name)") == target
     }
 
-    private func checkNamesAreFree() throws(OfflineError) {
+    private func checkNamesAreFree() throws(CommandError) {
         let (taken, links) = try withDiskErrors(of: root) { () throws(DiskError) in
             var taken = layout.marker == .unknown ? [layout.markerPath] : []
             var links: [String] = []

@@ -19,7 +19,7 @@ package struct EtcdDirectory {
     /// Finds both.
     ///
     /// - Parameter given: where the log lies, if not beside the database.
-    package init(_ path: String, logFolder given: String, disk: any Disk) throws(OfflineError) {
+    package init(_ path: String, logFolder given: String, disk: any Disk) throws(CommandError) {
         let candidates = ["\(path)/snap", "\(path)/member/snap", path]
         // The last is the folder that a migration moved aside; its WAL stayed beside it.
         let isKept = path.split(separator: "/").last?.hasPrefix("snap.etcd") == true
@@ -42,7 +42,7 @@ package struct EtcdDirectory {
     }
 
     /// Whether etcd began here and persisted nothing: it was stopped during its first start.
-    func isUnused(disk: any Disk) throws(OfflineError) -> Bool {
+    func isUnused(disk: any Disk) throws(CommandError) -> Bool {
         let database = try openDatabase()
         let hasContent = try withFileErrors(database.path) { () throws(BoltError) in
             let bolt = try BoltDatabase(database)
@@ -65,7 +65,7 @@ package struct EtcdDirectory {
     /// alone.
     ///
     /// From then on etcd can't open the file as long as it is open here.
-    static func checkStandalone(_ database: InputFile, disk: any Disk) throws(OfflineError) {
+    static func checkStandalone(_ database: InputFile, disk: any Disk) throws(CommandError) {
         try lockAgainstEtcd(of: database)
         let folder = DataDirectory.parent(of: database.path)
         let member = folder.hasSuffix("/snap") ? DataDirectory.parent(of: folder) : "\(folder)/.."
@@ -78,12 +78,12 @@ package struct EtcdDirectory {
     }
 
     /// Opens the database; an etcd that is started meanwhile waits until the result is gone.
-    func openStore() throws(OfflineError) -> EtcdStore {
+    func openStore() throws(CommandError) -> EtcdStore {
         try EtcdStore(try openDatabase())
     }
 
     /// Opens the database file, or an empty database if it is missing or has no bytes: the WAL may rebuild it.
-    private func openDatabase() throws(OfflineError) -> InputFile {
+    private func openDatabase() throws(CommandError) -> InputFile {
         guard Paths.status(ofFile: database)?.byteCount ?? 0 == 0 else {
             let file = try InputFile(database)
             try Self.lockAgainstEtcd(of: file)
@@ -95,14 +95,14 @@ package struct EtcdDirectory {
             _ = writer.finishPass()
         }
         let scratch = try ScratchFile(for: database, beside: logFolder)
-        try writer.output.withUnsafeBufferPointer { (bytes) throws(OfflineError) in
+        try writer.output.withUnsafeBufferPointer { (bytes) throws(CommandError) in
             try scratch.write(UnsafeRawBufferPointer(bytes), at: 0)
         }
         return try scratch.intoInputFile()
     }
 
     /// Locks a database before anything of it is read: etcd would write over pages that are still to be read.
-    private static func lockAgainstEtcd(of database: InputFile) throws(OfflineError) {
+    private static func lockAgainstEtcd(of database: InputFile) throws(CommandError) {
         guard database.lockShared() else {
             throw .refused(
                 "\(database.path) is in use: stop etcd first, or import a snapshot from "
@@ -111,7 +111,7 @@ package struct EtcdDirectory {
     }
 
     /// What the log has after the database's last entry.
-    func replay(after store: EtcdStore, disk: any Disk) throws(OfflineError) -> EtcdReplay {
+    func replay(after store: EtcdStore, disk: any Disk) throws(CommandError) -> EtcdReplay {
         try replay(log(after: store, disk: disk), on: store)
     }
 
@@ -120,14 +120,14 @@ package struct EtcdDirectory {
     /// - Parameter isCompared: whether it is to be compared with those of other members; then it has more of the past.
     func log(
         after store: EtcdStore, isCompared: Bool = false, disk: any Disk
-    ) throws(OfflineError) -> EtcdLog {
+    ) throws(CommandError) -> EtcdLog {
         let index = store.consistentIndex
         return try EtcdLog(
             try files(from: index + 1, andOneBefore: isCompared, disk: disk), after: index)
     }
 
     /// The requests of a log that follows on a database.
-    func replay(_ log: EtcdLog, on store: EtcdStore) throws(OfflineError) -> EtcdReplay {
+    func replay(_ log: EtcdLog, on store: EtcdStore) throws(CommandError) -> EtcdReplay {
         let index = store.consistentIndex
         // A restore puts its keys into the database alone, and a leader's snapshot does the same.
         guard index > 0 || log.snapshotIndex == 0 || store.hasKeys else {
@@ -145,7 +145,7 @@ package struct EtcdDirectory {
     /// The log's files from the one that has an entry, or from the one before.
     private func files(
         from index: UInt64, andOneBefore: Bool, disk: any Disk
-    ) throws(OfflineError) -> [EtcdLogFile] {
+    ) throws(CommandError) -> [EtcdLogFile] {
         let names: [String]
         do throws(DiskError) {
             names = try disk.list(logFolder)

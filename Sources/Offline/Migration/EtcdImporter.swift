@@ -20,7 +20,7 @@ final class EtcdImporter {
         self.cluster = cluster
     }
 
-    func run() throws(OfflineError) {
+    func run() throws(CommandError) {
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
             try FormatTable(connection: connection).beginCluster()
@@ -47,12 +47,12 @@ final class EtcdImporter {
 
     private func readingSource<Result>(
         _ body: () throws(BoltError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         try withFileErrors(source.file.path, body)
     }
 
     /// Copies all changes; returns the revision that a record without a change raised the store to.
-    private func copyHistory() throws(OfflineError) -> Int64? {
+    private func copyHistory() throws(CommandError) -> Int64? {
         guard let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") })
         else {
             guard source.recordCount == 0 else { throw sourceChangedError("the bucket \"key\" is gone") }
@@ -79,7 +79,7 @@ final class EtcdImporter {
     }
 
     /// What was checked is not what is read now.
-    private func sourceChangedError(_ reason: String) -> OfflineError {
+    private func sourceChangedError(_ reason: String) -> CommandError {
         .corrupt(file: source.file.path, reason: "it changed while it was read: \(reason)")
     }
 

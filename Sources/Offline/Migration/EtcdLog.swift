@@ -80,14 +80,14 @@ struct EtcdLog {
     /// Reads files that follow on one another.
     ///
     /// - Throws: `damaged` for anything but a record that is cut off at the end of the last file.
-    init(_ files: [EtcdLogFile], after index: UInt64) throws(OfflineError) {
+    init(_ files: [EtcdLogFile], after index: UInt64) throws(CommandError) {
         after = index
         for (position, file) in files.enumerated() {
             try read(file, isLast: position == files.count - 1)
         }
     }
 
-    private mutating func read(_ file: EtcdLogFile, isLast: Bool) throws(OfflineError) {
+    private mutating func read(_ file: EtcdLogFile, isLast: Bool) throws(CommandError) {
         var offset = 0
         while offset + 8 <= file.bytes.count {
             let lengthField = file.bytes.withUnsafeBytes { $0.boltInteger(at: offset, as: UInt64.self) }
@@ -139,7 +139,7 @@ struct EtcdLog {
     /// now, or has more behind it, is damage.
     private mutating func handleBadRecord(
         _ file: EtcdLogFile, _ offset: Int, _ isLast: Bool, _ reason: String
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         guard isLast, Self.isTorn(file.bytes, from: offset) else {
             throw Self.corruptionError(file, offset, reason)
         }
@@ -211,7 +211,7 @@ struct EtcdLog {
 
     private static func corruptionError(
         _ file: EtcdLogFile, _ offset: Int, _ reason: String
-    ) -> OfflineError {
+    ) -> CommandError {
         .corrupt(file: file.path, reason: "the log is corrupt at offset \(offset): \(reason)")
     }
 

@@ -26,7 +26,7 @@ package final class EtcdMember {
     private let v2Content: EtcdV2Content
 
     /// Reads the log of a member, and from its database who belongs to the cluster.
-    package init(_ directory: EtcdDirectory, disk: any Disk) throws(OfflineError) {
+    package init(_ directory: EtcdDirectory, disk: any Disk) throws(CommandError) {
         let store = try directory.openStore()
         let log = try directory.log(after: store, isCompared: true, disk: disk)
         guard let owner = log.owner else {
@@ -82,7 +82,7 @@ package final class EtcdMember {
     }
 
     /// Makes the tables of a new store, with all that the member had.
-    func copy(into builder: StoreBuilder) throws(OfflineError) {
+    func copy(into builder: StoreBuilder) throws(CommandError) {
         let cluster = NewCluster(members: members.rows, identity: identity)
         try EtcdImporter(store, into: builder, cluster: cluster).run()
         try replay.run(on: builder, cluster: cluster)

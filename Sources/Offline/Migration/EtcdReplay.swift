@@ -41,7 +41,7 @@ struct EtcdReplay {
     ///   - alarms: what is raised in `database`.
     init(
         _ log: EtcdLog, after index: UInt64, path: String, alarms: [AlarmRow] = []
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let last = log.entries.last?.index ?? index
         guard log.outline.committed <= last else {
             // Its leader had sent it a snapshot, which was not yet its database when it stopped.
@@ -85,7 +85,7 @@ struct EtcdReplay {
     private static func failure(
         _ error: EtcdRequestError, _ entry: UInt64, _ log: EtcdLog, after index: UInt64,
         _ path: String
-    ) -> OfflineError {
+    ) -> CommandError {
         switch error {
         case .wire(let error): .corrupt(file: path, reason: "entry \(entry): \(error)")
         case .unknown(let field):
@@ -108,7 +108,7 @@ struct EtcdReplay {
         + "snapshot save\""
 
     /// Carries the requests out, in the order of the log.
-    func run(on builder: StoreBuilder, cluster: NewCluster) throws(OfflineError) {
+    func run(on builder: StoreBuilder, cluster: NewCluster) throws(CommandError) {
         guard !steps.isEmpty else { return }
         let progress = Progress(
             "replaying the log", total: UInt64(steps.count), isQuiet: builder.isQuiet)
@@ -154,7 +154,7 @@ struct EtcdReplay {
     /// Carries a request out; false if it is refused.
     private func apply(
         _ step: Step, by applier: EtcdApplier, _ store: String
-    ) throws(OfflineError) -> Bool {
+    ) throws(CommandError) -> Bool {
         let outcome: EtcdOutcome
         do throws(RequestFailure) {
             outcome = try applier.apply(step.body, by: step.authority)

@@ -27,7 +27,7 @@ final class EtcdStore {
 
     private static let metaBucket = "meta"
 
-    init(_ file: InputFile) throws(OfflineError) {
+    init(_ file: InputFile) throws(CommandError) {
         self.file = file
         let bolt = try withFileErrors(file.path) { () throws(BoltError) in try BoltDatabase(file) }
         self.bolt = bolt
@@ -79,7 +79,7 @@ final class EtcdStore {
         return parsed.main
     }
 
-    private func checkVersion() throws(OfflineError) {
+    private func checkVersion() throws(CommandError) {
         guard let storageVersion else { return }
         let parts = storageVersion.split(separator: ".").compactMap { Int($0) }
         guard parts.count == 3, parts[0] == 3, parts[1] <= 7 else {
@@ -90,7 +90,7 @@ final class EtcdStore {
     }
 
     /// The revision of the last change, found by reading every key; 1 if there is none.
-    func lastRevision() throws(OfflineError) -> Int64 {
+    func lastRevision() throws(CommandError) -> Int64 {
         try withFileErrors(file.path) { () throws(BoltError) in
             var revision: Int64 = 1
             let changes = try bolt.bucket("key")
@@ -102,7 +102,7 @@ final class EtcdStore {
     }
 
     /// Looks at every page and record, and says what there is.
-    func verify(isQuiet: Bool) throws(OfflineError) -> MartletImage.Summary {
+    func verify(isQuiet: Bool) throws(CommandError) -> MartletImage.Summary {
         let progress = Progress("checking the database", total: bolt.pageCount, isQuiet: isQuiet)
         var stats = EtcdBucketStats()
         try withFileErrors(file.path) { () throws(BoltError) in

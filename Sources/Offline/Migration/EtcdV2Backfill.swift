@@ -19,14 +19,14 @@ package struct EtcdV2Backfill {
     }
 
     /// Adds the keys, if a store that came from etcd never had a tree; returns what is to be said of it, or nil.
-    package func add() throws(OfflineError) -> String? {
+    package func add() throws(CommandError) -> String? {
         guard
             try withStorageErrors(
                 in: directory.path, { () throws(StorageError) in try files.needsV2Check() })
         else { return nil }
         let store: StoppedStore
         let (hasTree, isSingleNode): (Bool, Bool)
-        do throws(OfflineError) {
+        do throws(CommandError) {
             store = try StoppedStore(directory)
             _ = try store.applyUncommitted()
             (hasTree, isSingleNode) = try store.read { (connection) throws(StorageError) in
@@ -40,7 +40,7 @@ package struct EtcdV2Backfill {
             return "could not check \(files.keptPath) for API v2 keys: \(error)"
         }
         let outcome: EtcdV2Outcome
-        do throws(OfflineError) {
+        do throws(CommandError) {
             outcome = hasTree ? .imported(keys: 0) : try add(to: store, isSingleNode: isSingleNode)
         } catch {
             guard !isSingleNode else { throw error }
@@ -58,10 +58,10 @@ package struct EtcdV2Backfill {
 
     /// - Parameter isSingleNode: whether no other member has to get the same. If there are others, nobody knows whose files
     ///   have most, and the keys are only counted.
-    private func add(to store: StoppedStore, isSingleNode: Bool) throws(OfflineError) -> EtcdV2Outcome {
+    private func add(to store: StoppedStore, isSingleNode: Bool) throws(CommandError) -> EtcdV2Outcome {
         let disk = directory.disk
         let content: EtcdV2Content
-        do throws(OfflineError) {
+        do throws(CommandError) {
             let layout = try EtcdDirectory(files.keptPath, logFolder: logFolder, disk: disk)
             content = EtcdV2Content(
                 beside: try layout.openStore(), logFolder: layout.logFolder, disk: disk)

@@ -39,7 +39,7 @@ enum EtcdV2Content {
             self = .none
             return
         }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             self = .keys(
                 try EtcdV2Keys(beside: database, logFolder: logFolder, disk: disk))
         } catch {
@@ -48,7 +48,7 @@ enum EtcdV2Content {
     }
 
     /// Copies the keys into a store that has none.
-    func copy(into target: any TableTarget) throws(OfflineError) -> EtcdV2Outcome {
+    func copy(into target: any TableTarget) throws(CommandError) -> EtcdV2Outcome {
         switch self {
         case .none: .imported(keys: 0)
         case .keys(let keys): .imported(keys: try keys.write(to: target))
@@ -103,7 +103,7 @@ struct EtcdV2Keys {
     /// Reads what lies beside a database.
     fileprivate init(
         beside database: EtcdStore, logFolder: String, disk: any Disk
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let (snapshot, index) = try Self.snapshot(
             in: DataDirectory.parent(of: database.file.path), disk)
         self.init(snapshot)
@@ -113,7 +113,7 @@ struct EtcdV2Keys {
     /// The newest snapshot that can be read, with the entry that it ends with.
     private static func snapshot(
         in folder: String, _ disk: any Disk
-    ) throws(OfflineError) -> (EtcdV2Snapshot, UInt64) {
+    ) throws(CommandError) -> (EtcdV2Snapshot, UInt64) {
         guard InputFile.isDirectory(folder) else { return (EtcdV2Snapshot(), 0) }
         for name in try names(in: folder, disk).reversed() where name.hasSuffix(".snap") {
             let parts = name.dropLast(5).split(separator: "-")
@@ -140,7 +140,7 @@ struct EtcdV2Keys {
     /// Reads what the log has behind an entry, a file at a time.
     private mutating func read(
         _ folder: String, after index: UInt64, _ disk: any Disk
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let files = try Self.names(in: folder, disk).compactMap { name in
             EtcdLogFile.numbers(ofName: name).map { (name: name, numbers: $0) }
         }
@@ -185,7 +185,7 @@ struct EtcdV2Keys {
         }
     }
 
-    private static func names(in folder: String, _ disk: any Disk) throws(OfflineError) -> [String]
+    private static func names(in folder: String, _ disk: any Disk) throws(CommandError) -> [String]
     {
         do throws(DiskError) {
             return try disk.list(folder)
@@ -194,7 +194,7 @@ struct EtcdV2Keys {
         }
     }
 
-    private static func content(of path: String) throws(OfflineError) -> [UInt8] {
+    private static func content(of path: String) throws(CommandError) -> [UInt8] {
         let file = try InputFile(path)
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Int(file.byteCount))
@@ -217,14 +217,14 @@ struct EtcdV2Keys {
     // MARK: into the tables
 
     /// Writes them into a store that has none; returns how many keys there are in the end.
-    func write(to target: any TableTarget) throws(OfflineError) -> Int {
+    func write(to target: any TableTarget) throws(CommandError) -> Int {
         let tables = try withStorageErrors(in: target.path) { () throws(StorageError) in
             try KeyReader(connection: target.openConnection()).tree
         }
         let tree = V2Tree(tables, removalsMax: Int(Int32.max))
         var batch = (steps: 0, bytes: 0)
         /// - Parameter body: returns how many bytes it has written, about.
-        func write(_ body: () throws(StorageError) -> Int) throws(OfflineError) {
+        func write(_ body: () throws(StorageError) -> Int) throws(CommandError) {
             if batch.steps >= Self.stepsPerBatch || batch.bytes >= Self.bytesPerBatch {
                 try target.commit()
                 try target.begin()
@@ -275,7 +275,7 @@ struct EtcdV2Keys {
     }
 
     /// The next node of the snapshot, which was read before.
-    private func next(_ nodes: inout EtcdV2Nodes?) throws(OfflineError) -> TreeNode? {
+    private func next(_ nodes: inout EtcdV2Nodes?) throws(CommandError) -> TreeNode? {
         do throws(JSONError) {
             return try nodes?.next()
         } catch {

@@ -66,18 +66,18 @@ package struct MigrationFiles: Sendable {
     // MARK: pages
 
     /// Makes the pages of a new store out of what the member has.
-    package func makeImage(of member: EtcdMember) throws(OfflineError) -> MigrationImage {
-        try makeImage { (builder) throws(OfflineError) in try member.copy(into: builder) }
+    package func makeImage(of member: EtcdMember) throws(CommandError) -> MigrationImage {
+        try makeImage { (builder) throws(CommandError) in try member.copy(into: builder) }
     }
 
     /// The same of what a node of k8s-dqlite has.
-    package func makeImage(of node: K8sDqliteNode) throws(OfflineError) -> MigrationImage {
-        try makeImage { (builder) throws(OfflineError) in try node.copy(into: builder) }
+    package func makeImage(of node: K8sDqliteNode) throws(CommandError) -> MigrationImage {
+        try makeImage { (builder) throws(CommandError) in try node.copy(into: builder) }
     }
 
     private func makeImage(
-        _ copy: (StoreBuilder) throws(OfflineError) -> Void
-    ) throws(OfflineError) -> MigrationImage {
+        _ copy: (StoreBuilder) throws(CommandError) -> Void
+    ) throws(CommandError) -> MigrationImage {
         let builder = try StoreBuilder(in: directory)
         try copy(builder)
         // etcd's ids repeat after a restore or a rollback. Without an incarnation until its first leader, the new store
@@ -101,7 +101,7 @@ package struct MigrationFiles: Sendable {
         return image
     }
 
-    private func describe(_ path: String) throws(OfflineError) -> MigrationImage {
+    private func describe(_ path: String) throws(CommandError) -> MigrationImage {
         let file = try InputFile(path)
         let digest = SHA256()
         try file.forEachChunk(upTo: file.byteCount) { (chunk, _) in digest.update(chunk) }
@@ -128,7 +128,7 @@ package struct MigrationFiles: Sendable {
     /// - Returns: false if the other member stopped answering; what has come stays.
     package func fetch(
         _ image: MigrationImage, requestChunk: (_ offset: UInt64) -> [UInt8]?
-    ) throws(OfflineError) -> Bool {
+    ) throws(CommandError) -> Bool {
         let target = imagePath(image)
         let scratch = "\(target).part"
         let isComplete = try withStorageErrors(in: path) { () throws(StorageError) -> Bool in
@@ -174,7 +174,7 @@ package struct MigrationFiles: Sendable {
     /// - Parameter termMin: this member's own term under etcd; Raft raises the other members to it.
     package func install(
         _ image: MigrationImage, identity: Identity, termMin: UInt64, seed: UInt64
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let database = try MartletImage(try InputFile(imagePath(image)))
         let builder = try StoreBuilder(in: directory)
         let start = try withStorageErrors(in: path) { () throws(StorageError) in
@@ -186,18 +186,18 @@ package struct MigrationFiles: Sendable {
     }
 
     /// Who belongs to the cluster by pages that this member holds.
-    package func members(of image: MigrationImage) throws(OfflineError) -> [MemberRow] {
+    package func members(of image: MigrationImage) throws(CommandError) -> [MemberRow] {
         try members(in: MartletImage(try InputFile(imagePath(image))))
     }
 
-    private func members(in database: MartletImage) throws(OfflineError) -> [MemberRow] {
+    private func members(in database: MartletImage) throws(CommandError) -> [MemberRow] {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try MemberTable(connection: database.connection).all()
         }
     }
 
     /// Makes the directory that of a member which fetches everything from others.
-    package func join(_ identity: Identity, members: [MemberRow]) throws(OfflineError) {
+    package func join(_ identity: Identity, members: [MemberRow]) throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try directory.removeStore()
             try directory.setIdentity(StoredIdentity(identity, peers: members))

@@ -14,7 +14,7 @@ enum ArchiveLocation {
 
     /// Lists the archive of a backup directory or bucket; the archive's own folder may be named too.
     @Sendable
-    static func open(_ text: String) throws(OfflineError) -> ArchiveCatalog {
+    static func open(_ text: String) throws(CommandError) -> ArchiveCatalog {
         let makeStore = try stores(at: text)
         let scheduled = scheduledBackups(in: makeStore(""))
         for root in [folder, ""] {
@@ -44,7 +44,7 @@ enum ArchiveLocation {
         }
     }
 
-    private static func stores(at text: String) throws(OfflineError) -> (String) -> any ArchiveStore
+    private static func stores(at text: String) throws(CommandError) -> (String) -> any ArchiveStore
     {
         guard text.contains("://") else {
             guard InputFile.isDirectory(text) else {
@@ -71,7 +71,7 @@ enum ArchiveLocation {
 
     /// The text of a small file; nil if it cannot be read.
     static func readText(_ path: String) -> String? {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             return String(
                 decoding: try InputFile.contents(of: path, bytesMax: 1 << 20), as: UTF8.self)
         } catch {

@@ -18,7 +18,7 @@ struct BackupCommands {
             restore without flags returns. It goes by the names of the files; "martlet backup verify" reads them.
             A bucket is accessed with the same AWS_* variables as in the server.
             """
-        ) { (command) throws(OfflineError) in try command.list() },
+        ) { (command) throws(CommandError) in try command.list() },
         command(
             "verify", "prove that a continuous backup can be restored",
             """
@@ -27,7 +27,7 @@ struct BackupCommands {
             can still be restored; also if a restore without --to would refuse, as it does when the place holds
             newer changes. It needs space for one copy of the database in TMPDIR, or in /var/tmp.
             """
-        ) { (command) throws(OfflineError) in try command.verify() },
+        ) { (command) throws(CommandError) in try command.verify() },
     ]
 
     /// How long the archive is given beyond its objective to reach a scheduled backup.
@@ -40,7 +40,7 @@ struct BackupCommands {
 
     private static func command(
         _ name: String, _ purpose: String, _ summary: String,
-        _ run: @escaping @Sendable (BackupCommands) throws(OfflineError) -> Void
+        _ run: @escaping @Sendable (BackupCommands) throws(CommandError) -> Void
     ) -> Command {
         let form = CommandSpec(
             usage: "backup \(name) DIR|s3://BUCKET/PREFIX", purpose: purpose, summary: summary,
@@ -50,7 +50,7 @@ struct BackupCommands {
                 OutputFormat.flag,
             ],
             shared: [])
-        return Command(words: ["backup", name], spec: form) { (flags) throws(OfflineError) in
+        return Command(words: ["backup", name], spec: form) { (flags) throws(CommandError) in
             let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
             var catalog = try ArchiveLocation.open(flags.files[0])
             let timeline = try catalog.timeline(named: text)
@@ -61,11 +61,11 @@ struct BackupCommands {
     private var timelines: [UInt64] { named.timeline.map { [$0] } ?? catalog.timelines }
 
     /// What a restore without `--to` returns.
-    private func newest(in catalog: ArchiveCatalog) -> Result<ArchiveTarget, OfflineError> {
-        Result { () throws(OfflineError) in try catalog.resolve(nil, on: named.timeline) }
+    private func newest(in catalog: ArchiveCatalog) -> Result<ArchiveTarget, CommandError> {
+        Result { () throws(CommandError) in try catalog.resolve(nil, on: named.timeline) }
     }
 
-    private static func fields(_ newest: Result<ArchiveTarget, OfflineError>) -> [(String, JSON)] {
+    private static func fields(_ newest: Result<ArchiveTarget, CommandError>) -> [(String, JSON)] {
         switch newest {
         case .success(let target): [("default_restore", JSON(target.fields)), ("refusal", .null)]
         case .failure(let error): [("default_restore", .null), ("refusal", JSON("\(error)"))]
@@ -87,7 +87,7 @@ struct BackupCommands {
 
     // MARK: list
 
-    private func list() throws(OfflineError) {
+    private func list() throws(CommandError) {
         let listed = timelines.map { timeline in
             let chains = Array(catalog.ownChains(of: timeline).reversed())
             let fields = printHeading(timeline)
@@ -181,7 +181,7 @@ struct BackupCommands {
 
     // MARK: verify
 
-    private func verify() throws(OfflineError) {
+    private func verify() throws(CommandError) {
         var (verified, faults): ([JSON], [String]) = ([], [])
         for timeline in timelines {
             let fields = printHeading(timeline)
@@ -222,7 +222,7 @@ struct BackupCommands {
     }
 
     /// A running cluster's scheduled backup can be ahead of its archive for as long as the objective allows.
-    private func newestOnceCaughtUp() throws(OfflineError) -> Result<ArchiveTarget, OfflineError> {
+    private func newestOnceCaughtUp() throws(CommandError) -> Result<ArchiveTarget, CommandError> {
         var catalog = catalog
         while case .failure = newest(in: catalog), let chain = catalog.chains.first,
             let base = chain.bases.last,

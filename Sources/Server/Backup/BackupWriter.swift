@@ -12,7 +12,7 @@ internal import Storage
 /// Why a backup was not made.
 enum BackupError: Error, CustomStringConvertible {
     case storage(StorageError)
-    case output(OfflineError)
+    case output(CommandError)
     /// `foreign`: how many backups of other clusters lie there, which this one does not remove.
     case noSpace(directory: String, needed: UInt64, free: UInt64, foreign: Int)
     /// The pages it pins take too much memory: the disk is too slow for how much is written.
@@ -93,9 +93,9 @@ struct BackupWriter {
 
     /// Reads a copy back, checks it, and gives it its name.
     func finish(_ copy: Copy) throws(BackupError) -> Report {
-        try withOutputErrors { () throws(OfflineError) in
+        try withOutputErrors { () throws(CommandError) in
             try copy.output.finish(byteCount: copy.byteCount, proceed: throwIfStopping) {
-                (path) throws(OfflineError) in
+                (path) throws(CommandError) in
                 let file = try SnapshotFile(path: path)
                 try file.checkIntegrity(isQuiet: true, proceed: throwIfStopping)
                 try MartletImage(file.file).verify(until: stopping)
@@ -120,7 +120,7 @@ struct BackupWriter {
         }
         try checkSpace(for: source.totalBytes)
         let name = try currentName(revision: source.state.header.revision)
-        let output = try withOutputErrors { () throws(OfflineError) in
+        let output = try withOutputErrors { () throws(CommandError) in
             try OutputFile(
                 "\(directory)/\(name.text)", disk: disk, unfinishedSuffix: unfinishedSuffix)
         }
@@ -134,7 +134,7 @@ struct BackupWriter {
         ".\(identity.memberID.idText)\(OutputFile.unfinishedSuffix)"
     }
 
-    private func throwIfStopping() throws(OfflineError) {
+    private func throwIfStopping() throws(CommandError) {
         guard !stopping.isTriggered else { throw .refused("\(BackupError.stopped)") }
     }
 
@@ -175,7 +175,7 @@ struct BackupWriter {
             guard count > 0 else { return offset }
             onProgress(source)
             if chunk.isEmpty { continue }
-            try withOutputErrors { () throws(OfflineError) in
+            try withOutputErrors { () throws(CommandError) in
                 try withFileErrors(output.path) { () throws(BoltError) in
                     try output.write(chunk, at: offset)
                 }
@@ -300,9 +300,9 @@ struct BackupWriter {
     }
 
     private func withOutputErrors<Result>(
-        _ body: () throws(OfflineError) -> Result
+        _ body: () throws(CommandError) -> Result
     ) throws(BackupError) -> Result {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             return try body()
         } catch {
             throw stopping.isTriggered ? .stopped : .output(error)

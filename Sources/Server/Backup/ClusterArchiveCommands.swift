@@ -23,21 +23,21 @@ struct ClusterArchiveCommands {
             an operand it reads the place that the cluster names. It needs space for one copy of the database in
             TMPDIR, or in /var/tmp.
             """, wait: "1m"
-        ) { (command) throws(OfflineError) in try command.check() },
+        ) { (command) throws(CommandError) in try command.check() },
         command(
             "now", "write a new base to the archive",
             """
             Makes the cluster write a new base, and waits until it is complete. If a copy of the cluster has written
             to the archive too, the base starts a new chain, which restores then take for the newest.
             """, wait: "1h"
-        ) { (command) throws(OfflineError) in try command.takeBase() },
+        ) { (command) throws(CommandError) in try command.takeBase() },
         command(
             "off", "tell the cluster that it has no archive any more",
             """
             Ends the alerts of a cluster whose archive is no longer written. First restart every member without
             --martlet-backup-continuous. The files of the archive stay.
             """, wait: nil
-        ) { (command) throws(OfflineError) in try command.disable() },
+        ) { (command) throws(CommandError) in try command.disable() },
     ]
 
     private static let pollMicroseconds: UInt32 = 500_000
@@ -52,7 +52,7 @@ struct ClusterArchiveCommands {
 
     private static func command(
         _ usage: String, _ purpose: String, _ summary: String, wait: String?,
-        _ run: @escaping @Sendable (ClusterArchiveCommands) throws(OfflineError) -> Void
+        _ run: @escaping @Sendable (ClusterArchiveCommands) throws(CommandError) -> Void
     ) -> Command {
         let waitFlags = wait.map {
             [CommandFlag("wait", default: $0, "How long to wait for the archive.")]
@@ -64,7 +64,7 @@ struct ClusterArchiveCommands {
             fileCount: 0, takesMoreFiles: usage.contains(" "),
             flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all, shared: [])
         return Command(words: ["backup", String(usage.prefix { $0 != " " })], spec: form) {
-            (flags) throws(OfflineError) in
+            (flags) throws(CommandError) in
             let text = wait == nil ? "0s" : flags.text("wait")
             guard let span = GoDuration.parse(text), span >= .zero else {
                 throw .usage("--wait: \"\(text)\" is not valid: expected a duration such as 90s")
@@ -79,7 +79,7 @@ struct ClusterArchiveCommands {
 
     // MARK: the commands
 
-    private func check() throws(OfflineError) {
+    private func check() throws(CommandError) {
         guard flags.operands.count <= 1 else {
             throw .usage("expected at most one place; see --help")
         }
@@ -87,7 +87,7 @@ struct ClusterArchiveCommands {
         let location = if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
         let (record, began) = (try sendRequest(.check), MonotonicClock.now)
         let (catalog, target) = try retrying {
-            () throws(OfflineError) -> (ArchiveCatalog, ArchiveTarget) in
+            () throws(CommandError) -> (ArchiveCatalog, ArchiveTarget) in
             let catalog = try ArchiveLocation.open(location)
             let target = try catalog.resolve(nil, on: nil)
             guard target.chain.name.timeline == record.timeline else {
@@ -139,7 +139,7 @@ struct ClusterArchiveCommands {
         ])
     }
 
-    private func takeBase() throws(OfflineError) {
+    private func takeBase() throws(CommandError) {
         let before = try authorizedReports()
         try requireArchive(before)
         if before.contains(where: { $0.archive?.hasConflict == true }) {
@@ -148,7 +148,7 @@ struct ClusterArchiveCommands {
                     + "on, and the other's only with --timeline")
         }
         let record = try sendRequest(.requestBase)
-        let progress = try retrying { () throws(OfflineError) -> ArchiveProgress in
+        let progress = try retrying { () throws(CommandError) -> ArchiveProgress in
             let writers = try writers()
             guard let first = writers.first else {
                 throw .refused("no member writes the archive: \"martlet status\" says why")
@@ -169,7 +169,7 @@ struct ClusterArchiveCommands {
         try output.finish([("chain", JSON(progress.chain)), ("revision", JSON(progress.revision))])
     }
 
-    private func disable() throws(OfflineError) {
+    private func disable() throws(CommandError) {
         let reports = try authorizedReports()
         let configured = reports.filter { $0.has(.archives) }.map { name(of: $0.id, in: reports) }
         guard configured.isEmpty else {
@@ -190,7 +190,7 @@ struct ClusterArchiveCommands {
 
     // MARK: the cluster
 
-    private func sendRequest(_ action: ArchiveRequest.Action) throws(OfflineError) -> ArchiveRecord {
+    private func sendRequest(_ action: ArchiveRequest.Action) throws(CommandError) -> ArchiveRecord {
         try EndpointFlags.withClientErrors { () throws(ClientError) in
             do throws(ClientError) {
                 return try client.attempt(.archive, ArchiveRequest(action).encoded())
@@ -208,34 +208,34 @@ struct ClusterArchiveCommands {
         "the leader or this endpoint runs an older release, or is not Martlet"
 
     /// Those of the members that respond.
-    private func reports() throws(OfflineError) -> [MemberReport] {
+    private func reports() throws(CommandError) -> [MemberReport] {
         (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
     }
 
     /// The same, after a request through the log has shown that the cluster lets the caller use these commands.
-    private func authorizedReports() throws(OfflineError) -> [MemberReport] {
+    private func authorizedReports() throws(CommandError) -> [MemberReport] {
         _ = try sendRequest(.read)
         return try reports()
     }
 
     /// What the members that write the archive say of it.
-    private func writers() throws(OfflineError) -> [ArchiveProgress] {
+    private func writers() throws(CommandError) -> [ArchiveProgress] {
         try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
     }
 
-    private func requireArchive(_ reports: [MemberReport]) throws(OfflineError) {
+    private func requireArchive(_ reports: [MemberReport]) throws(CommandError) {
         guard !reports.contains(where: { $0.has(.archives) }) else { return }
         throw .refused("no member that responds has --martlet-backup-continuous")
     }
 
-    private func clusterArchiveLocation() throws(OfflineError) -> String {
+    private func clusterArchiveLocation() throws(CommandError) -> String {
         let response: ChangesResponse = try client.call(
             .changes, ChangesRequest.with { $0.key = [0] })
         guard response.archive.isEmpty else { return response.archive }
         throw .usage("this member does not know where the archive is: name the directory or bucket")
     }
 
-    private func membersWithoutFlags() throws(OfflineError) -> [String] {
+    private func membersWithoutFlags() throws(CommandError) -> [String] {
         let reports = try reports()
         return reports.filter { $0.has(.lacksArchiveFlags) }.map { name(of: $0.id, in: reports) }
     }
@@ -245,7 +245,7 @@ struct ClusterArchiveCommands {
     }
 
     /// Repeats an attempt until it succeeds; after `--wait`, its last error is the command's.
-    private func retrying<Result>(_ attempt: () throws(OfflineError) -> Result) throws(OfflineError)
+    private func retrying<Result>(_ attempt: () throws(CommandError) -> Result) throws(CommandError)
         -> Result
     {
         // One attempt can wait much longer for a bucket or a disk that does not respond.
@@ -264,7 +264,7 @@ struct ClusterArchiveCommands {
         }
         var pause = Self.pollMicroseconds / 4
         while true {
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 return try attempt()
             } catch .refused(let reason) {
                 guard MonotonicClock.now < deadline else {

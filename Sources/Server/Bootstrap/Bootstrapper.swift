@@ -76,7 +76,7 @@ struct Bootstrapper {
     }
 
     private func setSupersededStoreAside() throws(NodeError) {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             guard let kept = try SupersededStore.setAside(in: directory) else { return }
             logger.warning(
                 """

@@ -23,7 +23,7 @@ enum CheckCommand {
             fileCount: 0, flags: [], shared: FlagTable.all.map(\.name)),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let given = LocalMember(
             source: flags.sharedArguments.isEmpty ? "the defaults" : "the command line",
             arguments: flags.sharedArguments, environment: ProcessArguments.environment,

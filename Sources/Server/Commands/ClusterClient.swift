@@ -30,7 +30,7 @@ final class ClusterClient {
     /// Makes a call; an error of the cluster ends the command.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
-    ) throws(OfflineError) -> Response {
+    ) throws(CommandError) -> Response {
         try EndpointFlags.withClientErrors { () throws(ClientError) in try attempt(method, request.encoded())
         }
     }

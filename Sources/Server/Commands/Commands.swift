@@ -37,7 +37,7 @@ extension Command {
     /// Reads the first words of a command line.
     ///
     /// - Throws: `usage` for words that are no command.
-    static func request(_ arguments: [String]) throws(OfflineError) -> Request {
+    static func request(_ arguments: [String]) throws(CommandError) -> Request {
         guard let first = arguments.first, !first.hasPrefix("-") else { return .serve(arguments) }
         let rest = Array(arguments.dropFirst())
         if first == "version", rest.isEmpty { return .serve(["--version"]) }

@@ -41,7 +41,7 @@ struct EndpointFlags {
     private var allowsPlainLogin = false
 
     /// - Parameter nodes: HOST:PORT of members that share one certificate, in the place of --endpoints.
-    init(_ flags: CommandFlags, nodes: [String]? = nil) throws(OfflineError) {
+    init(_ flags: CommandFlags, nodes: [String]? = nil) throws(CommandError) {
         func given(_ name: String) -> String? {
             let variable = "ETCDCTL_" + name.uppercased().replacing("-", with: "_")
             guard !flags.isGiven(name) else { return flags.text(name) }
@@ -75,11 +75,11 @@ struct EndpointFlags {
         login = .with { ($0.name, $0.password) = (name, password) }
     }
 
-    private func parse(_ words: [String]) throws(OfflineError) -> [EndpointURL] {
+    private func parse(_ words: [String]) throws(CommandError) -> [EndpointURL] {
         guard !words.isEmpty else { throw .usage("--endpoints is empty") }
         // As etcdctl: certificates mean TLS where the endpoint does not say.
         let scheme = tls.trustedCAFile.isEmpty && tls.certificateFile.isEmpty ? "http" : "https"
-        return try words.map { (word) throws(OfflineError) in
+        return try words.map { (word) throws(CommandError) in
             do throws(ValueError) {
                 return try EndpointURL(word.contains("://") ? word : "\(scheme)://\(word)")
             } catch {
@@ -168,7 +168,7 @@ struct EndpointFlags {
     }
 
     /// Connects to the first member that can be reached, and logs in unless there is a token already.
-    func connect(token: String = "") throws(OfflineError) -> (GRPCClient, token: String) {
+    func connect(token: String = "") throws(CommandError) -> (GRPCClient, token: String) {
         var reasons: [String] = []
         for url in urls {
             let client: GRPCClient
@@ -189,7 +189,7 @@ struct EndpointFlags {
     /// Runs a piece of a call.
     static func withClientErrors<Result>(
         _ body: () throws(ClientError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         do throws(ClientError) {
             return try body()
         } catch {

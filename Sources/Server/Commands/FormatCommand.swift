@@ -30,7 +30,7 @@ enum FormatCommand {
     private static let pauseMicroseconds: UInt32 = 300_000
     private static let pollsPerReport = 30
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let wanted = try version(in: flags.files)
         let endpoints = try EndpointFlags(flags)
         let cluster = (client: ClusterClient(endpoints), endpointCount: endpoints.urls.count)
@@ -72,7 +72,7 @@ enum FormatCommand {
     }
 
     /// The version that was typed; 0 for none.
-    private static func version(in words: [String]) throws(OfflineError) -> UInt64 {
+    private static func version(in words: [String]) throws(CommandError) -> UInt64 {
         guard let word = words.first else { return 0 }
         guard words.count == 1, let version = UInt8(word),
             (1...StoreFormat.newest.version).contains(version)
@@ -87,7 +87,7 @@ enum FormatCommand {
     /// Sends one request to the first endpoint that knows it; nil if none does, or its leader does not.
     private static func requestFormat(
         _ version: UInt64, _ cluster: (client: ClusterClient, endpointCount: Int)
-    ) throws(OfflineError) -> FormatResponse? {
+    ) throws(CommandError) -> FormatResponse? {
         let request = FormatRequest.with { $0.version = version }.encoded()
         return try EndpointFlags.withClientErrors { () throws(ClientError) -> FormatResponse? in
             for _ in 0..<cluster.endpointCount {

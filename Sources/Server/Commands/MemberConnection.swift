@@ -39,15 +39,15 @@ final class MemberConnection {
     /// Makes a call, and hands over each message of its response.
     func call(
         _ method: Method, _ request: some WireMessage, _ body: ([UInt8]) throws(WireError) -> Void
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let (activeClient, currentToken) =
             if let kept = client.take() { (kept, token) } else {
                 try endpoints.connect(token: token)
             }
         token = ""
         if isCancelable { Self.cancelable.store(activeClient.descriptor, ordering: .relaxed) }
-        var failure: OfflineError?
-        do throws(OfflineError) {
+        var failure: CommandError?
+        do throws(CommandError) {
             try EndpointFlags.withClientErrors { () throws(ClientError) in
                 try activeClient.begin(
                     method.path, request.encoded(), token: currentToken, timeoutMilliseconds: timeout)
@@ -72,7 +72,7 @@ final class MemberConnection {
     /// Makes a call that has one response.
     func call<Response: WireDecodable>(
         _ method: Method, _ request: some WireMessage
-    ) throws(OfflineError) -> Response {
+    ) throws(CommandError) -> Response {
         var response = Response.empty
         try call(method, request) { (message) throws(WireError) in
             response = try Response(decoding: message)
@@ -81,7 +81,7 @@ final class MemberConnection {
     }
 
     /// All rows of a query that has few.
-    func rows(_ sql: String, isLocal: Bool) throws(OfflineError) -> [[QueryValue]] {
+    func rows(_ sql: String, isLocal: Bool) throws(CommandError) -> [[QueryValue]] {
         var (width, values) = (0, [QueryValue]())
         try call(.query, QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }) {
             (message) throws(WireError) in

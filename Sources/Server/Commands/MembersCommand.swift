@@ -51,7 +51,7 @@ enum MembersCommand {
             ], shared: shared),
         run: bootstrapCluster)
 
-    private static func bootstrapCluster(_ flags: CommandFlags) throws(OfflineError) {
+    private static func bootstrapCluster(_ flags: CommandFlags) throws(CommandError) {
         let client = try PeerCommandClient(flags)
         let words =
             flags.isGiven("members")
@@ -60,12 +60,12 @@ enum MembersCommand {
         guard !words.isEmpty, words.count <= ClusterLimits.membersMax else {
             throw .usage("--members must list the initial members: HOST:PORT,HOST:PORT,HOST:PORT")
         }
-        let seeds = try words.map { word throws(OfflineError) in try MemberSeeds(command: word) }
+        let seeds = try words.map { word throws(CommandError) in try MemberSeeds(command: word) }
         var lastReason = ""
         var isBootstrapping = false
         while true {
             var faults: [String: String] = [:]
-            let round = try zip(words, seeds).map { word, seed throws(OfflineError) in
+            let round = try zip(words, seeds).map { word, seed throws(CommandError) in
                 (word, try client.probe(of: seed, named: word, fault: &faults[word]))
             }
             let step = BootstrapStep(
@@ -125,7 +125,7 @@ enum MembersCommand {
             ], shared: shared),
         run: leaveCluster)
 
-    private static func leaveCluster(_ flags: CommandFlags) throws(OfflineError) {
+    private static func leaveCluster(_ flags: CommandFlags) throws(CommandError) {
         guard try flags.boolean("if-beyond") else {
             throw .usage(
                 "leave needs --if-beyond: a member leaves only when the cluster is scaled down")
@@ -162,7 +162,7 @@ enum MembersCommand {
 
 extension MemberSeeds {
     /// Reads a word of a command line.
-    fileprivate init(command word: String) throws(OfflineError) {
+    fileprivate init(command word: String) throws(CommandError) {
         do throws(ValueError) {
             try self.init(word)
         } catch {

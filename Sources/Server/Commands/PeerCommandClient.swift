@@ -21,7 +21,7 @@ struct PeerCommandClient {
     /// A member that takes longer to say who it is counts as down.
     private static let probeNanoseconds: UInt64 = 5_000_000_000
 
-    init(_ flags: CommandFlags) throws(OfflineError) {
+    init(_ flags: CommandFlags) throws(CommandError) {
         let isConfigured = !flags.sharedArguments.isEmpty || LocalMember.inEnvironment != nil
         do throws(ConfigurationError) {
             if !isConfigured, let member = LocalMember.find() {
@@ -52,7 +52,7 @@ struct PeerCommandClient {
     }
 
     /// Refuses to act on this machine's cluster while etcdctl's variable points to another.
-    private static func checkEndpoints(include own: Configuration) throws(OfflineError) {
+    private static func checkEndpoints(include own: Configuration) throws(CommandError) {
         let words = MemberSeeds.words(of: ProcessArguments.environment["ETCDCTL_ENDPOINTS"] ?? "")
         let urls = words.compactMap { EndpointURL(valid: $0.contains("://") ? $0 : "http://\($0)") }
         let hosts = own.advertiseClientURLs.map(\.host) + ["localhost", "127.0.0.1", "::1"]
@@ -68,7 +68,7 @@ struct PeerCommandClient {
     /// - Parameter fault: gets why an address could not be used.
     func probe(
         of seeds: MemberSeeds, named word: String, fault: inout String?
-    ) throws(OfflineError) -> (place: MemberSeeds.Target, participant: ParticipantResponse)? {
+    ) throws(CommandError) -> (place: MemberSeeds.Target, participant: ParticipantResponse)? {
         var faults: [String] = []
         let targets = seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults)
         let found = targets.compactMap { target in
@@ -128,7 +128,7 @@ struct PeerCommandClient {
     }
 
     /// Tells the cluster its desired size, until that succeeds or the time is over.
-    func declareDesiredSize(_ request: DeclareMembersRequest) throws(OfflineError) -> DeclareMembersResponse {
+    func declareDesiredSize(_ request: DeclareMembersRequest) throws(CommandError) -> DeclareMembersResponse {
         while true {
             let outcome = propose(.declareRequest, request)
             guard case .message(let bytes) = outcome else {
@@ -143,7 +143,7 @@ struct PeerCommandClient {
     }
 
     /// The members now.
-    func members() throws(OfflineError) -> [MemberRow] {
+    func members() throws(CommandError) -> [MemberRow] {
         // A negative size only asks.
         try declareDesiredSize(.with { $0.count = -1 }).members.map(MemberRow.init)
     }
@@ -167,7 +167,7 @@ struct PeerCommandClient {
     }
 
     /// Waits before the next attempt, unless time is over.
-    func pause(_ step: BootstrapStep) throws(OfflineError) {
+    func pause(_ step: BootstrapStep) throws(CommandError) {
         let now = MonotonicClock.nanoseconds
         guard now < deadline else {
             if case .wait(let reason) = step { throw .refused("timed out: \(reason)") }

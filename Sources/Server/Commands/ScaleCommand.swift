@@ -23,7 +23,7 @@ enum ScaleCommand {
             ], shared: MembersCommand.shared),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         guard let count = Int(flags.files[0]), (0...ClusterLimits.membersMax).contains(count) else {
             throw .usage("N must be a number of members, at most \(ClusterLimits.membersMax)")
         }
@@ -52,7 +52,7 @@ enum ScaleCommand {
     private static func remove(
         _ member: MemberRow, among members: [MemberRow], by client: PeerCommandClient
     )
-        throws(OfflineError)
+        throws(CommandError)
     {
         let request = DeclareMembersRequest.with { ($0.count, $0.removedID) = (-1, member.id) }
         // With authentication only the leader accepts this, so all others are tried.

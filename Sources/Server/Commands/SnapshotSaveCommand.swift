@@ -25,7 +25,7 @@ enum SnapshotSaveCommand {
             flags: EndpointFlags.all, shared: []),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let path = flags.files[0]
         let size = try save(path, from: EndpointFlags(flags))
         let kind = try SnapshotFile(path: path).kind
@@ -36,7 +36,7 @@ enum SnapshotSaveCommand {
     }
 
     /// Fetches the store into a file; returns its length without the checksum.
-    static func save(_ path: String, from endpoints: EndpointFlags) throws(OfflineError) -> UInt64 {
+    static func save(_ path: String, from endpoints: EndpointFlags) throws(CommandError) -> UInt64 {
         let output = try OutputFile(path, disk: PosixDisk())
         let (client, token) = try endpoints.connect()
         let request = SnapshotRequest.with { $0.wantsSQLite = true }
@@ -51,7 +51,7 @@ enum SnapshotSaveCommand {
     /// Writes what comes; returns its length without the checksum, which was compared.
     private static func receive(
         from client: GRPCClient, into output: OutputFile
-    ) throws(OfflineError) -> UInt64 {
+    ) throws(CommandError) -> UInt64 {
         let digest = SHA256()
         var size: UInt64 = 0
         var progress: Progress?

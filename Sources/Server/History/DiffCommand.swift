@@ -25,7 +25,7 @@ enum DiffCommand {
             ] + EndpointFlags.all, shared: []),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let (from, to) = (try HistoryPoint("from", of: flags), try HistoryPoint("to", of: flags))
         let output = try OutputFormat(flags)
         let session = try HistorySession(flags, sourceFlag: "source")

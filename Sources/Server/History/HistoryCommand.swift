@@ -24,7 +24,7 @@ struct HistoryCommand {
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + EndpointFlags.all, shared: [])
-    ) { (flags) throws(OfflineError) in
+    ) { (flags) throws(CommandError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(
             session: try HistorySession(flags, sourceFlag: "source"), since: since,
@@ -49,7 +49,7 @@ struct HistoryCommand {
         }
     }
 
-    private mutating func run(source: String, flags: CommandFlags) throws(OfflineError) {
+    private mutating func run(source: String, flags: CommandFlags) throws(CommandError) {
         if source.isEmpty, !session.namesTimeline {
             try listCluster()
         } else if source.isEmpty || ArchiveCatalog.isArchive(source) {
@@ -59,7 +59,7 @@ struct HistoryCommand {
             try list(catalog, timeline, through: .max, announces: true)
         } else {
             let file = try PastDatabase.open(source, for: session.bounds)
-            let read = { [session] (request: ChangesRequest) throws(OfflineError) in
+            let read = { [session] (request: ChangesRequest) throws(CommandError) in
                 try withFileErrors(source) { () throws(StorageError) in
                     try session.scan(request, file.reader)
                 }
@@ -82,7 +82,7 @@ struct HistoryCommand {
         Console.warn("changes after \(since.explanation(revision: listedRevision))")
     }
 
-    private mutating func listCluster() throws(OfflineError) {
+    private mutating func listCluster() throws(CommandError) {
         guard let live = try session.changes({ $0.second = second }) else {
             throw .refused(
                 "this server is etcd, or Martlet 0.9.0 or earlier: name a backup with --source")
@@ -92,7 +92,7 @@ struct HistoryCommand {
             Console.warn("martlet: \(reason). To list those, name the archive with --source")
         }
         if listedRevision < live.compacted, !live.archive.isEmpty {
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 let (catalog, timeline) = try session.archive(
                     of: live, reaching: HistoryPoint(revision: live.compacted))
                 try list(
@@ -101,7 +101,7 @@ struct HistoryCommand {
                 listing.note("the archive cannot be read: \(error)")
             }
         }
-        try list(through: live.revision) { [session] (request) throws(OfflineError) in
+        try list(through: live.revision) { [session] (request) throws(CommandError) in
             try session.changes { $0 = request } ?? .empty
         }
     }
@@ -109,7 +109,7 @@ struct HistoryCommand {
     /// Lists what an archive has, up to a revision.
     private mutating func list(
         _ catalog: ArchiveCatalog, _ timeline: UInt64, through end: Int64, announces: Bool
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let chains = catalog.chains(of: timeline)
         var start: Int64 = 1
         for (chain, _) in chains where second > 0 {

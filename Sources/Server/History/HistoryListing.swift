@@ -120,7 +120,7 @@ struct HistoryListing {
     }
 
     /// - Parameter undo: the start of the command that undoes changes of this prefix.
-    mutating func finish(prefix: String, undo: String) throws(OfflineError) {
+    mutating func finish(prefix: String, undo: String) throws(CommandError) {
         endRevision()
         endLine()
         if lineCount == 0 { Console.warn("no changes") }

@@ -39,7 +39,7 @@ final class HistorySession {
     private let sourceFlag: String
     let range: (key: Bytes, end: Bytes)
 
-    init(_ flags: CommandFlags, sourceFlag: String) throws(OfflineError) {
+    init(_ flags: CommandFlags, sourceFlag: String) throws(CommandError) {
         guard flags.operands.count == 1, let prefix = flags.operands.first else {
             throw .usage(
                 "expected one PREFIX, or \"\" for all keys; a time with spaces needs quotes. See --help"
@@ -71,7 +71,7 @@ final class HistorySession {
     // MARK: the cluster
 
     /// Asks the cluster about its history; nil if it is etcd, or Martlet 0.9.0 or earlier.
-    func changes(_ fill: (inout ChangesRequest) -> Void = { _ in }) throws(OfflineError)
+    func changes(_ fill: (inout ChangesRequest) -> Void = { _ in }) throws(CommandError)
         -> ChangesResponse?
     {
         var request = ChangesRequest.with(fill)
@@ -86,7 +86,7 @@ final class HistorySession {
     }
 
     /// The cluster's ID and revision.
-    func header() throws(OfflineError) -> ResponseHeader {
+    func header() throws(CommandError) -> ResponseHeader {
         let request = RangeRequest.with { ($0.key, $0.countOnly) = (range.key, true) }
         return (try client.call(.range, request) as ReceivedHeaderResponse).header
     }
@@ -97,7 +97,7 @@ final class HistorySession {
             ($0.key, $0.rangeEnd, $0.revision, $0.limit) = (range.key, range.end, revision, 32)
         }
         var (page, isLast): ([WireKeyValue], Bool) = ([], false)
-        return { [client] () throws(OfflineError) in
+        return { [client] () throws(CommandError) in
             while page.isEmpty, !isLast {
                 let response = try EndpointFlags.withClientErrors { () throws(ClientError) -> ReceivedRangeResponse? in
                     do throws(ClientError) {
@@ -137,7 +137,7 @@ final class HistorySession {
     /// The state at a point; nil stands for the newest state of the source.
     ///
     /// - Parameter isOffline: whether only the source is asked, as when the cluster is lost.
-    func state(at point: HistoryPoint?, isOffline: Bool = false) throws(OfflineError) -> KeyState {
+    func state(at point: HistoryPoint?, isOffline: Bool = false) throws(CommandError) -> KeyState {
         var live =
             isOffline
             ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
@@ -186,7 +186,7 @@ final class HistorySession {
 
     /// Refuses a time that the cluster's history would decide, although that history may have been another one then.
     private func refuseOwnHistory(_ live: ChangesResponse, because reason: String)
-        throws(OfflineError)
+        throws(CommandError)
     {
         guard !hasSource, !namesTimeline else { return }
         // The archive is read for a compacted time, and it has the discarded changes.
@@ -200,7 +200,7 @@ final class HistorySession {
     }
 
     /// Refuses a time that a backup from after a rollback or a restore knows as little about as its cluster.
-    private func refuseDiscardedPeriod(of file: PastDatabase, at second: Int64) throws(OfflineError)
+    private func refuseDiscardedPeriod(of file: PastDatabase, at second: Int64) throws(CommandError)
     {
         let found = try withFileErrors(file.name) { () throws(StorageError) in
             try ChangesResponse(.with { $0.second = second }, reader: file.reader)
@@ -211,7 +211,7 @@ final class HistorySession {
     }
 
     /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.
-    private func allowForSkew(of live: inout ChangesResponse, at second: Int64) throws(OfflineError)
+    private func allowForSkew(of live: inout ChangesResponse, at second: Int64) throws(CommandError)
     {
         let skew = live.clock == 0 ? 0 : live.clock - WallClock.secondsSince1970
         guard abs(skew) > Self.skewSecondsMax,
@@ -229,7 +229,7 @@ final class HistorySession {
 
     /// Refuses a time that the cluster knows to be uncertain, although a backup of it may not.
     private func refuseAfterJump(_ point: HistoryPoint?, _ live: ChangesResponse?)
-        throws(OfflineError)
+        throws(CommandError)
     {
         guard let live, live.labeled > 0 else { return }
         _ = try point?.revision(from: live.lookup, in: "the cluster")
@@ -238,7 +238,7 @@ final class HistorySession {
     /// The state from the cluster's history; nil if its archive has to be asked.
     private func liveState(
         at point: HistoryPoint, exact: HistoryPoint?, _ live: ChangesResponse?
-    ) throws(OfflineError) -> KeyState? {
+    ) throws(CommandError) -> KeyState? {
         guard case .revision(let revision) = exact?.kind else {
             guard let live else {
                 throw .refused(
@@ -269,7 +269,7 @@ final class HistorySession {
     /// - Parameter point: a revision that the cluster's archive is given some seconds to reach.
     func archive(
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil
-    ) throws(OfflineError) -> (ArchiveCatalog, timeline: UInt64?) {
+    ) throws(CommandError) -> (ArchiveCatalog, timeline: UInt64?) {
         guard hasSource || live?.archive.isEmpty == false else {
             throw .refused("the cluster names no archive: name one with --\(sourceFlag)")
         }
@@ -294,7 +294,7 @@ final class HistorySession {
     private func state(
         of database: PastDatabase, at revision: Int64, _ point: HistoryPoint?,
         _ live: ChangesResponse?
-    ) throws(OfflineError) -> KeyState {
+    ) throws(CommandError) -> KeyState {
         var description =
             "\(point?.explanation(revision: revision) ?? "revision \(revision)") of \(database.name)"
         if let live, let timeline = try database.timeline() {
@@ -317,7 +317,7 @@ final class HistorySession {
     }
 
     /// Whether a revision has another time than the cluster's of that number: a rollback reuses the numbers.
-    private func isOfOtherHistory(_ database: PastDatabase, at revision: Int64) throws(OfflineError)
+    private func isOfOtherHistory(_ database: PastDatabase, at revision: Int64) throws(CommandError)
         -> Bool
     {
         guard let theirs = try database.second(of: revision),

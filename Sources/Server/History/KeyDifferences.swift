@@ -5,7 +5,7 @@ internal import Etcd
 internal import Offline
 
 /// The keys of one state in ascending order: each call returns the next, and nil after the last.
-typealias KeyStream = () throws(OfflineError) -> WireKeyValue?
+typealias KeyStream = () throws(CommandError) -> WireKeyValue?
 
 /// A key whose value or lease differs.
 struct KeyDifference {
@@ -31,8 +31,8 @@ struct KeyDifference {
     static func forEach(
         from earlier: KeyStream, to later: KeyStream, namespace: String,
         planner: UndoPlanner? = nil,
-        _ body: (KeyDifference) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ body: (KeyDifference) throws(CommandError) -> Void
+    ) throws(CommandError) {
         var (left, right) = (try earlier(), try later())
         while let key = [left?.key, right?.key].compactMap({ $0 }).min() {
             let (old, new) = (left?.key == key ? left : nil, right?.key == key ? right : nil)

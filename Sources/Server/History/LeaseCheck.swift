@@ -26,7 +26,7 @@ final class LeaseCheck {
     init(_ client: ClusterClient) { self.client = client }
 
     /// True also for 0, which is no lease.
-    func exists(_ lease: Int64) throws(OfflineError) -> Bool {
+    func exists(_ lease: Int64) throws(CommandError) -> Bool {
         guard lease != 0 else { return true }
         if let exists = cache[lease] { return exists }
         if cache.count >= Self.cacheEntriesMax { cache = [:] }

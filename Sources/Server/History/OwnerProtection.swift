@@ -38,7 +38,7 @@ final class OwnerProtection {
     private let insertHeld: Statement
     private var heldCount: Int64 = 0
 
-    init() throws(OfflineError) {
+    init() throws(CommandError) {
         let connection = try ScratchTables(for: "the plan", beside: ScratchFile.systemSiblingPath)
             .openConnection()
         try Self.storing { () throws(StorageError) in
@@ -54,18 +54,18 @@ final class OwnerProtection {
     }
 
     /// Notes a key that is left alone.
-    func keep(past: KubernetesObject?, present: KubernetesObject?) throws(OfflineError) {
+    func keep(past: KubernetesObject?, present: KubernetesObject?) throws(CommandError) {
         try add([.given], imply: Self.effectsOfKeeping(past: past, present: present))
     }
 
     /// Notes an object that will be as it was, whatever is left alone.
-    func restore(_ past: KubernetesObject) throws(OfflineError) {
+    func restore(_ past: KubernetesObject) throws(CommandError) {
         try add(past.owners.map(Fact.lost), imply: [.lost(past.uid)])
     }
 
     /// Holds back a step that overwrites or deletes an object.
     func postpone(_ step: UndoStep, past: KubernetesObject?, present: KubernetesObject)
-        throws(OfflineError)
+        throws(CommandError)
     {
         heldCount += 1
         let (omitted, needed) = (Fact.omitted(heldCount), Fact.needed(present.uid))
@@ -82,8 +82,8 @@ final class OwnerProtection {
     }
 
     /// Calls `body` for each step that was held back, with the reason if it is left out.
-    func forEach(_ body: (UndoStep, UndoProtection?) throws(OfflineError) -> Void)
-        throws(OfflineError)
+    func forEach(_ body: (UndoStep, UndoProtection?) throws(CommandError) -> Void)
+        throws(CommandError)
     {
         let rows = connection.statement(
             """
@@ -110,7 +110,7 @@ final class OwnerProtection {
     }
 
     /// Records that each cause implies all effects.
-    private func add(_ causes: [Fact], imply effects: [Fact]) throws(OfflineError) {
+    private func add(_ causes: [Fact], imply effects: [Fact]) throws(CommandError) {
         try Self.storing { () throws(StorageError) in
             for cause in causes {
                 for effect in effects {
@@ -123,7 +123,7 @@ final class OwnerProtection {
     }
 
     private static func storing<Result>(_ body: () throws(StorageError) -> Result)
-        throws(OfflineError) -> Result
+        throws(CommandError) -> Result
     {
         do throws(StorageError) {
             return try body()

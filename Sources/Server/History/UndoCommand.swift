@@ -57,7 +57,7 @@ struct UndoCommand {
     private let report: UndoReport
     private let isConfirmed: Bool
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let command = UndoCommand(
             flags: flags, options: try UndoPlanner.Options(flags), report: try UndoReport(flags),
             isConfirmed: try flags.boolean("yes") || flags.isGiven("resume"))
@@ -66,7 +66,7 @@ struct UndoCommand {
         try command.undo()
     }
 
-    private func undo() throws(OfflineError) {
+    private func undo() throws(CommandError) {
         let point = try HistoryPoint("to", of: flags)
         let session = try HistorySession(flags, sourceFlag: "from")
         guard point != nil || session.hasSource && !ArchiveCatalog.isArchive(flags.text("from"))
@@ -92,17 +92,17 @@ struct UndoCommand {
             from: past.keys, to: session.liveKeys(at: now.revision), namespace: namespace,
             planner: planner
         ) {
-            (difference) throws(OfflineError) in try planner.add(difference)
+            (difference) throws(CommandError) in try planner.add(difference)
         }
         let plan = try planner.finish()
         plan.header.clusterID = now.clusterID
         plan.header.label = "\(session.prefix) to revision \(past.revision)"
-        try conclude(plan) { () throws(OfflineError) in
+        try conclude(plan) { () throws(CommandError) in
             if try confirmAndSave(plan) { try execute(plan, session.client) }
         }
     }
 
-    private func reverse() throws(OfflineError) {
+    private func reverse() throws(CommandError) {
         guard flags.files.isEmpty, !Self.scopeFlags.contains(where: flags.isGiven) else {
             throw .usage(
                 "--reverse takes its keys from the plan file: give it no prefix, point or source")
@@ -120,7 +120,7 @@ struct UndoCommand {
         let plan = try planner.finish()
         plan.header.clusterID = source.header.clusterID
         plan.header.label = "\(source.header.label), reversed"
-        try conclude(plan) { () throws(OfflineError) in
+        try conclude(plan) { () throws(CommandError) in
             if try confirmAndSave(plan) {
                 try source.markClosed()
                 try execute(plan, client)
@@ -133,9 +133,9 @@ struct UndoCommand {
         }
     }
 
-    private func resume() throws(OfflineError) {
+    private func resume() throws(CommandError) {
         let planned = Self.scopeFlags + ["deleted-only", "expired-leases", "dry-run", "reverse"]
-        let misuse = OfflineError.usage(
+        let misuse = CommandError.usage(
             "--resume continues its plan as it is: give it only the flags for connecting")
         guard flags.files.isEmpty, !planned.contains(where: flags.isGiven) else { throw misuse }
         let (plan, client) = try openPlan(flags.text("resume"))
@@ -148,11 +148,11 @@ struct UndoCommand {
         report.say("Resuming the undo of \(RowText.line(plan.header.label)).")
         guard plan.header.isChecked else { return try resumeUnchecked(plan, client) }
         try plan.forEachLeftAlone { report.addProtected($0, $0.object, $1, isEvent: false) }
-        try conclude(plan) { () throws(OfflineError) in try execute(plan, client) }
+        try conclude(plan) { () throws(CommandError) in try execute(plan, client) }
     }
 
     /// Continues the plan of an earlier release as a new one, which protects keys and can be reversed.
-    private func resumeUnchecked(_ source: UndoPlan, _ client: ClusterClient) throws(OfflineError) {
+    private func resumeUnchecked(_ source: UndoPlan, _ client: ClusterClient) throws(CommandError) {
         var options = options
         options.detachesLeases = source.header.detachesLeases
         let planner = try UndoPlanner(options, leases: nil, report: report)
@@ -161,7 +161,7 @@ struct UndoCommand {
         (plan.header.clusterID, plan.header.label) = (source.header.clusterID, source.header.label)
         plan.header.skippedCount = source.header.skippedCount
         plan.header.earlierReversal = source.header.earlierReversal
-        try conclude(plan) { () throws(OfflineError) in
+        try conclude(plan) { () throws(CommandError) in
             if try confirmAndSave(plan) {
                 try execute(plan, client)
             } else {
@@ -173,7 +173,7 @@ struct UndoCommand {
     }
 
     /// Opens a plan file, and connects to its cluster.
-    private func openPlan(_ path: String) throws(OfflineError) -> (UndoPlan, ClusterClient) {
+    private func openPlan(_ path: String) throws(CommandError) -> (UndoPlan, ClusterClient) {
         let plan = try UndoPlan(resuming: path)
         let client = ClusterClient(try EndpointFlags(flags))
         let cluster = (try client.call(.memberList, MemberListRequest.empty) as ReceivedHeaderResponse).header
@@ -187,7 +187,7 @@ struct UndoCommand {
     }
 
     /// False if nothing is to be written.
-    private func confirmAndSave(_ plan: UndoPlan) throws(OfflineError) -> Bool {
+    private func confirmAndSave(_ plan: UndoPlan) throws(CommandError) -> Bool {
         guard plan.header.stepCount > 0, !report.isDryRun else { return false }
         guard isConfirmed || Console.confirm("Write these changes?") else {
             throw .refused("nothing was changed: answer \"yes\", or pass --yes")
@@ -196,7 +196,7 @@ struct UndoCommand {
         return true
     }
 
-    private func execute(_ plan: UndoPlan, _ client: ClusterClient) throws(OfflineError) {
+    private func execute(_ plan: UndoPlan, _ client: ClusterClient) throws(CommandError) {
         let arguments = plan.path.shellWord + flags.repeated(EndpointFlags.repeatable)
         let (resumption, reversal) = (
             "martlet undo --resume \(arguments)", "martlet undo --reverse \(arguments)"
@@ -206,7 +206,7 @@ struct UndoCommand {
         let isPartial = !plan.header.earlierReversal.isEmpty
         report.say("To undo \(isPartial ? "only the resumed part" : "this undo"): \(reversal)")
         if isPartial { offerEarlierReversal(of: plan) }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             try UndoExecution(plan, client: client, report: report).run()
             try plan.markClosed()
         } catch {
@@ -243,14 +243,14 @@ struct UndoCommand {
     }
 
     /// Runs the part that writes, and reports whether every key is as it was asked for.
-    private func conclude(_ plan: UndoPlan, _ write: () throws(OfflineError) -> Void)
-        throws(OfflineError)
+    private func conclude(_ plan: UndoPlan, _ write: () throws(CommandError) -> Void)
+        throws(CommandError)
     {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             try write()
             let count = Int(plan.header.skippedCount + plan.header.protectedCount)
             guard count == 0 || report.isDryRun else {
-                throw OfflineError.refused(
+                throw CommandError.refused(
                     "left \(Units.count(count, "key")) alone: \(advice(for: plan.header))")
             }
         } catch {

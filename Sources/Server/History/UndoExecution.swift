@@ -29,7 +29,7 @@ final class UndoExecution {
             .encoded()
     }
 
-    func run() throws(OfflineError) {
+    func run() throws(CommandError) {
         let progress = Progress("writing", total: UInt64(clamping: plan.header.stepCount))
         // The steps that are sent together have one rank, so their order does not matter.
         while case let before = plan.header,
@@ -43,7 +43,7 @@ final class UndoExecution {
     }
 
     /// Records that a batch is in doubt, applies it, and records its outcomes, which `--reverse` relies on.
-    private func send(_ steps: [UndoStep], after header: UndoHeader) throws(OfflineError) {
+    private func send(_ steps: [UndoStep], after header: UndoHeader) throws(CommandError) {
         var pending = header
         let isRepeated = header.sentCount > header.doneCount
         if !isRepeated {
@@ -55,27 +55,27 @@ final class UndoExecution {
         (plan.header.sentCount, plan.header.sentRevision) = (
             pending.sentCount, pending.sentRevision
         )
-        try plan.commit(pending) { () throws(OfflineError) in
+        try plan.commit(pending) { () throws(CommandError) in
             for step in steps where isRepeated { try plan.removeUnwritten(step) }
         }
         unwritten = []
-        do throws(OfflineError) {
+        do throws(CommandError) {
             try apply(steps)
         } catch {
             // A refusal says nothing about an earlier attempt.
-            try plan.commit(pending) { () throws(OfflineError) in
+            try plan.commit(pending) { () throws(CommandError) in
                 for (step, _) in unwritten where !isRepeated {
                     try plan.addUnwritten(step, because: nil)
                 }
             }
             throw error
         }
-        try plan.commit(plan.header) { () throws(OfflineError) in
+        try plan.commit(plan.header) { () throws(CommandError) in
             for (step, reason) in unwritten { try plan.addUnwritten(step, because: reason) }
         }
     }
 
-    private func apply(_ steps: [UndoStep]) throws(OfflineError) {
+    private func apply(_ steps: [UndoStep]) throws(CommandError) {
         let requests = steps.map(request)
         let results = try EndpointFlags.withClientErrors {
             () throws(ClientError) -> [Result<ReceivedTxnResponse, ClientError>] in
@@ -116,7 +116,7 @@ final class UndoExecution {
     }
 
     /// Tells the steps that an earlier attempt applied from those whose result another client had written before.
-    private func attribute(_ steps: [UndoStep]) throws(OfflineError) {
+    private func attribute(_ steps: [UndoStep]) throws(CommandError) {
         let revision = plan.header.sentRevision
         let requests = steps.map { step in
             RangeRequest.with { ($0.key, $0.revision, $0.keysOnly) = (step.key, revision, true) }
@@ -164,7 +164,7 @@ final class UndoExecution {
             && (found.lease == step.lease || found.lease == 0 && plan.header.detachesLeases)
     }
 
-    private func fail(with error: ClientError, on key: Bytes) throws(OfflineError) {
+    private func fail(with error: ClientError, on key: Bytes) throws(CommandError) {
         if case .refused(EtcdError.permissionDenied.status) = error {
             throw .refused(
                 "permission denied: this user may not write \(RowText.readable(key, keepsLines: false))"

@@ -24,7 +24,7 @@ final class UndoPlan {
     private var insertOwner: Statement?
 
     /// Starts a plan in a file without a name.
-    init() throws(OfflineError) {
+    init() throws(CommandError) {
         path = "the plan"
         connection = try ScratchTables(for: path, beside: ScratchFile.systemSiblingPath).openConnection()
         try storing { () throws(StorageError) in
@@ -43,7 +43,7 @@ final class UndoPlan {
     }
 
     /// Opens a plan that was saved; no other process can use it meanwhile.
-    init(resuming path: String) throws(OfflineError) {
+    init(resuming path: String) throws(CommandError) {
         guard InputFile.isFile(path) else {
             throw .refused("\(path) is not a file: name the plan file that martlet undo printed")
         }
@@ -59,7 +59,7 @@ final class UndoPlan {
         }
     }
 
-    private func lock() throws(OfflineError) {
+    private func lock() throws(CommandError) {
         try storing { () throws(StorageError) in
             try connection.execute(
                 """
@@ -69,7 +69,7 @@ final class UndoPlan {
         }
     }
 
-    func add(_ step: UndoStep, object: KubernetesObject?) throws(OfflineError) {
+    func add(_ step: UndoStep, object: KubernetesObject?) throws(CommandError) {
         guard let insertStep, let insertOwner else { preconditionFailure("the plan is saved") }
         header.stepCount += 1
         let isOpaque = object == nil && KubernetesObject.isUnreadable(step.value)
@@ -97,7 +97,7 @@ final class UndoPlan {
     }
 
     /// Orders the steps, and continues in a file that only this user can read.
-    func save() throws(OfflineError) {
+    func save() throws(CommandError) {
         (insertStep, insertOwner) = (nil, nil)
         try storing { () throws(StorageError) in
             for rank in 1...Self.ownerDepthMax {
@@ -116,11 +116,11 @@ final class UndoPlan {
         try lock()
     }
 
-    private func copyToNamedFile() throws(OfflineError) {
+    private func copyToNamedFile() throws(CommandError) {
         let (descriptor, name) = try ScratchFile.create(
             for: path, beside: ScratchFile.systemSiblingPath, stem: "martlet-undo")
         defer { close(descriptor) }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             connection = try storing { () throws(StorageError) in
                 let copy = connection.statement("VACUUM INTO ?")
                 copy.bind(1, name)
@@ -137,13 +137,13 @@ final class UndoPlan {
         path = name
     }
 
-    private func saveProgress() throws(OfflineError) {
-        try commit(header) { () throws(OfflineError) in }
+    private func saveProgress() throws(CommandError) {
+        try commit(header) { () throws(CommandError) in }
     }
 
     /// Persists a header and other changes in one transaction.
-    func commit(_ header: UndoHeader, with changes: () throws(OfflineError) -> Void)
-        throws(OfflineError)
+    func commit(_ header: UndoHeader, with changes: () throws(CommandError) -> Void)
+        throws(CommandError)
     {
         try storing { () throws(StorageError) in try connection.execute("BEGIN") }
         try changes()
@@ -156,7 +156,7 @@ final class UndoPlan {
     }
 
     /// Records a key that this undo has not written.
-    func addUnwritten(_ step: UndoStep, because reason: UndoProtection?) throws(OfflineError) {
+    func addUnwritten(_ step: UndoStep, because reason: UndoProtection?) throws(CommandError) {
         var step = step
         step.reason = reason?.rawValue ?? ""
         try storing { () throws(StorageError) in
@@ -166,20 +166,20 @@ final class UndoPlan {
         }
     }
 
-    func removeUnwritten(_ step: UndoStep) throws(OfflineError) {
+    func removeUnwritten(_ step: UndoStep) throws(CommandError) {
         try storing { () throws(StorageError) in
             try statement("DELETE FROM unwritten WHERE key = ?3", for: step).run()
         }
     }
 
-    func isUnwritten(_ step: UndoStep) throws(OfflineError) -> Bool {
+    func isUnwritten(_ step: UndoStep) throws(CommandError) -> Bool {
         try storing { () throws(StorageError) in
             try statement("SELECT 1 FROM unwritten WHERE key = ?3", for: step).step()
         }
     }
 
     /// Calls `body` for each key that has been left alone so far.
-    func forEachLeftAlone(_ body: (UndoStep, UndoProtection) -> Void) throws(OfflineError) {
+    func forEachLeftAlone(_ body: (UndoStep, UndoProtection) -> Void) throws(CommandError) {
         try storing { () throws(StorageError) in
             let rows = connection.statement("SELECT checksum, message FROM unwritten ORDER BY key")
             while try rows.step() {
@@ -197,7 +197,7 @@ final class UndoPlan {
     }
 
     /// Moves `header` past the next steps, all of one rank, and returns them; none at the end.
-    func take(countMax: Int, bytesMax: Int) throws(OfflineError) -> [UndoStep] {
+    func take(countMax: Int, bytesMax: Int) throws(CommandError) -> [UndoStep] {
         while header.doneCount < header.stepCount {
             let steps = try storing { () throws(StorageError) in
                 try takeBatch(countMax: countMax, bytesMax: bytesMax)
@@ -229,7 +229,7 @@ final class UndoPlan {
     }
 
     /// Records that it must not be resumed; the file stays, for `--reverse`.
-    func markClosed() throws(OfflineError) {
+    func markClosed() throws(CommandError) {
         header.isClosed = true
         try saveProgress()
     }
@@ -259,7 +259,7 @@ final class UndoPlan {
         return Int64(checksum.value)
     }
 
-    private func storing<Result>(_ body: () throws(StorageError) -> Result) throws(OfflineError)
+    private func storing<Result>(_ body: () throws(StorageError) -> Result) throws(CommandError)
         -> Result
     {
         do throws(StorageError) {

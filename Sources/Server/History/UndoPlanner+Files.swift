@@ -11,13 +11,13 @@ extension UndoPlanner {
     private static let readCountMax = 64
 
     /// Plans the return of the keys that an undo wrote to what they held before it.
-    func addReversal(of source: UndoPlan, client: ClusterClient) throws(OfflineError) {
+    func addReversal(of source: UndoPlan, client: ClusterClient) throws(CommandError) {
         let header = source.header
         defer { source.header = header }
         (source.header.rank, source.header.number, source.header.doneCount) = (0, 0, 0)
         source.header.stepCount = header.sentCount
         var position: Int64 = 0
-        try Self.forEachRemainingStep(of: source, client) { (step, now) throws(OfflineError) in
+        try Self.forEachRemainingStep(of: source, client) { (step, now) throws(CommandError) in
             position += 1
             guard position <= header.sentCount, try !source.isUnwritten(step),
                 let difference = KeyDifference(key: step.key, earlier: step.previous, later: now)
@@ -36,8 +36,8 @@ extension UndoPlanner {
     }
 
     /// Plans the steps that remain of a plan which was made without protecting keys.
-    func addRemainder(of source: UndoPlan, client: ClusterClient) throws(OfflineError) {
-        try Self.forEachRemainingStep(of: source, client) { (step, now) throws(OfflineError) in
+    func addRemainder(of source: UndoPlan, client: ClusterClient) throws(CommandError) {
+        try Self.forEachRemainingStep(of: source, client) { (step, now) throws(CommandError) in
             guard let difference = KeyDifference(key: step.key, earlier: step.result, later: now)
             else { return }
             let hasChanged = now?.modRevision ?? 0 != step.expected
@@ -47,8 +47,8 @@ extension UndoPlanner {
 
     private static func forEachRemainingStep(
         of plan: UndoPlan, _ client: ClusterClient,
-        _ body: (UndoStep, _ now: WireKeyValue?) throws(OfflineError) -> Void
-    ) throws(OfflineError) {
+        _ body: (UndoStep, _ now: WireKeyValue?) throws(CommandError) -> Void
+    ) throws(CommandError) {
         while case let steps = try plan.take(countMax: readCountMax, bytesMax: 4 << 20),
             !steps.isEmpty
         {

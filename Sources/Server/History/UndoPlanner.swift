@@ -12,7 +12,7 @@ final class UndoPlanner {
         var detachesLeases: Bool
         var isForced: Bool
 
-        init(_ flags: CommandFlags) throws(OfflineError) {
+        init(_ flags: CommandFlags) throws(CommandError) {
             guard ["skip", "detach"].contains(flags.text("expired-leases")) else {
                 throw .usage(
                     "--expired-leases: \"\(flags.text("expired-leases"))\" is not valid: expected skip or detach"
@@ -31,7 +31,7 @@ final class UndoPlanner {
     private let owners: OwnerProtection
 
     /// - Parameter leases: nil leaves it to the execution to find out which leases have ended.
-    init(_ options: Options, leases: LeaseCheck?, report: UndoReport) throws(OfflineError) {
+    init(_ options: Options, leases: LeaseCheck?, report: UndoReport) throws(CommandError) {
         (self.options, self.leases, self.report) = (options, leases, report)
         plan = try UndoPlan()
         owners = try OwnerProtection()
@@ -41,7 +41,7 @@ final class UndoPlanner {
     /// Plans the return of one key to its earlier state.
     ///
     /// - Parameter obstacle: why the key has to be left alone, if the caller knows of a reason.
-    func add(_ difference: KeyDifference, obstacle: UndoProtection? = nil) throws(OfflineError) {
+    func add(_ difference: KeyDifference, obstacle: UndoProtection? = nil) throws(CommandError) {
         let (past, now) = (difference.earlier, difference.later)
         guard now == nil || !options.isDeletedOnly else { return }
         var step = UndoStep(
@@ -78,7 +78,7 @@ final class UndoPlanner {
     }
 
     /// Notes a key that needs no step, because an earlier run may have recreated an object without its owner.
-    func addUnchanged(_ value: Bytes) throws(OfflineError) {
+    func addUnchanged(_ value: Bytes) throws(CommandError) {
         guard !options.isForced, !options.isDeletedOnly, let object = KubernetesObject(value) else {
             return
         }
@@ -86,8 +86,8 @@ final class UndoPlanner {
     }
 
     /// Completes the plan, and prints its summary.
-    func finish() throws(OfflineError) -> UndoPlan {
-        try owners.forEach { (step, protection) throws(OfflineError) in
+    func finish() throws(CommandError) -> UndoPlan {
+        try owners.forEach { (step, protection) throws(CommandError) in
             let object = step.object
             if let protection { return try leaveAlone(step, object, because: protection) }
             if step.isDeletion || object?.uid != KubernetesObject(step.previousValue)?.uid {
@@ -99,14 +99,14 @@ final class UndoPlanner {
         return plan
     }
 
-    private func accept(_ step: UndoStep, _ object: KubernetesObject?) throws(OfflineError) {
+    private func accept(_ step: UndoStep, _ object: KubernetesObject?) throws(CommandError) {
         report.addPlanned(step, object)
         try plan.add(step, object: object)
     }
 
     private func leaveAlone(
         _ step: UndoStep, _ object: KubernetesObject?, because protection: UndoProtection
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let isEvent =
             step.previousLease != 0
             && KubernetesObject.isEvent(key: step.key, value: step.previousValue)

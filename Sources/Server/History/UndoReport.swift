@@ -25,7 +25,7 @@ final class UndoReport {
     private var keys: [JSON] = []
     private var leftAlone: [JSON] = []
 
-    init(_ flags: CommandFlags) throws(OfflineError) {
+    init(_ flags: CommandFlags) throws(CommandError) {
         output = try OutputFormat(flags)
         isDryRun = try flags.boolean("dry-run")
     }
@@ -131,7 +131,7 @@ final class UndoReport {
     /// Prints the JSON document.
     ///
     /// - Parameter error: why the exit status is not 0.
-    func finish(_ header: UndoHeader, error: OfflineError?) throws(OfflineError) {
+    func finish(_ header: UndoHeader, error: CommandError?) throws(CommandError) {
         let (written, reason) = (header.written, error?.description)
         let earlier = header.earlierReversal.isEmpty ? nil : header.earlierReversal
         try output.finish([

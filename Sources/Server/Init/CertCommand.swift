@@ -26,7 +26,7 @@ enum CertCommand {
             fileCount: 0, flags: [folderFlag], shared: []),
         run: listAll)
 
-    private static func listAll(_ flags: CommandFlags) throws(OfflineError) {
+    private static func listAll(_ flags: CommandFlags) throws(CommandError) {
         let folder = ClusterFolder(flags.text("dir"))
         let holders = try folder.holders()
         // The CA's key may be kept elsewhere until it is needed.
@@ -95,7 +95,7 @@ enum CertCommand {
             shared: []),
         run: renewSome)
 
-    private static func renewSome(_ flags: CommandFlags) throws(OfflineError) {
+    private static func renewSome(_ flags: CommandFlags) throws(CommandError) {
         let folder = ClusterFolder(flags.text("dir"))
         let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
         var ca = try folder.ca()
@@ -144,7 +144,7 @@ enum CertCommand {
             shared: []),
         run: addOneMember)
 
-    private static func addOneMember(_ flags: CommandFlags) throws(OfflineError) {
+    private static func addOneMember(_ flags: CommandFlags) throws(CommandError) {
         let folder = ClusterFolder(flags.text("dir"))
         let member = try MemberPlan(flags.files[0])
         let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
@@ -154,7 +154,7 @@ enum CertCommand {
         // An interrupted run may have written the folder already.
         if !known.contains(member) {
             try InitCommand.check(known + [member])
-            let token = try holders.first.map { (holder) throws(OfflineError) in
+            let token = try holders.first.map { (holder) throws(CommandError) in
                 try folder.token(of: holder)
             }
             try folder.add(
@@ -183,7 +183,7 @@ enum CertCommand {
             fileCount: 1, flags: [folderFlag, InitCommand.daysFlag], shared: []),
         run: addOneClient)
 
-    private static func addOneClient(_ flags: CommandFlags) throws(OfflineError) {
+    private static func addOneClient(_ flags: CommandFlags) throws(CommandError) {
         let folder = ClusterFolder(flags.text("dir"))
         let client = ClusterFolder.Holder(name: flags.files[0], member: nil)
         try MemberPlan.check(name: client.name)
@@ -196,7 +196,7 @@ enum CertCommand {
             "Wrote \(path) for the user \(client.commonName). To use it, run: . \(path)/env")
     }
 
-    private static func validCA(of folder: ClusterFolder) throws(OfflineError)
+    private static func validCA(of folder: ClusterFolder) throws(CommandError)
         -> ClusterCA
     {
         let ca = try folder.ca()

@@ -16,7 +16,7 @@ struct ClusterCA {
     private static let backdatedSeconds = 30 * 86_400
 
     /// Creates a CA for certificates of so many days.
-    init(days: Int) throws(OfflineError) {
+    init(days: Int) throws(CommandError) {
         let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey() }
         // OpenSSL may try the wrong one of two CAs with the same subject.
         let name = "martlet-ca-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
@@ -24,7 +24,7 @@ struct ClusterCA {
     }
 
     /// Reads a CA, whether or not it has expired.
-    init(certificateFile: String, keyFile: String) throws(OfflineError) {
+    init(certificateFile: String, keyFile: String) throws(CommandError) {
         let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey(in: keyFile) }
         let all = try withCertificateErrors { () throws(TransportError) in
             try Certificate.all(in: certificateFile)
@@ -45,7 +45,7 @@ struct ClusterCA {
     }
 
     private static func selfSigned(_ name: String, _ key: PrivateKey, days: Int)
-        throws(OfflineError) -> Certificate
+        throws(CommandError) -> Certificate
     {
         let request = CertificateRequest(
             commonName: name, purpose: .ca, days: days + extraValidityDays,
@@ -60,13 +60,13 @@ struct ClusterCA {
     }
 
     /// Extends its validity; name and key stay, so the certificates that it has issued remain valid.
-    mutating func renew(days: Int) throws(OfflineError) {
+    mutating func renew(days: Int) throws(CommandError) {
         certificate = try Self.selfSigned(certificate.commonName, key, days: days)
     }
 
     func issue(
         _ name: String, _ purpose: CertificateRequest.Purpose, for subject: PrivateKey, days: Int
-    ) throws(OfflineError) -> Certificate {
+    ) throws(CommandError) -> Certificate {
         let request = CertificateRequest(
             commonName: name, purpose: purpose, days: days, backdatedSeconds: Self.backdatedSeconds)
         return try withCertificateErrors { () throws(TransportError) in
@@ -76,7 +76,7 @@ struct ClusterCA {
 }
 
 /// Runs a piece of Transport's certificate code for a command.
-func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(OfflineError) -> Result {
+func withCertificateErrors<Result>(_ body: () throws(TransportError) -> Result) throws(CommandError) -> Result {
     do throws(TransportError) {
         return try body()
     } catch {

@@ -12,7 +12,7 @@ extension ClusterFolder {
     ///
     /// - Parameter files: by relative path, at most one folder deep.
     func createFolder(_ folder: String, mode: mode_t, _ files: [String: String])
-        throws(OfflineError)
+        throws(CommandError)
     {
         let parent = DataDirectory.parent(of: folder)
         let scratch = Self.scratchPath(in: parent)
@@ -21,7 +21,7 @@ extension ClusterFolder {
         }
         if folder != path { Self.inheritOwner(scratch) }
         let folders = Set(files.keys.filter { $0.contains("/") }.map { $0.splitOnce(at: "/").0 })
-        do throws(OfflineError) {
+        do throws(CommandError) {
             for name in folders {
                 try onDisk { () throws(DiskError) in try disk.createDirectory("\(scratch)/\(name)")
                 }
@@ -47,7 +47,7 @@ extension ClusterFolder {
     }
 
     /// Replaces a file; only its owner may read a key.
-    func write(_ file: String, _ text: String) throws(OfflineError) {
+    func write(_ file: String, _ text: String) throws(CommandError) {
         let parent = DataDirectory.parent(of: file)
         let scratch = Self.scratchPath(in: parent)
         do throws(DiskError) {
@@ -76,7 +76,7 @@ extension ClusterFolder {
         lchown(path, parent.st_uid, parent.st_gid)
     }
 
-    func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(OfflineError)
+    func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(CommandError)
         -> Result
     {
         do throws(DiskError) {

@@ -55,7 +55,7 @@ struct ClusterFolder {
 
     // MARK: reading
 
-    func ca() throws(OfflineError) -> ClusterCA {
+    func ca() throws(CommandError) -> ClusterCA {
         try checkExists()
         let ca = try ClusterCA(
             certificateFile: caFile, keyFile: "\(path)/ca/ca.key")
@@ -71,15 +71,15 @@ struct ClusterFolder {
     }
 
     /// The hosts that the certificates of all members have, such as a load balancer's.
-    func sharedHosts() throws(OfflineError) -> [String] {
+    func sharedHosts() throws(CommandError) -> [String] {
         guard InputFile.isFile(hostsFile) else { return [] }
-        return try MemberSeeds.words(of: try text("ca/san")).map { (word) throws(OfflineError) in
+        return try MemberSeeds.words(of: try text("ca/san")).map { (word) throws(CommandError) in
             try MemberPlan.host(word)
         }
     }
 
     /// The members and then the clients, by name.
-    func holders() throws(OfflineError) -> [Holder] {
+    func holders() throws(CommandError) -> [Holder] {
         try checkExists()
         let names = try onDisk { () throws(DiskError) in try disk.list(path) }
             .filter { !$0.hasPrefix(".") }.sorted { ($0.count, $0) < ($1.count, $1) }
@@ -113,19 +113,19 @@ struct ClusterFolder {
     }
 
     /// The cluster token in a member's settings.
-    func token(of holder: Holder) throws(OfflineError) -> String {
+    func token(of holder: Holder) throws(CommandError) -> String {
         EnvironmentFile.variables(in: try text("\(holder.name)/\(Self.settingsName)"))[
             "ETCD_INITIAL_CLUSTER_TOKEN"] ?? ""
     }
 
-    private func checkExists() throws(OfflineError) {
+    private func checkExists() throws(CommandError) {
         guard access(caFile, R_OK) != 0 else { return }
         throw .refused(
             "\(caFile): \(String(cString: strerror(errno))). --dir must be the directory that "
                 + "\"martlet init\" wrote")
     }
 
-    private func text(_ file: String) throws(OfflineError) -> String {
+    private func text(_ file: String) throws(CommandError) -> String {
         do throws(ConfigurationError) {
             return try EnvironmentFile.text(at: "\(path)/\(file)")
         } catch {
@@ -136,7 +136,7 @@ struct ClusterFolder {
     // MARK: writing
 
     /// Creates the directory, whole or not at all.
-    func create(_ members: [MemberPlan], hosts: [String], days: Int) throws(OfflineError) {
+    func create(_ members: [MemberPlan], hosts: [String], days: Int) throws(CommandError) {
         let ca = try ClusterCA(days: days)
         var files = ["ca/ca.pem": ca.certificate.pem, "ca/ca.key": ca.key.pem]
         if !hosts.isEmpty { files["ca/san"] = hosts.map { "\($0)\n" }.joined() }
@@ -158,7 +158,7 @@ struct ClusterFolder {
         _ holder: Holder, _ ca: ClusterCA, among members: [MemberPlan],
         token: String = "",
         hosts: [String] = [], days: Int
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         var files = try files(
             of: holder, ca, among: members, token: token, hosts: try sharedHosts() + hosts,
             days: days)
@@ -168,7 +168,7 @@ struct ClusterFolder {
 
     /// Issues a new certificate; the key stays unless it was deleted, so that copying half of the files does no harm.
     func renew(_ holder: Holder, _ ca: ClusterCA, hosts: [String], days: Int)
-        throws(OfflineError)
+        throws(CommandError)
     {
         let keyFile = keyFile(of: holder)
         let hasKey = InputFile.isFile(keyFile)
@@ -191,12 +191,12 @@ struct ClusterFolder {
         try write(certificateFile(of: holder), certificate.pem)
     }
 
-    func store(_ ca: ClusterCA) throws(OfflineError) {
+    func store(_ ca: ClusterCA) throws(CommandError) {
         try write(caFile, ca.bundle(keepingOthersIn: [caFile]))
     }
 
     /// Adds to `sharedHosts`.
-    func addSharedHosts(_ hosts: [String]) throws(OfflineError) {
+    func addSharedHosts(_ hosts: [String]) throws(CommandError) {
         let known = try sharedHosts()
         let all = known + hosts.filter { !known.contains($0) }
         if all != known { try write(hostsFile, all.map { "\($0)\n" }.joined()) }
@@ -205,7 +205,7 @@ struct ClusterFolder {
     /// Makes the lists of members in all folders name the members that have a folder.
     ///
     /// A list that names none of them is the operator's own, such as a load balancer's URL, and stays.
-    func updateLists() throws(OfflineError) {
+    func updateLists() throws(CommandError) {
         let holders = try holders()
         let members = holders.compactMap(\.member)
         for holder in holders where !members.isEmpty {
@@ -234,7 +234,7 @@ struct ClusterFolder {
         of holder: Holder, _ ca: ClusterCA, among members: [MemberPlan],
         token: String,
         hosts: [String], days: Int
-    ) throws(OfflineError) -> [String: String] {
+    ) throws(CommandError) -> [String: String] {
         let key = try withCertificateErrors { () throws(TransportError) in try PrivateKey() }
         var files = [
             "ca.pem": ca.certificate.pem, "\(holder.stem).key": key.pem,
@@ -251,7 +251,7 @@ struct ClusterFolder {
     private func issue(
         _ holder: Holder, _ key: PrivateKey, _ ca: ClusterCA, hosts: [String],
         days: Int
-    ) throws(OfflineError) -> Certificate {
+    ) throws(CommandError) -> Certificate {
         var all: [String] = []
         for host in (holder.member?.hosts ?? []) + hosts where !all.contains(host) {
             all.append(host)

@@ -35,18 +35,18 @@ enum InitCommand {
     static let daysFlag = CommandFlag(
         "days", default: "730", "Validity of the certificates in days.")
 
-    static func hosts(_ flags: CommandFlags) throws(OfflineError) -> [String] {
-        try MemberSeeds.words(of: flags.text("san")).map { (word) throws(OfflineError) in
+    static func hosts(_ flags: CommandFlags) throws(CommandError) -> [String] {
+        try MemberSeeds.words(of: flags.text("san")).map { (word) throws(CommandError) in
             try MemberPlan.host(word)
         }
     }
 
-    static func days(_ flags: CommandFlags) throws(OfflineError) -> Int {
+    static func days(_ flags: CommandFlags) throws(CommandError) -> Int {
         Int(try flags.integer("days", in: 1...36_500))
     }
 
     /// Refuses members that cannot have folders beside each other, or run together.
-    static func check(_ members: [MemberPlan]) throws(OfflineError) {
+    static func check(_ members: [MemberPlan]) throws(CommandError) {
         guard members.count <= ClusterLimits.membersMax else {
             throw .usage("a cluster has at most \(ClusterLimits.membersMax) members")
         }
@@ -61,9 +61,9 @@ enum InitCommand {
         try MemberPlan.check(together: members)
     }
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let members = try MemberSeeds.words(of: flags.text("members")).map {
-            (word) throws(OfflineError) in
+            (word) throws(CommandError) in
             try MemberPlan(word)
         }
         guard let first = members.first, !flags.text("out").isEmpty else {

@@ -18,8 +18,8 @@ struct MemberPlan: Equatable {
     private static let nameBytesMax = 64
 
     /// Reads NAME=HOST, NAME=HOST:PORT or NAME=HOST:PORT:PEER_PORT:METRICS_PORT.
-    init(_ word: String) throws(OfflineError) {
-        func invalid(_ expected: String) -> OfflineError {
+    init(_ word: String) throws(CommandError) {
+        func invalid(_ expected: String) -> CommandError {
             .usage("\"\(RowText.line(word))\" is not valid: expected \(expected)")
         }
         let (name, address) = word.splitOnce(at: "=")
@@ -58,7 +58,7 @@ struct MemberPlan: Equatable {
     }
 
     /// Refuses a name that cannot be that of a folder, a certificate and a variable's value.
-    static func check(name: String) throws(OfflineError) {
+    static func check(name: String) throws(CommandError) {
         guard DomainName.isValid(name), !name.hasPrefix("-"), name.utf8.count <= nameBytesMax else {
             throw .usage(
                 "\"\(RowText.line(name))\" is not a valid name: expected up to \(nameBytesMax) letters, digits, "
@@ -67,7 +67,7 @@ struct MemberPlan: Equatable {
     }
 
     /// A host as a certificate names it.
-    static func host(_ text: String) throws(OfflineError) -> String {
+    static func host(_ text: String) throws(CommandError) -> String {
         let host = text.lowercased()
         let isNumeric = host.allSatisfy { $0.isNumber || $0 == "." }
         let isValid = IPAddressText.isAddress(host) || !isNumeric && DomainName.isValid(host)
@@ -80,7 +80,7 @@ struct MemberPlan: Equatable {
     }
 
     /// Refuses members that could not run together.
-    static func check(together members: [MemberPlan]) throws(OfflineError) {
+    static func check(together members: [MemberPlan]) throws(CommandError) {
         var taken: [String: String] = [:]
         for member in members {
             let ports =

@@ -38,7 +38,7 @@ struct K8sDqliteStart {
     }
 
     private func prepare() throws(NodeError) -> Configuration {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             let owner = try withStorageErrors(in: directory.path) { () throws(StorageError) in
                 try directory.identity()
             }
@@ -76,7 +76,7 @@ struct K8sDqliteStart {
     }
 
     /// Refuses to choose between two servers' data.
-    private func checkUnchanged() throws(OfflineError) {
+    private func checkUnchanged() throws(CommandError) {
         defer { dropImages() }
         let state = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try files.state()
@@ -104,7 +104,7 @@ struct K8sDqliteStart {
         }
     }
 
-    private func performMigration(_ node: K8sDqliteNode) throws(OfflineError) {
+    private func performMigration(_ node: K8sDqliteNode) throws(CommandError) {
         let agreement = MigrationAgreement(
             configuration, directory, from: .k8sDqlite(settings), logger)
         let identity = Identity(clusterID: try clusterID(), memberID: try ownID(in: node))
@@ -124,9 +124,9 @@ struct K8sDqliteStart {
         try checkNotMigrated(node, isResuming: stored != nil)
         let duration = try agreement.run(
             identity, members: rows, from: stored ?? MigrationState(node.outline)
-        ) { () throws(OfflineError) in
+        ) { () throws(CommandError) in
             try files.makeImage(of: node)
-        } bootstrapped: { () throws(OfflineError) in
+        } bootstrapped: { () throws(CommandError) in
             try onDisk { () throws(DiskError) in
                 try directory.disk.replace(markerPath, with: Self.end(of: node))
             }
@@ -151,7 +151,7 @@ struct K8sDqliteStart {
     /// would count on this one for it.
     private func checkNotMigrated(
         _ node: K8sDqliteNode, isResuming: Bool
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         let markerText = try onDisk { () throws(DiskError) in
             guard try directory.disk.exists(markerPath) else { return "" }
             return try directory.disk.text(of: markerPath, bytesMax: 64)
@@ -169,7 +169,7 @@ struct K8sDqliteStart {
 
     private func onDisk<Value>(
         _ body: () throws(DiskError) -> Value
-    ) throws(OfflineError) -> Value {
+    ) throws(CommandError) -> Value {
         do throws(DiskError) {
             return try body()
         } catch {
@@ -188,7 +188,7 @@ struct K8sDqliteStart {
     }
 
     /// Which of the cluster's nodes this is: by info.yaml, for the first one has the same id in every cluster.
-    private func ownID(in node: K8sDqliteNode) throws(OfflineError) -> UInt64 {
+    private func ownID(in node: K8sDqliteNode) throws(CommandError) -> UInt64 {
         guard !node.peers.isEmpty else {
             throw .refused(
                 """
@@ -214,7 +214,7 @@ struct K8sDqliteStart {
     }
 
     /// The same for all nodes, and for no others: they share one certificate.
-    private func clusterID() throws(OfflineError) -> UInt64 {
+    private func clusterID() throws(CommandError) -> UInt64 {
         guard settings.isSecure else { return ClusterIdentity.clusterID(memberIDs: []) }
         do throws(ConfigurationError) {
             let digest = SHA256()

@@ -34,7 +34,7 @@ struct EtcdMigration {
 
     /// Migrates etcd's data; blocks until a majority takes part and the directory is a member's.
     func migrate() throws(NodeError) {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             try performMigration()
         } catch {
             throw .offline(error)
@@ -64,7 +64,7 @@ struct EtcdMigration {
     /// Adds the keys of API v2 that a takeover by an earlier release left out, if they are to be served.
     func backfillV2Keys() throws(NodeError) {
         guard configuration.enableV2 else { return }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             let backfill = EtcdV2Backfill(directory, logFolder: configuration.walDirectory)
             if let message = try backfill.add() { logger.warning("\(message)") }
         } catch {
@@ -72,7 +72,7 @@ struct EtcdMigration {
         }
     }
 
-    private func performMigration() throws(OfflineError) {
+    private func performMigration() throws(CommandError) {
         let agreement = MigrationAgreement(configuration, directory, from: .etcd, logger)
         let member = try etcd.open()
         let stored = try agreement.earlierState(member.outline)
@@ -96,7 +96,7 @@ struct EtcdMigration {
         let duration = try agreement.run(
             member.identity, members: member.members.rows,
             from: stored ?? MigrationState(member.outline), termMin: member.term
-        ) { () throws(OfflineError) in
+        ) { () throws(CommandError) in
             let image = try files.makeImage(of: member)
             try report(member.v2Outcome)
             return image
@@ -107,7 +107,7 @@ struct EtcdMigration {
     }
 
     /// Says what became of the keys of API v2, and ends the start that wants them if they can't be read.
-    private func report(_ keys: EtcdV2Outcome) throws(OfflineError) {
+    private func report(_ keys: EtcdV2Outcome) throws(CommandError) {
         guard let message = keys.note else { return }
         guard case .unreadable = keys else { return logger.info("\(message)") }
         guard !configuration.enableV2 else {

@@ -38,7 +38,7 @@ struct MigrationAgreement {
     ///
     /// - Parameter outline: of the data that the old server left.
     /// - Throws: `refused` if that server has run since.
-    func earlierState(_ outline: EtcdLogOutline) throws(OfflineError) -> MigrationState? {
+    func earlierState(_ outline: EtcdLogOutline) throws(CommandError) -> MigrationState? {
         let stored = try withStorageErrors(in: directory.path) { () throws(StorageError) in
             try files.state()
         }
@@ -59,9 +59,9 @@ struct MigrationAgreement {
     /// - Returns: how long it took, for the log.
     func run(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
-        termMin: UInt64 = 0, makeImage: () throws(OfflineError) -> MigrationImage,
-        bootstrapped: () throws(OfflineError) -> Void = {}
-    ) throws(OfflineError) -> String {
+        termMin: UInt64 = 0, makeImage: () throws(CommandError) -> MigrationImage,
+        bootstrapped: () throws(CommandError) -> Void = {}
+    ) throws(CommandError) -> String {
         let agreed = try agree(identity, members: members, from: state, makeImage: makeImage)
         try bootstrapped()
         try apply(agreed, for: identity, members: members, termMin: termMin)
@@ -71,8 +71,8 @@ struct MigrationAgreement {
     /// Finds out which pages the cluster goes on with.
     private func agree(
         _ identity: Identity, members: [MemberRow], from state: MigrationState,
-        makeImage: () throws(OfflineError) -> MigrationImage
-    ) throws(OfflineError) -> MigrationState {
+        makeImage: () throws(CommandError) -> MigrationImage
+    ) throws(CommandError) -> MigrationState {
         var generator = SystemRandomNumberGenerator()
         let vote = MigrationVote(
             identity: identity, voters: members.filter { $0.role == .voter }.map(\.id),
@@ -110,7 +110,7 @@ struct MigrationAgreement {
     /// Makes the directory that of a member of the cluster that was founded.
     private func apply(
         _ state: MigrationState, for identity: Identity, members: [MemberRow], termMin: UInt64
-    ) throws(OfflineError) {
+    ) throws(CommandError) {
         var generator = SystemRandomNumberGenerator()
         if let image = state.image, image.digest == state.finalDigest {
             try files.install(image, identity: identity, termMin: termMin, seed: generator.next())
@@ -122,7 +122,7 @@ struct MigrationAgreement {
         }
     }
 
-    private func loadedTLS() throws(OfflineError) -> PeerTLS? {
+    private func loadedTLS() throws(CommandError) -> PeerTLS? {
         do throws(TransportError) {
             return try configuration.loadedPeerTLS { [logger] in logger.warning("\($0)") }
         } catch {

@@ -67,8 +67,8 @@ final class MigrationSession: @unchecked Sendable {
     ///
     /// - Parameter make: makes the pages of a new store out of this member's data.
     func run(
-        makeImage: () throws(OfflineError) -> MigrationImage
-    ) throws(OfflineError) -> MigrationState {
+        makeImage: () throws(CommandError) -> MigrationImage
+    ) throws(CommandError) -> MigrationState {
         var pollers: [UInt64: SystemThread] = [:]
         defer {
             stopping.trigger()
@@ -101,7 +101,7 @@ final class MigrationSession: @unchecked Sendable {
         return vote.state
     }
 
-    private func currentDuty() throws(OfflineError) -> (MigrationVote.Action?, isOver: Bool) {
+    private func currentDuty() throws(CommandError) -> (MigrationVote.Action?, isOver: Bool) {
         monitor.lock()
         defer { monitor.unlock() }
         if let failure { throw .store(failure, directory: files.path) }
@@ -172,7 +172,7 @@ final class MigrationSession: @unchecked Sendable {
 
     private func fetch(
         _ image: MigrationImage, from member: UInt64
-    ) throws(OfflineError) -> Bool {
+    ) throws(CommandError) -> Bool {
         guard let row = others.first(where: { $0.id == member }) else { return false }
         logger.info(
             "fetching the migrated database from another member",

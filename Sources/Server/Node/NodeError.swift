@@ -16,7 +16,7 @@ enum NodeError: Error, CustomStringConvertible {
     /// A discovery service does not name the initial members.
     case registry(RegistryError)
     /// The data of an etcd member can't be taken over.
-    case offline(OfflineError)
+    case offline(CommandError)
     /// A port or a certificate, as `Configuration.explain` says it.
     case transport(String)
 

@@ -71,7 +71,7 @@ private func openStandardStreams() {
 /// Not by exit(3), which takes libraries apart that a command's threads may still use.
 private func runCommand(_ arguments: inout [String]) {
     if ShellCommand.isDqlite { _exit(ShellCommand.command.execute(arguments)) }
-    do throws(OfflineError) {
+    do throws(CommandError) {
         switch try Command.request(arguments) {
         case .serve(let flags): arguments = flags
         case .run(let command, let rest): _exit(command.execute(rest))

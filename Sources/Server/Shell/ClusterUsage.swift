@@ -43,7 +43,7 @@ struct ClusterUsage {
     }
 
     /// Reads at most so many prefixes and clients.
-    mutating func refresh(lines: Int) throws(OfflineError) {
+    mutating func refresh(lines: Int) throws(CommandError) {
         let readings = queryAll()
         var usable: [Reading] = []
         for reading in readings where reading.failure == nil {
@@ -104,7 +104,7 @@ struct ClusterUsage {
 
     private static func query(_ url: EndpointURL, _ connection: MemberConnection) -> Reading {
         var reading = Reading(url: url)
-        do throws(OfflineError) {
+        do throws(CommandError) {
             reading.clients = try connection.rows("SELECT * FROM clients", isLocal: true)
                 .filter { $0.count == clientColumns.count }
             reading.status = try connection.call(.status, StatusRequest.empty)
@@ -112,7 +112,7 @@ struct ClusterUsage {
         } catch {
             return Reading(url: url, failure: "\(error)")
         }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             reading.members =
                 (try connection.call(.memberList, MemberListRequest.empty) as BootstrapResponse)
                 .members

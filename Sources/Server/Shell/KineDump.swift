@@ -20,7 +20,7 @@ enum KineDump {
     ]
 
     /// Writes the file, and beside it the empty one that stands for its log.
-    static func write(_ name: String, from endpoints: EndpointFlags) throws(OfflineError) {
+    static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
         let (store, dump) = (name + ".store", name + OutputFile.unfinishedSuffix)
         func clean() { for path in [store, dump] { unlink(path) } }
         clean()

@@ -22,7 +22,7 @@ enum ShellCommand {
                 """,
             fileCount: 0, takesMoreFiles: true, flags: flags, shared: []),
         run: { flags in
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 try ShellCommand.run(flags)
             } catch {
                 ShellCommand.printError(error)
@@ -56,11 +56,11 @@ enum ShellCommand {
     static let isDqlite = ProcessArguments.program.split(separator: "/").last == "dqlite"
 
     /// What SQLite and members say may quote what somebody stored or typed.
-    private static func printError(_ error: OfflineError) {
+    private static func printError(_ error: CommandError) {
         Console.warn("Error: " + RowText.readable(Bytes("\(error)"), keepsLines: true))
     }
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let session = try ShellSession(flags)
         var words = flags.files
         // Who types one thing alone means the store that there is.
@@ -87,7 +87,7 @@ enum ShellCommand {
         var hasFailed = false
         func run(_ statements: [String]) {
             for statement in statements where !session.shouldExit {
-                do throws(OfflineError) {
+                do throws(CommandError) {
                     try session.run(statement)
                 } catch {
                     printError(error)

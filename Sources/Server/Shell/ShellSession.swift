@@ -50,7 +50,7 @@ final class ShellSession {
         + Set(Query.tables.flatMap(\.columns)).sorted()
         + ["SELECT", "FROM", "WHERE", "GROUP BY", "ORDER BY", "LIMIT", "LIKE", "DESC", "count(*)"]
 
-    init(_ flags: CommandFlags) throws(OfflineError) {
+    init(_ flags: CommandFlags) throws(CommandError) {
         guard let format = RowFormat(rawValue: flags.text("format").lowercased()) else {
             throw .usage("unknown format \(flags.text("format"))")
         }
@@ -62,7 +62,7 @@ final class ShellSession {
     }
 
     /// The addresses that --servers names; nil if etcdctl's flags say where to ask.
-    private static func nodes(_ flags: CommandFlags) throws(OfflineError) -> [String]? {
+    private static func nodes(_ flags: CommandFlags) throws(CommandError) -> [String]? {
         let text = flags.text("servers")
         guard !text.isEmpty else {
             guard ShellCommand.isDqlite, !flags.isGiven("endpoints")
@@ -86,7 +86,7 @@ final class ShellSession {
     }
 
     /// Runs one command, and prints its answer.
-    func run(_ line: String) throws(OfflineError) {
+    func run(_ line: String) throws(CommandError) {
         let words = line.split(separator: " ").map(String.init)
         if !ShellCommand.isDqlite, try runOwn(words) { return }
         switch (words[0], words.count) {
@@ -115,7 +115,7 @@ final class ShellSession {
     }
 
     /// Runs a command that dqlite's shell does not have; false if it is none of these.
-    private func runOwn(_ words: [String]) throws(OfflineError) -> Bool {
+    private func runOwn(_ words: [String]) throws(CommandError) -> Bool {
         switch (words[0].lowercased(), words.count) {
         case ("exit", 1), ("quit", 1), (".exit", 1), (".quit", 1): shouldExit = true
         case ("help", 1): Console.printLine(Self.help)
@@ -174,14 +174,14 @@ final class ShellSession {
 
     // MARK: the cluster
 
-    private func members() throws(OfflineError) -> [WireMember] {
+    private func members() throws(CommandError) -> [WireMember] {
         // It is the answer to a list of members, with more that is left out.
         let request = MemberListRequest.with { $0.linearizable = true }
         return (try connection.call(.memberList, request) as BootstrapResponse).members
     }
 
     /// The member with an address, or else with a name or an ID.
-    private func member(at word: String) throws(OfflineError) -> WireMember {
+    private func member(at word: String) throws(CommandError) -> WireMember {
         let members = try members()
         if let found = members.first(where: { $0.addresses.contains(word) }) { return found }
         let named = members.filter { $0.name == word || $0.id.idText == word }
@@ -214,11 +214,11 @@ final class ShellSession {
         return "[\n" + objects.joined(separator: ",\n") + "\n]"
     }
 
-    private func leaderID() throws(OfflineError) -> UInt64 {
+    private func leaderID() throws(CommandError) -> UInt64 {
         (try connection.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader
     }
 
-    private func showLeader() throws(OfflineError) {
+    private func showLeader() throws(CommandError) {
         let leader = try leaderID()
         guard let member = try members().first(where: { $0.id == leader }) else {
             throw .refused(
@@ -231,11 +231,11 @@ final class ShellSession {
     }
 
     /// Runs SQL, and prints its rows.
-    private func query(_ sql: String) throws(OfflineError) {
+    private func query(_ sql: String) throws(CommandError) {
         let request = QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }
         let hidesBytes = !ShellCommand.isDqlite && !sql.lowercased().contains("_bytes")
         var text = RowText(format, width: width, hidesBytes: hidesBytes)
-        do throws(OfflineError) {
+        do throws(CommandError) {
             try connection.call(.query, request) { (message) throws(WireError) in
                 text.add(try QueryPart(decoding: message))
                 // As for others that write into a pipe: who closed it has seen enough.

@@ -23,7 +23,7 @@ enum TopCommand {
             ] + ShellCommand.flags, shared: []),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let session = try ShellSession(flags)
         let interval = UInt32(try flags.integer("interval", in: 1...3600))
         let lines = Int(try flags.integer("lines", in: 1...10_000))
@@ -40,7 +40,7 @@ enum TopCommand {
             Console.printLine(
                 "\u{1b}[H\u{1b}[2J" + (text + ["", "Press q to quit."]).joined(separator: "\n"))
             sleep(interval)
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 try usage.refresh(lines: lines)
                 text = screen(usage)
             } catch {

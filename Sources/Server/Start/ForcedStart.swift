@@ -41,7 +41,7 @@ final class ForcedStart: Sendable {
         self.logger = logger
         pollsMin = Self.pollsMin(
             electionTimeoutMilliseconds: configuration.electionTimeoutMilliseconds)
-        let isWanted = try Self.withNodeErrors { () throws(OfflineError) in
+        let isWanted = try Self.withNodeErrors { () throws(CommandError) in
             guard configuration.forceNewCluster else {
                 try ForcedCluster.clearMark(in: directory)
                 return false
@@ -139,7 +139,7 @@ final class ForcedStart: Sendable {
 
     /// Notes that the flag was heeded; false if that can't be written down yet.
     private func settle() -> Bool {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             try ForcedCluster.markApplied(in: directory)
         } catch {
             return false
@@ -153,7 +153,7 @@ final class ForcedStart: Sendable {
     /// Makes the member of a directory the only one of a new cluster; nothing runs on it.
     static func force(in directory: DataDirectory, _ logger: Logger) throws(NodeError) {
         logger.warning("--force-new-cluster: the other members are lost, and are dropped")
-        let (members, cluster) = try withNodeErrors { () throws(OfflineError) in
+        let (members, cluster) = try withNodeErrors { () throws(CommandError) in
             try ForcedCluster.dropOtherMembers(in: directory)
         }
         logNewCluster(cluster, dropped: members, logger)
@@ -171,9 +171,9 @@ final class ForcedStart: Sendable {
     }
 
     private static func withNodeErrors<Result>(
-        _ body: () throws(OfflineError) -> Result
+        _ body: () throws(CommandError) -> Result
     ) throws(NodeError) -> Result {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             return try body()
         } catch {
             throw .offline(error)

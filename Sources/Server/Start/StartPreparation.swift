@@ -63,7 +63,7 @@ struct StartPreparation {
             throw .configuration(
                 .conflict(text: "--data-dir: \(given.dataDirectory) is a file, not a directory"))
         }
-        do throws(OfflineError) {
+        do throws(CommandError) {
             let found = try DataLayout(try path())
             let disk = found.disk(skipsSync: given.unsafeNoFsync)
             let layout = try found.finishingInterruptedMove(on: disk)
@@ -88,7 +88,7 @@ struct StartPreparation {
         }
     }
 
-    private func path() throws(OfflineError) -> String {
+    private func path() throws(CommandError) -> String {
         guard !given.k8sDqlite.isOn else { return given.dataDirectory }
         if let warning = try DefaultDataDirectory.warning(given) { logger.warning("\(warning)") }
         return try DefaultDataDirectory.path(given, isCalledEtcd: isCalledEtcd)
@@ -101,7 +101,7 @@ struct StartPreparation {
 
     private func decide(
         _ layout: DataLayout, _ etcd: EtcdFiles, _ logFolder: String?
-    ) throws(OfflineError) -> StartDecision {
+    ) throws(CommandError) -> StartDecision {
         let found = try layout.survey(etcd: etcd, logFolder: logFolder)
         let facts = StartFacts(
             store: found.store, etcd: found.etcd, joins: given.joins(with: found.store),

@@ -14,7 +14,7 @@ extension OperatorModel {
         ArchiveTarget, ArchiveRebuild
     )? {
         let target: ArchiveTarget
-        do throws(OfflineError) {
+        do throws(CommandError) {
             target = try ArchiveCatalog(place.volume).resolve(point, on: timeline)
         } catch .refused {
             return nil

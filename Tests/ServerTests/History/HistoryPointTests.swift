@@ -45,6 +45,6 @@ import Testing
             "16:05Z", "00:02 +09:50",
         ])
     func refused(text: String) {
-        #expect(throws: OfflineError.self) { try HistoryPoint(text, flag: "to", now: Self.now) }
+        #expect(throws: CommandError.self) { try HistoryPoint(text, flag: "to", now: Self.now) }
     }
 }

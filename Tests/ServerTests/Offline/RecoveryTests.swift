@@ -58,7 +58,7 @@ import Testing
     @Test("recover: a removed member does not become the one that stayed")
     func removed() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 7))
-        let error = #expect(throws: OfflineError.self) { _ = try directory.recovery() }
+        let error = #expect(throws: CommandError.self) { _ = try directory.recovery() }
         #expect(error?.description.contains("it was removed") == true)
     }
 
@@ -82,8 +82,8 @@ import Testing
         let command = RecoverCommand.command
         let words = ["data-dir=\(directory.path)", "yes"] + given
         let flags = try CommandFlags(words.map { "--\($0)" }, spec: command.spec)
-        var failure: OfflineError?
-        do throws(OfflineError) {
+        var failure: CommandError?
+        do throws(CommandError) {
             try command.run(flags)
         } catch {
             failure = error
@@ -101,7 +101,7 @@ import Testing
     func withoutIdentity() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         try FileManager.default.removeItem(atPath: directory.path + "/identity")
-        let error = #expect(throws: OfflineError.self) { _ = try directory.recovery() }
+        let error = #expect(throws: CommandError.self) { _ = try directory.recovery() }
         #expect(error?.description.contains("its identity file is missing") == true)
     }
 
@@ -118,7 +118,7 @@ import Testing
         withExtendedLifetime(member) {}
         member = nil
         let running = try start()
-        #expect(throws: OfflineError.self) { try MemberDatabase.lock(database) }
+        #expect(throws: CommandError.self) { try MemberDatabase.lock(database) }
         withExtendedLifetime(running) {}
         #expect(try MemberDatabase.lock(directory.path + "/backup.db")?.path == nil)
     }
@@ -142,7 +142,7 @@ import Testing
         var bytes = try Data(contentsOf: file)
         bytes[4096 + 9] ^= 1
         try bytes.write(to: file)
-        let error = #expect(throws: OfflineError.self) { try MemberDatabase.lock(file.path) }
+        let error = #expect(throws: CommandError.self) { try MemberDatabase.lock(file.path) }
         guard case .store(.corruptPage(2, _), _)? = error else {
             Issue.record("\(String(describing: error))")
             return
@@ -175,7 +175,7 @@ import Testing
         ]
         for (command, words) in calls {
             let flags = try CommandFlags([directory.path + "/db"] + words, spec: command.spec)
-            let error = #expect(throws: OfflineError.self) { try command.run(flags) }
+            let error = #expect(throws: CommandError.self) { try command.run(flags) }
             #expect(error?.description.contains("martlet export \(directory.path) ") == true)
         }
         #expect(!FileManager.default.fileExists(atPath: target))

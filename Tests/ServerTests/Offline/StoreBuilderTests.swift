@@ -174,7 +174,7 @@ import Testing
         try build(disk)
         disk.plant("data/UNFINISHED", [])
         let names = try disk.list("data")
-        #expect(throws: OfflineError.store(.occupied(directory: "data"), directory: "data")) {
+        #expect(throws: CommandError.store(.occupied(directory: "data"), directory: "data")) {
             try build(disk)
         }
         #expect(try disk.list("data") == names)
@@ -187,13 +187,13 @@ import Testing
         let disk = FaultyDisk()
         try disk.createDirectory("data")
         disk.plant("data/notes", [1])
-        #expect(throws: OfflineError.store(.occupied(directory: "data"), directory: "data")) {
+        #expect(throws: CommandError.store(.occupied(directory: "data"), directory: "data")) {
             try build(disk)
         }
         #expect(try disk.list("data") == ["notes"])
         let other = FaultyDisk()
         try build(other)
-        #expect(throws: OfflineError.self) { try build(other) }
+        #expect(throws: CommandError.self) { try build(other) }
         #expect(try opened(other).revision == 51)
     }
 
@@ -302,7 +302,7 @@ import Testing
     func full() throws {
         let disk = FaultyDisk()
         disk.setCapacity(20_000)
-        #expect(throws: OfflineError.self) { try build(disk) }
+        #expect(throws: CommandError.self) { try build(disk) }
         disk.setCapacity(1 << 30)
         try build(disk)
         #expect(try opened(disk).revision == 51)

@@ -247,7 +247,7 @@ import Testing
         let stopping = StopSignal()
         try image.verify(until: stopping)
         stopping.trigger()
-        #expect(throws: OfflineError.self) { try image.verify(until: stopping) }
+        #expect(throws: CommandError.self) { try image.verify(until: stopping) }
         // Of the signal nothing is left behind.
         try image.verify()
     }

@@ -98,7 +98,7 @@ extension BucketAccess {
 
     /// Read for each use, because the kubelet rotates it.
     private func token(in path: String) throws(S3Error) -> String {
-        do throws(OfflineError) {
+        do throws(CommandError) {
             return Self.firstLine(of: try InputFile.contents(of: path, bytesMax: 1 << 16))
         } catch {
             throw .credentials("\(error)")

@@ -30,10 +30,10 @@ enum StatusCommand {
             ] + EndpointFlags.all, shared: []),
         failureStatus: 3, run: run)
 
-    private static func run(_ flags: CommandFlags) throws(OfflineError) {
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
         let format = try OutputFormat(flags)
         let ignored = try MemberSeeds.words(of: flags.text("ignore")).map {
-            (word) throws(OfflineError) in
+            (word) throws(CommandError) in
             guard let kind = Finding.Kind(rawValue: word) else {
                 let all = Finding.Kind.allCases.map(\.rawValue).joined(separator: ", ")
                 throw .usage("--ignore: \"\(word)\" is not a finding: expected one of \(all)")
@@ -85,7 +85,7 @@ enum StatusCommand {
         }
         let member = endpoints.only(busiest.url)
         let results = Parallel.map(pending.map(\.sql), until: deadline) { sql -> [String] in
-            do throws(OfflineError) {
+            do throws(CommandError) {
                 return try MemberConnection(member).rows(sql, isLocal: true).compactMap(
                     \.first?.plainText)
             } catch {

@@ -253,10 +253,10 @@ import Testing
         #expect(try state(4) == ["/a=3 2/4 v2"])
         #expect(try state(3) == ["/a=2 2/3 v2"])
         #expect(try state(2) == ["/a=1 2/2 v1"])
-        let error = #expect(throws: OfflineError.self) { try state(7) }
+        let error = #expect(throws: CommandError.self) { try state(7) }
         #expect(error?.description.contains("the newest is 6") == true)
         try PosixDisk().remove("\(node.folder.path)/snapshot-1-4-1000")
-        let gone = #expect(throws: OfflineError.self) { try state(3) }
+        let gone = #expect(throws: CommandError.self) { try state(3) }
         #expect(gone?.description.contains("oldest available revision is 4") == true)
     }
 
@@ -275,7 +275,7 @@ import Testing
 
     private func refusal(_ nodes: [DqliteWriter]) -> String {
         let paths = nodes.map(\.folder.path)
-        let error = #expect(throws: OfflineError.self) {
+        let error = #expect(throws: CommandError.self) {
             try KineSource.open(paths, beside: paths[0], disk: PosixDisk())
         }
         return "\(error?.description ?? "")"

@@ -66,8 +66,8 @@ import Testing
         for place in stride(from: 4, to: Self.frame.count, by: 61) {
             var bytes = Self.frame
             bytes[place] ^= 0x10
-            #expect(throws: OfflineError.self, "byte \(place)") { try unpacked(bytes) }
-            #expect(throws: OfflineError.self, "cut at \(place)") {
+            #expect(throws: CommandError.self, "byte \(place)") { try unpacked(bytes) }
+            #expect(throws: CommandError.self, "cut at \(place)") {
                 try unpacked(Array(Self.frame[..<place]))
             }
         }

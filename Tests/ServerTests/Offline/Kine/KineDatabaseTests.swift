@@ -160,7 +160,7 @@ import Testing
         let source = try #require(try other.open())
         try source.checkUnchanged()
         try other.append([0], to: "state.db-wal")
-        #expect(throws: OfflineError.self) { try source.checkUnchanged() }
+        #expect(throws: CommandError.self) { try source.checkUnchanged() }
         try other.write([1], to: "state.db-journal")
         #expect(other.refusal().contains("unfinished transaction"))
     }

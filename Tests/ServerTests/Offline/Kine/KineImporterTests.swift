@@ -34,8 +34,8 @@ import Testing
         init(_ store: StoreBuilder) { self.store = store }
 
         func openConnection() throws(StorageError) -> Connection { try store.openConnection() }
-        func begin() throws(OfflineError) { try store.begin() }
-        func commit() throws(OfflineError) {
+        func begin() throws(CommandError) { try store.begin() }
+        func commit() throws(CommandError) {
             do throws(StorageError) {
                 try store.openConnection().execute("UPDATE log SET val = x'21' WHERE val = x'32'")
             } catch {
@@ -52,7 +52,7 @@ import Testing
         let source = try #require(try folder.open())
         let builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
         let importer = KineImporter(source.content, into: Spoiling(builder), keepsHistory: false)
-        #expect(throws: OfflineError.self) { try importer.run() }
+        #expect(throws: CommandError.self) { try importer.run() }
     }
 
     private func record(_ key: String, _ connection: Connection) throws -> KeyRecord? {

@@ -53,7 +53,7 @@ import Testing
         #expect(try source(4)?.content.texts == ["compact_rev_key=3 1/1 v1"])
         #expect(try source(4)?.content.history.count == 4)
         for revision in [2, 6] as [Int64] {
-            #expect(throws: OfflineError.self) { try source(revision) }
+            #expect(throws: CommandError.self) { try source(revision) }
         }
     }
 
@@ -132,7 +132,7 @@ import Testing
         ])
         #expect(odd.summary.corruption.losses.first?.contains("2 rows") == true)
         #expect(odd.summary.corruption.losses.first?.contains("revision 2") == true)
-        #expect(throws: OfflineError.self) {
+        #expect(throws: CommandError.self) {
             try source([KineTable.make("/a", "1"), "UPDATE kine SET id = 1 << 50"])
         }
     }

@@ -1,11 +1,11 @@
-// OfflineError.swift: why a command that works on files ended without doing it.
+// CommandError.swift: why a command, or a step that the server's start shares with one, failed.
 // Belongs here: the cases, their words and exit statuses. Never here: finding out (the commands).
 
 internal import Member
 package import Storage
 
 /// A reason for a command to end; the text says what to do.
-package enum OfflineError: Error, Equatable, CustomStringConvertible {
+package enum CommandError: Error, Equatable, CustomStringConvertible {
     /// The command line is wrong: exit status 2.
     case usage(String)
     /// The command must not do what it was asked for.
@@ -33,7 +33,7 @@ package enum OfflineError: Error, Equatable, CustomStringConvertible {
 /// Runs a piece of Storage for a command.
 package func withStorageErrors<Result>(
     in directory: String, _ body: () throws(StorageError) -> Result
-) throws(OfflineError) -> Result {
+) throws(CommandError) -> Result {
     do throws(StorageError) {
         return try body()
     } catch {
@@ -44,7 +44,7 @@ package func withStorageErrors<Result>(
 /// Runs a piece of a reader or writer of one file for a command.
 package func withFileErrors<Result, Failure: Error>(
     _ file: String, _ body: () throws(Failure) -> Result
-) throws(OfflineError) -> Result {
+) throws(CommandError) -> Result {
     do throws(Failure) {
         return try body()
     } catch {
