@@ -157,8 +157,19 @@ let package = Package(
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
             path: "Sources/Server", exclude: ["Main"], swiftSettings: strict),
+        // The command line: it runs a command, or starts the server.
+        .target(
+            name: "Commands",
+            dependencies: [
+                "Server", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
+                "Calls", "Query", "Etcd", "Bolt",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            path: "Sources/Commands", swiftSettings: strict),
         .executableTarget(
-            name: "martlet", dependencies: ["Server"], path: "Sources/Server/Main",
+            name: "martlet", dependencies: ["Commands", "Server"], path: "Sources/Server/Main",
             swiftSettings: strict,
             // A library that is too old has to end the start, not the first call of what it lacks.
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])]),
@@ -223,7 +234,7 @@ let package = Package(
         .testTarget(
             name: "ServerTests",
             dependencies: parts + [
-                "CChecksum", "CLZ4", "CSQLite", "EtcdResponses", "TestSupport",
+                "Commands", "CChecksum", "CLZ4", "CSQLite", "EtcdResponses", "TestSupport",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

@@ -2,7 +2,7 @@
 // Belongs here: `martlet bootstrap`, StatefulSet scaling with `martlet leave`, lost disks, the expected final
 // membership. Never here: the decisions (Member/Bootstrap, DesiredMembership.swift), members without data
 // (ClusterSearchAgent.swift).
-// Source: Server/Commands/MembersCommand.swift.
+// Source: Commands/MembersCommand.swift.
 
 import Raft
 import Storage

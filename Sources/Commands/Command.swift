@@ -1,18 +1,20 @@
 // Command.swift: a command of the program besides serving.
 // Belongs here: running one, its exit status. Never here: what each does, which there are (Commands.swift).
 
+internal import Offline
+
 /// A command of the program besides serving.
-package struct Command: Sendable {
+struct Command: Sendable {
     /// Its words, "snapshot restore".
-    package let words: [String]
+    let words: [String]
     /// Other one-word names, which the list of commands does not show.
-    package let aliases: [String]
-    package let spec: CommandSpec
+    let aliases: [String]
+    let spec: CommandSpec
     /// The exit status of any error, for a command whose other statuses have meanings of their own.
     private let failureStatus: Int32?
     let run: @Sendable (CommandFlags) throws(CommandError) -> Void
 
-    package init(
+    init(
         words: [String], aliases: [String] = [], spec: CommandSpec, failureStatus: Int32? = nil,
         run: @escaping @Sendable (CommandFlags) throws(CommandError) -> Void
     ) {
@@ -21,7 +23,7 @@ package struct Command: Sendable {
     }
 
     /// Runs it; returns the process's exit status.
-    package func execute(_ arguments: [String]) -> Int32 {
+    func execute(_ arguments: [String]) -> Int32 {
         do throws(CommandError) {
             let flags = try CommandFlags(arguments, spec: spec)
             if flags.wantsHelp {

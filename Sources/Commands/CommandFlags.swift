@@ -4,10 +4,11 @@
 
 internal import Etcd
 internal import Machine
+internal import Offline
 internal import Settings
 
 /// One flag of a command.
-package struct CommandFlag: Sendable {
+struct CommandFlag: Sendable {
     let name: String
     /// One letter that stands for the name.
     let short: String?
@@ -17,7 +18,7 @@ package struct CommandFlag: Sendable {
     let defaultText: String
     let help: String
 
-    package init(
+    init(
         _ name: String, short: String? = nil, default defaultText: String, isList: Bool = false,
         _ help: String
     ) {
@@ -31,11 +32,11 @@ package struct CommandFlag: Sendable {
 }
 
 /// What a command takes.
-package struct CommandSpec: Sendable {
+struct CommandSpec: Sendable {
     /// "snapshot restore FILE".
-    package let usage: String
+    let usage: String
     /// A few words for the list of commands.
-    package let purpose: String
+    let purpose: String
     let summary: String
     /// How many words it takes that are no flags.
     let fileCount: Int
@@ -45,7 +46,7 @@ package struct CommandSpec: Sendable {
     /// Flags of the server that it takes too, with the same meaning.
     let shared: [String]
 
-    package init(
+    init(
         usage: String, purpose: String, summary: String, fileCount: Int,
         takesMoreFiles: Bool = false, flags: [CommandFlag], shared: [String]
     ) {
@@ -70,7 +71,7 @@ package struct CommandSpec: Sendable {
     ]
 
     /// The text of `--help`.
-    package var help: String {
+    var help: String {
         var lines = ["usage: martlet \(usage) [flags]", "", summary, "", "flags:"]
         for flag in flags {
             let value = flag.isBoolean ? "" : " VALUE"
@@ -89,13 +90,13 @@ package struct CommandSpec: Sendable {
 }
 
 /// The words behind a command, split.
-package struct CommandFlags {
-    package let files: [String]
+struct CommandFlags {
+    let files: [String]
     let wantsHelp: Bool
     private let spec: CommandSpec
     private var texts: [String: String] = [:]
     /// The flags of the server that were given, each as --name=value.
-    package private(set) var sharedArguments: [String] = []
+    private(set) var sharedArguments: [String] = []
 
     init(_ arguments: [String], spec: CommandSpec) throws(CommandError) {
         self.spec = spec
@@ -146,7 +147,7 @@ package struct CommandFlags {
         }
     }
 
-    package func text(_ name: String) -> String {
+    func text(_ name: String) -> String {
         guard let flag = spec.flags.first(where: { $0.name == name }) else {
             preconditionFailure("no flag \(name)")
         }
@@ -154,13 +155,13 @@ package struct CommandFlags {
     }
 
     /// The words that are no flags, without the end of an unquoted `--to 10m ago`.
-    package var operands: [String] {
+    var operands: [String] {
         let hasAge = ["to", "from", "since"].contains { texts[$0].flatMap(GoDuration.parse) != nil }
         return hasAge ? files.filter { $0 != "ago" } : files
     }
 
     /// Whether a flag stands on the command line.
-    package func isGiven(_ name: String) -> Bool {
+    func isGiven(_ name: String) -> Bool {
         texts[name] != nil || sharedArguments.contains { $0.hasPrefix("--\(name)=") }
     }
 
@@ -186,14 +187,14 @@ package struct CommandFlags {
             : text != flag.defaultText
     }
 
-    package func boolean(_ name: String) throws(CommandError) -> Bool {
+    func boolean(_ name: String) throws(CommandError) -> Bool {
         guard let value = FlagValue.boolean(text(name)) else {
             throw .usage("--\(name): \"\(text(name))\" is not valid: expected true or false")
         }
         return value
     }
 
-    package func duration(_ name: String) throws(CommandError) -> Duration {
+    func duration(_ name: String) throws(CommandError) -> Duration {
         guard let value = GoDuration.parse(text(name)) else {
             throw .usage(
                 "--\(name): \"\(text(name))\" is not valid: expected a duration such as 30s or 5m")
@@ -201,7 +202,7 @@ package struct CommandFlags {
         return value
     }
 
-    package func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(CommandError)
+    func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(CommandError)
         -> Int64
     {
         guard let value = Int64(text(name)), bounds.contains(value) else {
@@ -271,4 +272,19 @@ package struct CommandFlags {
                 "Mark all revisions up to the new one as compacted, which makes clients relist."),
         ]
     }
+}
+
+extension HistoryPoint {
+    /// Reads the value of a flag; nil if the flag is not given and has no default.
+    init?(_ flag: String, of flags: CommandFlags) throws(CommandError) {
+        guard flags.isGiven(flag) || !flags.text(flag).isEmpty else { return nil }
+        try self.init(flags.text(flag), flag: flag, now: WallClock.secondsSince1970)
+    }
+}
+
+extension ArchiveCatalog {
+    static let timelineFlag = CommandFlag(
+        "timeline", default: "",
+        "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
+    )
 }

@@ -11,7 +11,7 @@ extension Command {
             InitCommand.command,
         ] + MembersCommand.all + CertCommand.all + [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command,
-            RestoreCommand.command(openArchive: ArchiveLocation.open),
+            RestoreCommand.command,
         ] + BackupCommands.all + ClusterArchiveCommands.all + [
             HistoryCommand.command, DiffCommand.command, UndoCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,

@@ -8,6 +8,7 @@ internal import Etcd
 internal import Glibc
 internal import Machine
 internal import Offline
+internal import Server
 internal import Settings
 internal import Transport
 
@@ -66,7 +67,9 @@ struct EndpointFlags {
             // The certificate of k8s-dqlite's nodes is its own authority.
             (tls.trustedCAFile, tls.checksHost) = (tls.certificateFile, false)
         }
-        if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() { applyDefaults(member) }
+        if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() {
+            applyDefaults(member)
+        }
         if urls.isEmpty { urls = try parse(nodes ?? MemberSeeds.words(of: text("endpoints"))) }
         allowsPlainLogin = urls.contains { $0.scheme == .http }
         let (name, typed) = text("user").splitOnce(at: ":")
@@ -180,7 +183,8 @@ struct EndpointFlags {
             }
             guard token.isEmpty else { return (client, token) }
             return (
-                client, try Self.withClientErrors { () throws(ClientError) in try logIn(client, at: url) }
+                client,
+                try Self.withClientErrors { () throws(ClientError) in try logIn(client, at: url) }
             )
         }
         throw .refused(reasons.joined(separator: "; "))
@@ -202,16 +206,5 @@ struct EndpointFlags {
             // A member's error may quote stored bytes, and older releases do not escape them.
             throw .refused(RowText.line("\(error)\(hint)"))
         }
-    }
-}
-
-/// What a client needs of an AuthenticateResponse.
-struct LoginToken: FieldMessage {
-    var token = ""
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(2, &token)
     }
 }

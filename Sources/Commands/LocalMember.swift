@@ -6,6 +6,7 @@ internal import Etcd
 internal import Glibc
 internal import Machine
 internal import Offline
+internal import Server
 internal import Settings
 
 /// What a member on this machine is started with.

@@ -8,6 +8,7 @@ internal import Machine
 internal import Member
 internal import NIOPosix
 internal import Offline
+internal import Server
 internal import Settings
 internal import Storage
 internal import Transport
@@ -86,7 +87,9 @@ enum MembersCommand {
             case .propose(let deliveries):
                 for delivery in deliveries {
                     guard let (target, participant) = round[delivery.index].1 else { continue }
-                    if let refusal = client.sendBootstrapRequest(delivery.proposal, at: target, participant) {
+                    if let refusal = client.sendBootstrapRequest(
+                        delivery.proposal, at: target, participant)
+                    {
                         reportWaiting(refusal, &lastReason)
                     } else {
                         isBootstrapping = true

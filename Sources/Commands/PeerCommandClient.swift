@@ -7,6 +7,7 @@ internal import Machine
 internal import Member
 internal import NIOPosix
 internal import Offline
+internal import Server
 internal import Settings
 internal import Storage
 internal import Transport
@@ -70,7 +71,8 @@ struct PeerCommandClient {
         of seeds: MemberSeeds, named word: String, fault: inout String?
     ) throws(CommandError) -> (place: MemberSeeds.Target, participant: ParticipantResponse)? {
         var faults: [String] = []
-        let targets = seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults)
+        let targets = seeds.resolve(
+            defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults)
         let found = targets.compactMap { target in
             peerRequests.probe(at: target) { faults.append($0) }.map { (target, $0) }
         }
@@ -92,10 +94,15 @@ struct PeerCommandClient {
     }
 
     /// Gives an order to found; returns why it was not taken, or nil.
-    func sendBootstrapRequest(_ proposal: BootstrapProposal, at target: MemberSeeds.Target, _ participant: ParticipantResponse)
+    func sendBootstrapRequest(
+        _ proposal: BootstrapProposal, at target: MemberSeeds.Target,
+        _ participant: ParticipantResponse
+    )
         -> String?
     {
-        guard let bytes = peerRequests.sendRequest(.bootstrapProposal, proposal.encoded(), at: target, participant),
+        guard
+            let bytes = peerRequests.sendRequest(
+                .bootstrapProposal, proposal.encoded(), at: target, participant),
             let response = BootstrapProposalResponse(valid: bytes)
         else { return "\(participant.name) has not responded to the bootstrap request" }
         return response.refusal.isEmpty ? nil : response.refusal
@@ -112,8 +119,11 @@ struct PeerCommandClient {
             configuration.martletMembers.isEmpty
             ? MemberSeeds(at: configuration.initialAdvertisePeerURLs) : configuration.martletMembers
         let seeds = urls.map(MemberSeeds.init(at:)) ?? own
-        for target in seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &reasons) {
-            guard let participant = peerRequests.probe(at: target, failed: { reasons.append($0) }) else {
+        for target in seeds.resolve(
+            defaultingTo: urlTemplate, names: SystemResolver(), failures: &reasons)
+        {
+            guard let participant = peerRequests.probe(at: target, failed: { reasons.append($0) })
+            else {
                 continue
             }
             guard participant.state == .running else {
@@ -128,7 +138,9 @@ struct PeerCommandClient {
     }
 
     /// Tells the cluster its desired size, until that succeeds or the time is over.
-    func declareDesiredSize(_ request: DeclareMembersRequest) throws(CommandError) -> DeclareMembersResponse {
+    func declareDesiredSize(_ request: DeclareMembersRequest) throws(CommandError)
+        -> DeclareMembersResponse
+    {
         while true {
             let outcome = propose(.declareRequest, request)
             guard case .message(let bytes) = outcome else {
@@ -156,7 +168,9 @@ struct PeerCommandClient {
             var faults: [String] = []
             let seeds = MemberSeeds(at: member.peerURLs.compactMap(EndpointURL.init(valid:)))
             return seeds.isEmpty
-                || seeds.resolve(defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults).contains {
+                || seeds.resolve(
+                    defaultingTo: urlTemplate, names: SystemResolver(), failures: &faults
+                ).contains {
                     target in
                     peerRequests.probe(at: target) { _ in }.map {
                         $0.state == .running && !$0.hasNoLeader

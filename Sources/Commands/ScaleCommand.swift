@@ -4,6 +4,7 @@
 internal import Etcd
 internal import Member
 internal import Offline
+internal import Server
 internal import Storage
 
 enum ScaleCommand {
@@ -30,7 +31,8 @@ enum ScaleCommand {
         let isDryRun = try flags.boolean("dry-run")
         let client = try PeerCommandClient(flags)
         let members = try client.members()
-        let plan = ScalePlan(members: members, down: client.unavailableMembers(among: members), count: count)
+        let plan = ScalePlan(
+            members: members, down: client.unavailableMembers(among: members), count: count)
         for member in plan.stayingDown {
             Console.warn("martlet: warning: \(label(member)) is down, and stays a member")
         }

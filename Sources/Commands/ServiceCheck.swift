@@ -5,6 +5,7 @@ internal import Etcd
 internal import Glibc
 internal import Member
 internal import NIOCore
+internal import Server
 internal import Settings
 
 /// One examination, which gives up root's rights, so it is the last thing that a command does.

@@ -4,11 +4,11 @@
 
 internal import Etcd
 internal import Member
-internal import Settings
+package import Settings
 internal import Storage
 
 /// An etcd member whose data is to be taken over alone.
-struct EtcdSurvivor {
+package struct EtcdSurvivor {
     private let layout: DataLayout
     private let etcd: EtcdFiles
     private let member: EtcdMember
@@ -17,7 +17,7 @@ struct EtcdSurvivor {
     /// Opens the directory, and changes nothing; nil unless a start would migrate etcd's data in it.
     ///
     /// - Throws: `refused` if a start would refuse etcd's files.
-    init?(_ path: String, _ configuration: Configuration) throws(CommandError) {
+    package init?(_ path: String, _ configuration: Configuration) throws(CommandError) {
         layout = try DataLayout(path)
         etcd = EtcdFiles(layout, walDirectory: configuration.walDirectory)
         guard InputFile.isDirectory(etcd.snap) else { return nil }
@@ -33,7 +33,7 @@ struct EtcdSurvivor {
 
     /// What the directory holds: of several the one with the highest term has most, and of equal terms that with the
     /// highest index.
-    var report: String {
+    package var report: String {
         let members = member.members.rows.map { $0.name.isEmpty ? $0.id.idText : $0.name }
         return """
             \(path): member \(member.identity.memberID.idText) of etcd's cluster \(member.identity.clusterID.idText)
@@ -45,7 +45,7 @@ struct EtcdSurvivor {
     /// Makes the directory a member's of Martlet, with all that etcd had written down here.
     ///
     /// - Returns: what is worth a word.
-    func migrate() throws(CommandError) -> [String] {
+    package func migrate() throws(CommandError) -> [String] {
         let directory = try layout.open(logFolder: nil, on: layout.disk())
         let files = MigrationFiles(directory)
         var state =

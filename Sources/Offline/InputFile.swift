@@ -2,7 +2,7 @@
 // Belongs here: open(2), pread(2). Never here: formats. The disk of Storage opens for writing, which a
 // backup on a read-only medium does not allow.
 
-internal import Bolt
+package import Bolt
 internal import Glibc
 internal import Storage
 
@@ -15,9 +15,9 @@ package final class InputFile: BoltSource {
     private var ownsName: Bool
     private let descriptor: Int32
     /// The length in bytes, or where the part that counts ends.
-    private(set) var byteCount: UInt64
+    package private(set) var byteCount: UInt64
 
-    convenience init(_ path: String) throws(CommandError) {
+    package convenience init(_ path: String) throws(CommandError) {
         let opened = open(path, O_RDONLY | O_CLOEXEC)
         guard opened >= 0 else {
             throw .refused("cannot open \(path): \(String(cString: strerror(errno)))")
@@ -128,7 +128,7 @@ package final class InputFile: BoltSource {
     }
 
     /// Fills `buffer`; whether all of it lies within the file is checked here too.
-    func read(
+    package func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(BoltError) {
         var done = 0
@@ -163,7 +163,7 @@ package final class InputFile: BoltSource {
     }
 
     /// Passes all bytes from `start` to `end` to `body`, in order, with the offset of each part.
-    func forEachChunk(
+    package func forEachChunk(
         from start: UInt64 = 0, upTo end: UInt64,
         _ body: (UnsafeRawBufferPointer, UInt64) throws(CommandError) -> Void
     ) throws(CommandError) {

@@ -8,7 +8,7 @@ internal import Storage
 /// The log entry that a new store's database stands at.
 ///
 /// All members that install the same database must use the same entry, so a migration records it in the database.
-struct LogStart: Equatable {
+package struct LogStart: Equatable {
     var index: UInt64
     var term: UInt64
 

@@ -6,21 +6,21 @@ internal import Bolt
 internal import CChecksum
 internal import Etcd
 package import Machine
-internal import Storage
+package import Storage
 
 /// An SQLite file of Martlet, open for reading; confined to its thread.
 package final class MartletImage {
     let file: InputFile
-    let connection: Connection
+    package let connection: Connection
     let pageCount: UInt32
 
     /// What `snapshot status` shows.
-    struct Summary: Equatable {
-        var hash: UInt32
-        var revision: Int64
-        var totalKeys: Int64
-        var totalSize: UInt64
-        var version: String
+    package struct Summary: Equatable {
+        package var hash: UInt32
+        package var revision: Int64
+        package var totalKeys: Int64
+        package var totalSize: UInt64
+        package var version: String
     }
 
     /// Opens it and compares its head with its length.
@@ -65,7 +65,7 @@ package final class MartletImage {
     }
 
     /// Has SQLite look at every page, and compares the tables with each other.
-    func verify() throws(CommandError) {
+    package func verify() throws(CommandError) {
         try query { () throws(StorageError) in
             let check = self.connection.statement("PRAGMA integrity_check(1)")
             guard try check.step(), check.text(0) == "ok" else {
@@ -101,7 +101,9 @@ package final class MartletImage {
             return pendingStatement
         }
         defer { pendingStatement.reset() }
-        try signal.interruptible(by: connection.interrupter) { () throws(CommandError) in try verify() }
+        try signal.interruptible(by: connection.interrupter) { () throws(CommandError) in
+            try verify()
+        }
     }
 
     /// What the tables say of the state.
@@ -109,7 +111,7 @@ package final class MartletImage {
         try query { () throws(StorageError) in try StateHeader(storedOn: self.connection) }
     }
 
-    func summary() throws(CommandError) -> Summary {
+    package func summary() throws(CommandError) -> Summary {
         var hash: UInt32 = 0
         try file.forEachChunk(upTo: file.byteCount) { chunk, _ in
             hash = martlet_crc32c(hash, chunk.baseAddress, chunk.count)

@@ -1,11 +1,11 @@
 // MemberDatabase.swift: a database file that is given by itself, but lies in a member's directory.
 // Belongs here: whether it has all that the member knows. Never here: its contents (MartletImage.swift).
 
-internal import Member
+package import Member
 internal import Storage
 
 /// The file `db` of a data directory.
-enum MemberDatabase {
+package enum MemberDatabase {
     /// Keeps the member that a database file belongs to from starting, as long as the result lives; nil if the file
     /// is no member's, as a snapshot or a copy.
     ///
@@ -13,7 +13,7 @@ enum MemberDatabase {
     /// beside it, so it is compared with them here: who reads the file by itself can't tell a changed value.
     /// - Throws: `refused` if the log has more than the file, or can't be read; `store` if the member runs, or if a
     ///   page is damaged.
-    static func lock(_ path: String) throws(CommandError) -> DataDirectory? {
+    package static func lock(_ path: String) throws(CommandError) -> DataDirectory? {
         guard let directory = try folder(of: path) else { return nil }
         let disk = OverlayDisk()
         let member: DataDirectory

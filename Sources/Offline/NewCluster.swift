@@ -4,16 +4,16 @@
 // but --name and its own URLs.
 
 internal import Etcd
-internal import Member
-internal import Settings
-internal import Storage
+package import Member
+package import Settings
+package import Storage
 
 /// The members of a cluster that begins, and which of them this directory is for.
-struct NewCluster: Equatable {
-    let members: [MemberRow]
-    let identity: Identity
+package struct NewCluster: Equatable {
+    package let members: [MemberRow]
+    package let identity: Identity
 
-    init(_ configuration: Configuration) throws(CommandError) {
+    package init(_ configuration: Configuration) throws(CommandError) {
         do throws(BootstrapError) {
             let own = try configuration.ownInitialMember()
             try configuration.checkAdvertisedURLs(of: own)
@@ -33,7 +33,7 @@ struct NewCluster: Equatable {
     }
 
     /// Writes the cluster into the tables, in place of any other; inside the caller's transaction.
-    func write(on connection: Connection) throws(StorageError) {
+    package func write(on connection: Connection) throws(StorageError) {
         if try !Schema.isCurrent(on: connection) { try Schema.upgrade(on: connection) }
         try connection.execute("DELETE FROM member; DELETE FROM removed_member")
         // A login is for the cluster that it was made in.
@@ -66,39 +66,43 @@ struct NewCluster: Equatable {
     /// something else, or begin empty, would meet this one as its own, and whoever is in the majority would "repair"
     /// the others' data away.
     /// - Parameter content: tells the source, and what was done to it; the same on each member, whatever SQLite it has.
-    func seeded(with content: [UInt64]) -> NewCluster {
+    package func seeded(with content: [UInt64]) -> NewCluster {
         let id = ClusterIdentity.clusterID(memberIDs: members.map(\.id), content: content)
         return NewCluster(
             members: members, identity: Identity(clusterID: id, memberID: identity.memberID))
     }
 
     /// What goes into the file `identity`: whom this member listens to before it reads the tables.
-    var stored: StoredIdentity { StoredIdentity(identity, peers: members) }
+    package var stored: StoredIdentity { StoredIdentity(identity, peers: members) }
 }
 
 /// What a restore does to revisions, so that nobody takes a new one for one seen before.
-struct RevisionBump: Equatable {
+package struct RevisionBump: Equatable {
     /// How much is added to the current revision.
-    var amount: Int64 = 0
+    package var amount: Int64 = 0
     /// Whether everything up to the new current revision counts as compacted.
-    var marksCompacted = false
+    package var marksCompacted = false
+
+    package init(amount: Int64 = 0, marksCompacted: Bool = false) {
+        (self.amount, self.marksCompacted) = (amount, marksCompacted)
+    }
 
     /// What lets clients notice that writes may be lost.
     static let advised = RevisionBump(amount: advisedAmount, marksCompacted: true)
 
-    static let amountMax: Int64 = 1 << 40
+    package static let amountMax: Int64 = 1 << 40
     /// More than any cluster has got to since its last backup.
-    static let advisedAmount: Int64 = 1_000_000_000
+    package static let advisedAmount: Int64 = 1_000_000_000
     /// What is said where no revision is added.
-    static let advice =
+    package static let advice =
         "clients that cache revisions, such as Kubernetes, need --bump-revision=\(advisedAmount) "
         + "--mark-compacted"
     /// What is said where one is.
-    static let effect =
+    package static let effect =
         "all revisions up to this one are marked as compacted: clients that cached one must relist"
 
     /// Raises the revision; inside the caller's transaction.
-    func write(on connection: Connection) throws(StorageError) {
+    package func write(on connection: Connection) throws(StorageError) {
         guard amount > 0 || marksCompacted else { return }
         let revision = try KeyReader(connection: connection).currentRevision() + amount
         guard revision < 1 << 42 else { throw .tooLarge(what: "revision \(revision)") }

@@ -2,17 +2,17 @@
 // Belongs here: what is found, what is written, in which order. Never here: flags and questions.
 
 internal import Etcd
-internal import Member
+package import Member
 internal import Storage
 
 /// One recovery; confined to its thread.
-final class Recovery {
+package final class Recovery {
     private let store: StoppedStore
     private let path: String
     private let own: MemberRow
     private let members: [MemberRow]
     /// The tables are of another cluster than the file `identity`: only that is left to be written.
-    let isInterrupted: Bool
+    package let isInterrupted: Bool
     private let name: String
     private let peerURLs: [String]
     private var uncommittedEntries = 0
@@ -23,7 +23,7 @@ final class Recovery {
     /// - Parameters:
     ///   - name: of the member from now on; nil for the one it has.
     ///   - peerURLs: where it can be reached from now on; nil for where it was.
-    init(_ store: StoppedStore, name: String?, peerURLs: [String]?) throws(CommandError) {
+    package init(_ store: StoppedStore, name: String?, peerURLs: [String]?) throws(CommandError) {
         self.store = store
         path = store.directory.root
         state = store.opened.pages.committedState
@@ -55,7 +55,7 @@ final class Recovery {
     }
 
     /// Looks at everything before anything is changed.
-    func inspect() throws(CommandError) {
+    package func inspect() throws(CommandError) {
         try store.checkPages()
         try applyUncommitted()
         (revision, keys) = try store.read { (connection) throws(StorageError) in
@@ -75,7 +75,7 @@ final class Recovery {
     }
 
     /// What the directory holds, and what it cannot hold.
-    var report: String {
+    package var report: String {
         let identity = store.identity.identity
         var lines = [
             "\(path): member \(identity.memberID.idText) (\(own.name)) of cluster "
@@ -101,7 +101,7 @@ final class Recovery {
     }
 
     /// What will be done.
-    func plan(_ bump: RevisionBump) -> String {
+    package func plan(_ bump: RevisionBump) -> String {
         var lines = [
             "will make this the only member of a new cluster, \(name) at "
                 + peerURLs.joined(separator: ",") + ":",
@@ -123,7 +123,7 @@ final class Recovery {
     }
 
     /// Brings the tables to the new cluster, durably.
-    func run(_ bump: RevisionBump) throws(CommandError) {
+    package func run(_ bump: RevisionBump) throws(CommandError) {
         var generator = SystemRandomNumberGenerator()
         let id = ClusterIdentity.addedMemberID(peerURLs: peerURLs, nonce: generator.next())
         let cluster = NewCluster(
@@ -141,7 +141,7 @@ final class Recovery {
     }
 
     /// Makes the directory the new member's.
-    func finish() throws(CommandError) -> StoredIdentity {
+    package func finish() throws(CommandError) -> StoredIdentity {
         // Read from the disk: after an interruption it is all that is known.
         let (rows, clusterID) = try Self.cluster(in: store.directory)
         guard let member = rows.first, rows.count == 1 else {
@@ -150,12 +150,14 @@ final class Recovery {
         }
         let stored = StoredIdentity(
             Identity(clusterID: clusterID, memberID: member.id), peers: rows)
-        try withStorageErrors(in: path) { () throws(StorageError) in try store.directory.setIdentity(stored) }
+        try withStorageErrors(in: path) { () throws(StorageError) in
+            try store.directory.setIdentity(stored)
+        }
         return stored
     }
 
     /// What to do next.
-    func advice(_ stored: StoredIdentity) -> String {
+    package func advice(_ stored: StoredIdentity) -> String {
         let identity = stored.identity
         let name = stored.peers.first?.name ?? ""
         return """

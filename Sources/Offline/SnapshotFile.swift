@@ -18,7 +18,7 @@ package struct SnapshotFile {
     package let file: InputFile
     package let kind: Kind
     /// The checksum at the end; nil on a database file that was copied out of a data directory.
-    let checksum: [UInt8]?
+    package let checksum: [UInt8]?
 
     private static let sqliteMagic = Array("SQLite format 3\0".utf8)
     private static let checksumBytes = 32
@@ -45,7 +45,7 @@ package struct SnapshotFile {
         }
     }
 
-    var path: String { file.path }
+    package var path: String { file.path }
 
     /// Compares the checksum, as is due before anything is made of the file.
     ///

@@ -1,18 +1,18 @@
 // StoppedStore.swift: the store of a member that does not run, opened by a command.
 // Belongs here: opening as the server does, and everything that its log says. Never here: changing it.
 
-internal import Member
+package import Member
 internal import Settings
-internal import Storage
+package import Storage
 
 /// A locked data directory with its store.
-final class StoppedStore {
+package final class StoppedStore {
     let directory: DataDirectory
     let identity: StoredIdentity
-    let opened: OpenedStore
+    package let opened: OpenedStore
 
     /// Whether a directory has a store, or the beginnings of one.
-    static func exists(in directory: String) throws(CommandError) -> Bool {
+    package static func exists(in directory: String) throws(CommandError) -> Bool {
         let layout = try DataLayout(directory)
         return layout.hasStore || layout.isUnmounted
     }
@@ -22,7 +22,7 @@ final class StoppedStore {
     /// - Parameters:
     ///   - writes: false to leave every file as it is.
     ///   - logFolder: where `--wal-dir` has the log; nil for wherever the store says.
-    convenience init(_ path: String, writes: Bool = true, logFolder: String? = nil)
+    package convenience init(_ path: String, writes: Bool = true, logFolder: String? = nil)
         throws(CommandError)
     {
         guard InputFile.isDirectory(path) else { throw .refused("\(path) is not a directory") }
@@ -64,17 +64,19 @@ final class StoppedStore {
     /// Applies entries of the log that are not known to be committed; returns how many.
     ///
     /// Whoever wrote them may have been told that they are: this member cannot know.
-    func applyUncommitted() throws(CommandError) -> Int {
-        try withStorageErrors(in: directory.path) { () throws(StorageError) in try opened.applyRest() }
+    package func applyUncommitted() throws(CommandError) -> Int {
+        try withStorageErrors(in: directory.path) { () throws(StorageError) in
+            try opened.applyRest()
+        }
     }
 
     /// Compares every page with its checksum.
-    func checkPages() throws(CommandError) {
+    package func checkPages() throws(CommandError) {
         try opened.pages.checkAll(in: directory.path)
     }
 
     /// Reads the tables as of everything that was applied.
-    func read<Result>(
+    package func read<Result>(
         _ body: (Connection) throws(StorageError) -> Result
     ) throws(CommandError) -> Result {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in

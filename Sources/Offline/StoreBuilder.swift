@@ -4,12 +4,12 @@
 // the server refuses it, and the next restore begins by emptying it.
 
 internal import Bolt
-internal import Member
-internal import Storage
+package import Member
+package import Storage
 
 /// A new store under construction, durable after `finish`; confined to its thread.
-final class StoreBuilder: TableTarget {
-    let path: String
+package final class StoreBuilder: TableTarget {
+    package let path: String
     private let disk: any Disk
     private let segmentBytes: Int
     /// Whether nobody is to be told on the terminal how far it is: a server makes this store.
@@ -58,7 +58,7 @@ final class StoreBuilder: TableTarget {
     }
 
     /// Copies a database that was checked.
-    func adopt(_ image: MartletImage, at start: LogStart = .first) throws(CommandError) {
+    package func adopt(_ image: MartletImage, at start: LogStart = .first) throws(CommandError) {
         let progress = Progress(
             "copying pages", total: image.file.byteCount, isQuiet: isQuiet)
         try adopt(pageCount: image.pageCount, header: try image.header(), at: start) {
@@ -101,19 +101,19 @@ final class StoreBuilder: TableTarget {
     }
 
     /// The connection, for statements that outlive one transaction; they go before `finish`.
-    func openConnection() throws(StorageError) -> Connection {
+    package func openConnection() throws(StorageError) -> Connection {
         try open().1
     }
 
     /// Begins a transaction.
-    func begin() throws(CommandError) {
+    package func begin() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().1.execute("BEGIN IMMEDIATE")
         }
     }
 
     /// Ends a transaction; what it wrote becomes one step of the store's history.
-    func commit() throws(CommandError) {
+    package func commit() throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in
             let (pages, connection) = try open()
             let header = try StateHeader(storedOn: connection)
@@ -127,7 +127,7 @@ final class StoreBuilder: TableTarget {
     }
 
     /// The hash of all pages as they are now.
-    func databaseHash() throws(CommandError) -> UInt64 {
+    package func databaseHash() throws(CommandError) -> UInt64 {
         try withStorageErrors(in: path) { () throws(StorageError) in
             try open().0.committedState.databaseHash
         }
@@ -148,7 +148,7 @@ final class StoreBuilder: TableTarget {
     /// - Parameters:
     ///   - seed: for the new log's salt.
     ///   - termMin: the member's current term is at least this; unlike the log's start, it may differ between members.
-    func finish(
+    package func finish(
         _ identity: StoredIdentity, seed: UInt64, termMin: UInt64 = 0
     ) throws(CommandError) {
         try closeDatabase()

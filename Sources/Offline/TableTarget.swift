@@ -5,7 +5,7 @@ internal import Glibc
 package import Storage
 
 /// Tables under construction; confined to their thread.
-protocol TableTarget: AnyObject {
+package protocol TableTarget: AnyObject {
     /// What people call the place, for messages.
     var path: String { get }
     /// The connection, for statements that outlive one transaction.
@@ -16,18 +16,19 @@ protocol TableTarget: AnyObject {
 
 extension TableTarget {
     /// Runs one transaction.
-    func write(
+    package func write(
         _ body: (Connection) throws(StorageError) -> Void
     ) throws(CommandError) {
         try begin()
-        try withStorageErrors(in: path) { () throws(StorageError) in try body(try openConnection()) }
+        try withStorageErrors(in: path) { () throws(StorageError) in try body(try openConnection())
+        }
         try commit()
     }
 }
 
 /// Tables in a file without a name, which goes with this.
 package final class ScratchTables: TableTarget {
-    let path: String
+    package let path: String
     private let connection: Connection
 
     /// - Parameters:
@@ -51,9 +52,9 @@ package final class ScratchTables: TableTarget {
 
     package func openConnection() -> Connection { connection }
 
-    func begin() throws(CommandError) { try execute("BEGIN IMMEDIATE") }
+    package func begin() throws(CommandError) { try execute("BEGIN IMMEDIATE") }
 
-    func commit() throws(CommandError) { try execute("COMMIT") }
+    package func commit() throws(CommandError) { try execute("COMMIT") }
 
     private func execute(_ sql: String) throws(CommandError) {
         try withStorageErrors(in: path) { () throws(StorageError) in try connection.execute(sql) }

@@ -3,32 +3,36 @@
 
 internal import Bolt
 internal import Member
-internal import Storage
+package import Storage
 
 /// Where `martlet export --v2` writes to.
-enum V2Export {
+package enum V2Export {
     case standardOutput
     case file(OutputFile)
 
     /// - Parameter path: empty for standard output.
-    init(_ path: String) throws(CommandError) {
+    package init(_ path: String) throws(CommandError) {
         self = path.isEmpty ? .standardOutput : .file(try OutputFile(path, disk: PosixDisk()))
     }
 
     /// Writes what a store has.
     ///
     /// - Parameter source: the store, for messages.
-    func write(_ connection: Connection, from source: String) throws(CommandError) {
+    package func write(_ connection: Connection, from source: String) throws(CommandError) {
         var dump = try withStorageErrors(in: source) { () throws(StorageError) in
             try V2Dump(KeyReader(connection: connection).tree)
         }
         var size: UInt64 = 0
-        while let chunk = try withStorageErrors(in: source, { () throws(StorageError) in try dump.next() }) {
+        while let chunk = try withStorageErrors(
+            in: source, { () throws(StorageError) in try dump.next() })
+        {
             switch self {
             case .standardOutput:
                 guard Console.write(chunk) else { throw .refused("standard output was closed") }
             case .file(let file):
-                try withFileErrors(file.path) { () throws(BoltError) in try file.write(chunk, at: size) }
+                try withFileErrors(file.path) { () throws(BoltError) in
+                    try file.write(chunk, at: size)
+                }
             }
             size += UInt64(chunk.count)
         }
@@ -40,7 +44,7 @@ enum V2Export {
     /// Writes what the data directory of an etcd has, by way of the tables that an import makes.
     ///
     /// - Parameter logFolder: where that has its log, if not beside its database.
-    func write(ofEtcd directory: String, logFolder: String) throws(CommandError) {
+    package func write(ofEtcd directory: String, logFolder: String) throws(CommandError) {
         let disk = PosixDisk()
         let layout = try EtcdDirectory(directory, logFolder: logFolder, disk: disk)
         let tables = try ScratchTables(for: directory, beside: directory)
@@ -51,7 +55,8 @@ enum V2Export {
     }
 
     /// What an export for etcd says of keys that its format has no place for; nil if there are none.
-    static func note(onSkippedKeysIn connection: Connection) throws(StorageError) -> String? {
+    package static func note(onSkippedKeysIn connection: Connection) throws(StorageError) -> String?
+    {
         let tables = KeyReader(connection: connection).tree
         guard try tables.exist() else { return nil }
         let count = try tables.countKeys(below: V2Path.Root.keys.rawValue)

@@ -1,5 +1,5 @@
 // ReadableText.swift: any bytes as text that stays text, on a terminal and in a file.
-// Belongs here: which bytes are written as \xNN. Never here: quotes of JSON and CSV (Server/Shell).
+// Belongs here: which bytes are written as \xNN. Never here: quotes of JSON and CSV (Commands/Shell).
 
 /// Bytes as people read them.
 package enum ReadableText {

@@ -158,7 +158,7 @@ enum Rules {
                         "Sources/Member", "Sources/Services",
                     ])
                 case _ where module.hasPrefix("NIO"):
-                    !file.isBelow(["Sources/Transport", "Sources/Server"])
+                    !file.isBelow(["Sources/Transport", "Sources/Server", "Sources/Commands"])
                         || file.isBelow(deterministicFolders)
                 default: false
                 }

@@ -6,6 +6,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
+internal import Server
 internal import Storage
 
 /// `martlet backup list` and `martlet backup verify`.
@@ -129,7 +130,8 @@ struct BackupCommands {
                     previous.chain.name == chain.name || chain.supersedes(previous.chain)
                 {
                     let isRollback = window.base.end.revision < previous.revision
-                    output.printLine(isRollback ? "  rollback: revision numbers are used again" : "  gap")
+                    output.printLine(
+                        isRollback ? "  rollback: revision numbers are used again" : "  gap")
                 }
                 output.printLine(
                     "  \(window.text)\(chains.count > 1 ? " in chain \(chain.name.text)" : "")")
@@ -193,7 +195,8 @@ struct BackupCommands {
                         from: catalog.store, beside: ScratchFile.systemSiblingPath)
                     let result = try rebuild.verify(base, of: chain, until: next)
                     if let last = result.lastRevision {
-                        output.printLine("  revisions \(base.end.revision) to \(last) can be restored")
+                        output.printLine(
+                            "  revisions \(base.end.revision) to \(last) can be restored")
                         ranges.append(
                             JSON([
                                 ("chain", JSON(chain.name.text)),

@@ -8,6 +8,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
+internal import Server
 internal import Settings
 internal import Storage
 internal import Transport
@@ -84,7 +85,8 @@ struct ClusterArchiveCommands {
             throw .usage("expected at most one place; see --help")
         }
         try requireArchive(try authorizedReports())
-        let location = if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
+        let location =
+            if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
         let (record, began) = (try sendRequest(.check), MonotonicClock.now)
         let (catalog, target) = try retrying {
             () throws(CommandError) -> (ArchiveCatalog, ArchiveTarget) in
@@ -190,7 +192,8 @@ struct ClusterArchiveCommands {
 
     // MARK: the cluster
 
-    private func sendRequest(_ action: ArchiveRequest.Action) throws(CommandError) -> ArchiveRecord {
+    private func sendRequest(_ action: ArchiveRequest.Action) throws(CommandError) -> ArchiveRecord
+    {
         try EndpointFlags.withClientErrors { () throws(ClientError) in
             do throws(ClientError) {
                 return try client.attempt(.archive, ArchiveRequest(action).encoded())
@@ -199,7 +202,8 @@ struct ClusterArchiveCommands {
             {
                 throw .protocolError(reason: Self.unsupportedMessage)
             } catch .refused(EtcdError.permissionDenied.status) {
-                throw .protocolError(reason: "etcdserver: permission denied: the role root is needed")
+                throw .protocolError(
+                    reason: "etcdserver: permission denied: the role root is needed")
             }
         }
     }

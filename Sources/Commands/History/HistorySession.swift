@@ -7,6 +7,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
+internal import Server
 internal import Storage
 internal import Transport
 
@@ -99,7 +100,8 @@ final class HistorySession {
         var (page, isLast): ([WireKeyValue], Bool) = ([], false)
         return { [client] () throws(CommandError) in
             while page.isEmpty, !isLast {
-                let response = try EndpointFlags.withClientErrors { () throws(ClientError) -> ReceivedRangeResponse? in
+                let response = try EndpointFlags.withClientErrors {
+                    () throws(ClientError) -> ReceivedRangeResponse? in
                     do throws(ClientError) {
                         return try client.attempt(.range, request.encoded())
                     } catch .protocolError where request.limit > 1 {

@@ -5,6 +5,7 @@
 internal import Etcd
 internal import Member
 internal import Offline
+internal import Server
 
 /// `martlet undo PREFIX --to T`.
 struct UndoCommand {
@@ -176,7 +177,8 @@ struct UndoCommand {
     private func openPlan(_ path: String) throws(CommandError) -> (UndoPlan, ClusterClient) {
         let plan = try UndoPlan(resuming: path)
         let client = ClusterClient(try EndpointFlags(flags))
-        let cluster = (try client.call(.memberList, MemberListRequest.empty) as ReceivedHeaderResponse).header
+        let cluster =
+            (try client.call(.memberList, MemberListRequest.empty) as ReceivedHeaderResponse).header
             .clusterID
         guard cluster == plan.header.clusterID else {
             throw .refused(

@@ -4,6 +4,7 @@
 internal import Machine
 internal import Member
 internal import Offline
+internal import Server
 internal import Transport
 
 enum CertCommand {
@@ -116,13 +117,15 @@ enum CertCommand {
         if renewsCA { try folder.store(ca) }
         try folder.updateLists()
         let names = (renewsCA ? ["the CA"] : []) + holders.map(\.name)
-        Console.printLine("Renewed \(names.joined(separator: ", ")) for \(Units.count(days, "day")).")
+        Console.printLine(
+            "Renewed \(names.joined(separator: ", ")) for \(Units.count(days, "day")).")
         let members = holders.compactMap(\.member)
         if !members.isEmpty {
             Console.printLine(
                 "Copy the files over the old ones. Running members reload them without a restart:")
             for member in members {
-                Console.printLine("    \(InitCommand.copyCommand(folder, member, files: "*.{key,pem}"))")
+                Console.printLine(
+                    "    \(InitCommand.copyCommand(folder, member, files: "*.{key,pem}"))")
             }
         }
         if members.count < holders.count {

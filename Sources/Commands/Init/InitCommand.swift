@@ -4,6 +4,7 @@
 internal import Etcd
 internal import Member
 internal import Offline
+internal import Server
 internal import Settings
 
 enum InitCommand {

@@ -1,12 +1,13 @@
 // DowngradeCommand.swift: returns a stopped member's data directory to the layout that older releases read.
 // Belongs here: what is checked and said. Never here: moving files (LayoutMove.swift).
 
+internal import Offline
 internal import Settings
 internal import Storage
 
 /// `martlet downgrade --data-dir DIR`.
-package enum DowngradeCommand {
-    package static let command = Command(
+enum DowngradeCommand {
+    static let command = Command(
         words: ["downgrade"],
         spec: CommandSpec(
             usage: "downgrade",

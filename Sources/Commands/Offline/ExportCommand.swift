@@ -3,11 +3,12 @@
 
 internal import Bolt
 internal import Member
+internal import Offline
 internal import Storage
 
 /// `martlet export SOURCE`.
-package enum ExportCommand {
-    package static let command = Command(
+enum ExportCommand {
+    static let command = Command(
         words: ["export"],
         spec: CommandSpec(
             usage: "export SOURCE... --output FILE",
@@ -141,7 +142,8 @@ package enum ExportCommand {
             }
         }
         try output.finish(byteCount: size)
-        Console.printLine("wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
+        Console.printLine(
+            "wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
     }
 
     /// Says what a member of several can't know: whether the others went on without it.
@@ -177,7 +179,9 @@ package enum ExportCommand {
         var chunk: [UInt8] = []
         var hasMore = true
         while hasMore {
-            hasMore = try withStorageErrors(in: source) { () throws(StorageError) in try exporter.step() }
+            hasMore = try withStorageErrors(in: source) { () throws(StorageError) in
+                try exporter.step()
+            }
             chunk.removeAll(keepingCapacity: true)
             exporter.takeOutput(into: &chunk)
             try withFileErrors(target) { () throws(BoltError) in try output.write(chunk, at: size) }

@@ -2,11 +2,12 @@
 // Belongs here: finding the database and its log. Never here: reading either (Migration/), other stores (Kine/).
 // Source: etcd's data directory: member/snap/db, member/wal/*.wal.
 
+internal import Offline
 internal import Storage
 
 /// `martlet import SOURCE`.
-package enum ImportCommand {
-    package static let command = Command(
+enum ImportCommand {
+    static let command = Command(
         words: ["import"],
         spec: CommandSpec(
             usage: "import SOURCE...",

@@ -2,6 +2,8 @@
 // Belongs here: advice for each product, the way back. Never here: what was taken (KineOptions.swift).
 // Source: how MicroK8s joins a node, the snap k8s' argument files, k3s' manual on datastores.
 
+internal import Offline
+
 /// How the old cluster comes to use its new store.
 struct KineNextSteps {
     /// Who serves the keys from now on.

@@ -2,6 +2,7 @@
 // Belongs here: flags, when a damaged source is refused. Never here: reading (KineSource.swift), tables
 // (KineImporter.swift), advice (KineNextSteps.swift).
 
+internal import Offline
 internal import Settings
 internal import Storage
 
@@ -40,7 +41,7 @@ struct KineOptions {
         acceptsLoss = try flags.boolean("accept-loss")
         revision =
             flags.text("at-revision").isEmpty
-            ? nil : try flags.integer("at-revision", in: 1...KineRows.revisionMax)
+            ? nil : try flags.integer("at-revision", in: 1...KineSource.revisionMax)
     }
 
     /// Opens what the command line names; nil if that is neither of k8s-dqlite nor of kine.

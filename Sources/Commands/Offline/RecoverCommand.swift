@@ -5,11 +5,12 @@
 // crash in between leaves the old state or the new one; the file `identity` is written last.
 
 internal import Etcd
+internal import Offline
 internal import Settings
 
 /// `martlet recover --data-dir DIR`.
-package enum RecoverCommand {
-    package static let command = Command(
+enum RecoverCommand {
+    static let command = Command(
         words: ["recover"],
         spec: CommandSpec(
             usage: "recover",

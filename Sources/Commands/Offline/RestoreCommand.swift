@@ -5,14 +5,13 @@
 
 internal import Etcd
 internal import Member
+internal import Offline
+internal import Server
 internal import Settings
 internal import Storage
 
 /// `martlet snapshot restore FILE`, or `--from` an archive.
-package enum RestoreCommand {
-    /// Lists the archive in a directory or a bucket.
-    package typealias ArchiveOpener = @Sendable (String) throws(CommandError) -> ArchiveCatalog
-
+enum RestoreCommand {
     private static let spec = CommandSpec(
         usage: "snapshot restore [FILE]",
         purpose: "create a new cluster from a snapshot, a backup or an archive",
@@ -30,24 +29,25 @@ package enum RestoreCommand {
                 "from", default: "", "Directory or s3://BUCKET/PREFIX of a continuous backup."),
             CommandFlag(
                 "to", default: "",
-                "The point to restore from it: \(HistoryPoint.acceptedFormats). Defaults to the newest."),
+                "The point to restore from it: \(HistoryPoint.acceptedFormats). Defaults to the newest."
+            ),
             ArchiveCatalog.timelineFlag, skipHashCheck, OutputFormat.flag,
         ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
         shared: CommandSpec.clusterFlags)
 
-    package static func command(openArchive: @escaping ArchiveOpener) -> Command {
-        Command(words: ["snapshot", "restore"], spec: spec) { (flags) throws(CommandError) in
-            let sources = flags.operands + [flags.text("from")].filter { !$0.isEmpty }
-            guard sources.count == 1, let source = sources.first else {
-                throw .usage(
-                    "usage: martlet snapshot restore FILE [flags], or --from DIR|s3://BUCKET/PREFIX; see --help"
-                )
-            }
-            guard ArchiveCatalog.isArchive(source) else {
-                return try restore(file: source, flags)
-            }
-            try restore(flags) { () throws(CommandError) in try openArchive(source) }
+    static let command = Command(words: ["snapshot", "restore"], spec: spec, run: run)
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let sources = flags.operands + [flags.text("from")].filter { !$0.isEmpty }
+        guard sources.count == 1, let source = sources.first else {
+            throw .usage(
+                "usage: martlet snapshot restore FILE [flags], or --from DIR|s3://BUCKET/PREFIX; see --help"
+            )
         }
+        guard ArchiveCatalog.isArchive(source) else {
+            return try restore(file: source, flags)
+        }
+        try restore(flags) { () throws(CommandError) in try ArchiveLocation.open(source) }
     }
 
     private static func restore(
@@ -60,7 +60,8 @@ package enum RestoreCommand {
         let target = try catalog.resolve(point, on: named)
         let pointText =
             point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
-        plan.output.printLine("restoring \(pointText) of timeline \(target.chain.name.timeline.idText)")
+        plan.output.printLine(
+            "restoring \(pointText) of timeline \(target.chain.name.timeline.idText)")
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
         // An earlier attempt has raised the revision by as much, and its clients have seen those numbers.
         let distance = catalog.highestRevision(around: target.chain.name.timeline) - target.revision

@@ -2,9 +2,11 @@
 // Belongs here: which figures. Never here: how they are counted (MartletImage, EtcdStore).
 // Source: etcdutl/README.md of etcd, SNAPSHOT STATUS.
 
+internal import Offline
+
 /// `martlet snapshot status FILE`.
-package enum SnapshotStatusCommand {
-    package static let command = Command(
+enum SnapshotStatusCommand {
+    static let command = Command(
         words: ["snapshot", "status"],
         spec: CommandSpec(
             usage: "snapshot status FILE",

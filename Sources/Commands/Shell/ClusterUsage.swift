@@ -5,6 +5,7 @@ internal import Etcd
 internal import Machine
 internal import Member
 internal import Offline
+internal import Server
 
 /// Reads the usage of a cluster again and again, and remembers its members in between.
 struct ClusterUsage {

@@ -5,6 +5,7 @@ internal import Etcd
 internal import Glibc
 internal import Machine
 internal import Offline
+internal import Server
 
 enum TopCommand {
     static let command = Command(

@@ -5,6 +5,7 @@ internal import Calls
 internal import Etcd
 internal import Member
 internal import Offline
+internal import Server
 internal import Transport
 
 /// One round of requests to client URLs.
@@ -42,7 +43,9 @@ struct ClusterPoll {
         }
     }
 
-    private static func query(_ url: EndpointURL, _ endpoints: EndpointFlags, until deadline: UInt64)
+    private static func query(
+        _ url: EndpointURL, _ endpoints: EndpointFlags, until deadline: UInt64
+    )
         -> Survey.Attempt
     {
         let target = endpoints.target(url)

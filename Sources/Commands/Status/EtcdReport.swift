@@ -4,6 +4,7 @@
 
 internal import Etcd
 internal import Machine
+internal import Server
 internal import Transport
 
 /// What a client needs of a StatusResponse.

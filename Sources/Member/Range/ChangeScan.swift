@@ -1,5 +1,5 @@
 // ChangeScan.swift: counts what each revision did to a range of keys, one page at a time.
-// Belongs here: the scan and its bounds. Never here: permissions (Services), presentation (Server/History).
+// Belongs here: the scan and its bounds. Never here: permissions (Services), presentation (Commands/History).
 
 package import Etcd
 package import Storage

@@ -131,7 +131,8 @@ extension ArchiveCatalog {
                     "\(lastChangeText), and the cluster may have made others before \(CivilTime.text(second)). For the newest "
                         + "archived state, name revision \(revision)")
             }
-            target.warnings.append("\(lastChangeText). If the cluster had later ones, they are missing")
+            target.warnings.append(
+                "\(lastChangeText). If the cluster had later ones, they are missing")
             return target
         }
         throw outOfRangeError(CivilTime.text(second), candidates)
@@ -163,7 +164,8 @@ extension ArchiveCatalog {
     {
         var jumps = chain.clockJumps.including(
             ClockJump(label: chain.end?.second ?? 0, aheadOf: now))
-        for later in chains + chainsWithoutBase where later.name != chain.name && !chain.supersedes(later) {
+        for later in chains + chainsWithoutBase
+        where later.name != chain.name && !chain.supersedes(later) {
             jumps += later.clockJumps.filter { !jumps.contains($0) }
         }
         return try withArchiveErrors { [jumps] () throws(ArchiveError) in
@@ -296,7 +298,7 @@ extension ArchiveCatalog {
     }
 
     /// The highest revision that clients of a timeline or of its relatives are known to have seen.
-    func highestRevision(around timeline: UInt64) -> Int64 {
+    package func highestRevision(around timeline: UInt64) -> Int64 {
         let archived = (chains + chainsWithoutBase).filter {
             $0.bases.isEmpty || chains.areRelated($0.name.timeline, timeline)
         }

@@ -6,11 +6,6 @@ internal import Etcd
 package import Member
 
 extension ArchiveCatalog {
-    package static let timelineFlag = CommandFlag(
-        "timeline", default: "",
-        "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
-    )
-
     /// The timelines, newest first.
     package var timelines: [UInt64] {
         var seen = Set<UInt64>()

@@ -18,7 +18,7 @@ package final class ArchiveRebuild {
     /// Sees the file as of the last `refresh`.
     private let connection: Connection
     /// The hash of the replayed pages, which is the same wherever the same point is rebuilt.
-    private(set) var databaseHash: UInt64 = 0
+    package private(set) var databaseHash: UInt64 = 0
     /// Whether its progress is not shown.
     var isQuiet = false
 
@@ -27,7 +27,8 @@ package final class ArchiveRebuild {
         let (descriptor, name) = try ScratchFile.create(for: store.location, beside: siblingPath)
         defer { unlink(name) }
         (self.store, self.descriptor) = (store, descriptor)
-        file = try withFileErrors(name) { () throws(DiskError) in try PosixDisk().open(name, create: false)
+        file = try withFileErrors(name) { () throws(DiskError) in
+            try PosixDisk().open(name, create: false)
         }
         connection = try withStorageErrors(in: siblingPath) { () throws(StorageError) in
             let connection = try Connection(path: name)
@@ -48,7 +49,8 @@ package final class ArchiveRebuild {
             (replay) throws(ArchiveError) in
             let startRevision = replay.revision
             let progress = Progress(
-                "replaying the log", total: UInt64(target.revision - startRevision), isQuiet: isQuiet)
+                "replaying the log", total: UInt64(target.revision - startRevision),
+                isQuiet: isQuiet)
             var leases: [LeaseRow] = []
             while replay.revision < target.revision {
                 guard let next = try replay.peek() else {
@@ -113,7 +115,11 @@ package final class ArchiveRebuild {
                 }
             }
             while replay.revision < end, let next = try replay.peek() {
-                if next.header.compactedRevision > visitedRevision, replay.revision > visitedRevision { try visitCurrent() }
+                if next.header.compactedRevision > visitedRevision,
+                    replay.revision > visitedRevision
+                {
+                    try visitCurrent()
+                }
                 try replay.applyNext()
             }
             try visitCurrent()
@@ -146,7 +152,7 @@ package final class ArchiveRebuild {
     package func verifyDatabase() throws(CommandError) { try image().verify() }
 
     /// The rebuilt database as a backup file.
-    func image() throws(CommandError) -> MartletImage {
+    package func image() throws(CommandError) -> MartletImage {
         let input = try InputFile(
             dup(descriptor), of: store.location, reopeningPath: store.location)
         return try MartletImage(input, connection: connection)

@@ -1,7 +1,6 @@
 // HistoryPoint.swift: a revision or a time, as people type it.
 // Belongs here: parsing it. Never here: the calendar (CivilTime.swift), finding a time's revision.
 
-internal import Machine
 internal import Settings
 package import Storage
 
@@ -23,13 +22,7 @@ package struct HistoryPoint: Equatable, Sendable {
 
     package init(revision: Int64) { (kind, text) = (.revision(revision), "\(revision)") }
 
-    /// Reads the value of a flag; nil if the flag is not given and has no default.
-    package init?(_ flag: String, of flags: CommandFlags) throws(CommandError) {
-        guard flags.isGiven(flag) || !flags.text(flag).isEmpty else { return nil }
-        try self.init(flags.text(flag), flag: flag, now: WallClock.secondsSince1970)
-    }
-
-    init(_ input: String, flag: String, now: Int64) throws(CommandError) {
+    package init(_ input: String, flag: String, now: Int64) throws(CommandError) {
         text = input.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         if let revision = Int64(text), (1..<1 << 42).contains(revision) {
             kind = .revision(revision)

@@ -1,5 +1,5 @@
 // PastDatabase.swift: keys as they were, from a backup, an etcd snapshot or a rebuilt archive.
-// Belongs here: opening such a file, and reading keys at a revision. Never here: comparing them (Server/History).
+// Belongs here: opening such a file, and reading keys at a revision. Never here: comparing them (Commands/History).
 
 internal import Bolt
 package import Etcd

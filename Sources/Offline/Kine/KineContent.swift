@@ -2,7 +2,7 @@
 // Belongs here: what an importer asks for. Never here: reading (KineRows.swift, MicroK8sBackup.swift).
 
 /// A change of a key, valid as long as the call that passes it.
-struct KineRow {
+package struct KineRow {
     var key: UnsafeRawBufferPointer
     /// Empty on a deletion.
     var value: UnsafeRawBufferPointer
@@ -19,7 +19,7 @@ struct KineRow {
 }
 
 /// The keys of an old store.
-protocol KineContent: AnyObject {
+package protocol KineContent: AnyObject {
     /// The greatest revision that was given; 0 if the source has none.
     var revision: Int64 { get }
     /// Up to which revision the old server had let go of what was before; 0 for none.

@@ -2,11 +2,11 @@
 // Belongs here: remarks and data losses. Never here: detecting them (the readers).
 
 /// The corruption that a reader found in a source.
-struct KineCorruption: Equatable {
+package struct KineCorruption: Equatable {
     /// Problems that lose nothing that the source's own server would have recovered.
     var notes: [String] = []
     /// Data is missing: continuing requires `--accept-loss`.
-    var losses: [String] = []
+    package var losses: [String] = []
 
     mutating func add(_ other: KineCorruption) {
         notes += other.notes

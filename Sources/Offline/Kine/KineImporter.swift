@@ -8,7 +8,7 @@ internal import Member
 internal import Storage
 
 /// One import into an empty place; confined to its thread.
-final class KineImporter {
+package final class KineImporter {
     private let content: any KineContent
     private let tables: any TableTarget
     private let keepsHistory: Bool
@@ -16,14 +16,14 @@ final class KineImporter {
     private var sourceDigest = HistoryDigest()
 
     /// - Parameter keepsHistory: whether all changes that the source still has are taken, not only the keys of now.
-    init(_ content: any KineContent, into tables: any TableTarget, keepsHistory: Bool) {
+    package init(_ content: any KineContent, into tables: any TableTarget, keepsHistory: Bool) {
         self.content = content
         self.tables = tables
         self.keepsHistory = keepsHistory
     }
 
     /// Fills the tables, which have no members yet; returns a number that tells their content.
-    func run() throws(CommandError) -> UInt64 {
+    package func run() throws(CommandError) -> UInt64 {
         try tables.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
             try FormatTable(connection: connection).beginCluster()
@@ -33,7 +33,8 @@ final class KineImporter {
         let leaseGroups = try content.keyCountsByTTL()
         if let tooLong = leaseGroups.first(where: { $0.seconds > Executor.leaseTTLMax }) {
             throw .refused(
-                "\(tooLong.keyCount) keys have a lease of \(tooLong.seconds) seconds, which is too long")
+                "\(tooLong.keyCount) keys have a lease of \(tooLong.seconds) seconds, which is too long"
+            )
         }
         try tables.write { (connection) throws(StorageError) in
             let leases = LeaseTable(connection: connection)

@@ -3,14 +3,16 @@
 
 internal import CZlib
 internal import Machine
-internal import Storage
+package import Storage
 
 /// An open source; nothing of it is ever written.
-final class KineSource {
+package final class KineSource {
+    package static let revisionMax = KineRows.revisionMax
+
     /// What people call it.
-    let path: String
-    let summary: KineSummary
-    let content: any KineContent
+    package let path: String
+    package let summary: KineSummary
+    package let content: any KineContent
     // It has the lock that keeps its server from starting.
     private let directory: DqliteDirectory?
     /// What is read in place.
@@ -29,12 +31,12 @@ final class KineSource {
     }
 
     /// Makes sure that nobody has written what was read meanwhile.
-    func checkUnchanged() throws(CommandError) {
+    package func checkUnchanged() throws(CommandError) {
         try database?.checkUnchanged()
     }
 
     /// Whether a path is a directory of k8s-dqlite, or one with a database of kine.
-    static func isDirectory(_ path: String, disk: any Disk) throws(CommandError) -> Bool {
+    package static func isDirectory(_ path: String, disk: any Disk) throws(CommandError) -> Bool {
         guard InputFile.isDirectory(path) else { return false }
         let isNode = try DqliteDirectory(path, disk: disk) != nil
         return isNode || databasePath(path) != path
@@ -46,8 +48,9 @@ final class KineSource {
     ///   - paths: several are the directories of one cluster's nodes.
     ///   - revision: as of which the keys are wanted; nil for the last.
     ///   - siblingPath: beside which a database lies while it is read, if it has to be unpacked.
-    static func open(
-        _ paths: [String], through revision: Int64? = nil, beside siblingPath: String, disk: any Disk
+    package static func open(
+        _ paths: [String], through revision: Int64? = nil, beside siblingPath: String,
+        disk: any Disk
     ) throws(CommandError) -> KineSource? {
         let startTime = MonotonicClock.nanoseconds
         var nodes: [DqliteDirectory] = []
@@ -72,7 +75,8 @@ final class KineSource {
             decompressed.unlinkTemporaryName()
             let backup = try MicroK8sBackup(decompressed)
             return KineSource(
-                file, KineSummary("MicroK8s, dbctl backup", backup, backup.corruption, since: startTime),
+                file,
+                KineSummary("MicroK8s, dbctl backup", backup, backup.corruption, since: startTime),
                 backup)
         }
         guard try LayeredDatabase.recognizes(InputFile(file)),

@@ -5,20 +5,20 @@ internal import Etcd
 internal import Machine
 
 /// What `--dry-run` says.
-struct KineSummary {
+package struct KineSummary {
     let product: String
     /// The tables' version; nil if the source has no tables.
     var schema: Int64?
     /// The last entry of the Raft log; nil if there is no log.
     var lastEntry: UInt64?
     var members: [DqliteMember] = []
-    let revision: Int64
+    package let revision: Int64
     let compacted: Int64
-    let keyCount: Int
+    package let keyCount: Int
     let liveBytes: UInt64
     /// Whether damage within a value would have been found.
     var hasChecksums = true
-    let corruption: KineCorruption
+    package let corruption: KineCorruption
     /// How long an import will take.
     let estimatedSeconds: UInt64
 
@@ -28,7 +28,8 @@ struct KineSummary {
 
     /// - Parameter startTime: when reading began: an import does that once more.
     init(
-        _ product: String, _ content: any KineContent, _ corruption: KineCorruption, since startTime: UInt64
+        _ product: String, _ content: any KineContent, _ corruption: KineCorruption,
+        since startTime: UInt64
     ) {
         self.product = product
         self.corruption = corruption
@@ -36,20 +37,21 @@ struct KineSummary {
         (keyCount, liveBytes) = (content.keyCount, content.liveBytes)
         let readSeconds = (MonotonicClock.nanoseconds - startTime) / 1_000_000_000
         estimatedSeconds =
-            1 + readSeconds + UInt64(keyCount) / Self.keysPerSecond + liveBytes / Self.bytesPerSecond
+            1 + readSeconds + UInt64(keyCount) / Self.keysPerSecond + liveBytes
+            / Self.bytesPerSecond
     }
 
     /// Whether k3s has such a source, and not a snap of Canonical's.
-    var isK3s: Bool { schema == 0 && lastEntry == nil }
+    package var isK3s: Bool { schema == 0 && lastEntry == nil }
 
     /// What is worth a word, though nothing is missing.
-    var notes: [String] {
+    package var notes: [String] {
         let note = "its files have no checksums: values corrupted on disk cannot be detected"
         return (hasChecksums ? [] : [note]) + corruption.notes
     }
 
     /// The text, one fact a line.
-    var lines: [String] {
+    package var lines: [String] {
         var lines = ["source: \(product)" + (schema.map { ", schema \($0)" } ?? "")]
         if !members.isEmpty {
             let addresses = members.map { JSONText.quoted($0.address) }.joined(separator: ", ")

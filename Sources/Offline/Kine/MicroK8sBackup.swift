@@ -7,7 +7,7 @@ internal import Bolt
 internal import Etcd
 
 /// The keys of an archive, in the order of their numbers; confined to its thread.
-final class MicroK8sBackup: KineContent {
+package final class MicroK8sBackup: KineContent {
     /// Where a file's data lies in the archive.
     private struct Extent {
         var offset: UInt64 = 0
@@ -22,11 +22,11 @@ final class MicroK8sBackup: KineContent {
     private let file: InputFile
     /// By number.
     private var pairs: [Pair] = []
-    private(set) var keyCount = 0
-    private(set) var liveBytes: UInt64 = 0
-    private(set) var corruption = KineCorruption()
-    let revision: Int64 = 0
-    let compacted: Int64 = 0
+    package private(set) var keyCount = 0
+    package private(set) var liveBytes: UInt64 = 0
+    package private(set) var corruption = KineCorruption()
+    package let revision: Int64 = 0
+    package let compacted: Int64 = 0
 
     private static let blockBytes = 512
     /// 64 MB of memory, and more keys than the tool ever gets out of a server.
@@ -116,7 +116,7 @@ final class MicroK8sBackup: KineContent {
         }
     }
 
-    func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
+    package func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
         let (keys, values) = (BoltBuffer(), BoltBuffer())
         var revision: Int64 = 0
         for pair in pairs {
@@ -130,9 +130,10 @@ final class MicroK8sBackup: KineContent {
         }
     }
 
-    func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
+    package func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
+    {
         try forEachKey(body)
     }
 
-    func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)] { [] }
+    package func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)] { [] }
 }

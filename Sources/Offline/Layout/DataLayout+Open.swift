@@ -137,7 +137,7 @@ extension DataLayout {
     }
 
     /// Warns if etcd and Martlet both have data here, as after a rollback, and a command reads only one of them.
-    func warnIfBothStores(reading own: String) {
+    package func warnIfBothStores(reading own: String) {
         guard hasStore, InputFile.isFile("\(member)/snap/db") else { return }
         Console.warn(
             "martlet: \(root) has both etcd and Martlet data. This command reads \(own)'s, but the other may be newer: "
@@ -145,7 +145,7 @@ extension DataLayout {
     }
 
     /// Refuses a directory in which a command could see only a part of the data.
-    func checkConsistent() throws(CommandError) {
+    package func checkConsistent() throws(CommandError) {
         guard !isUnmounted else { throw .refused(text(of: .store(.unmounted), walDirectory: "")) }
         guard !marker.isMoving else {
             throw .refused(
@@ -158,7 +158,7 @@ extension DataLayout {
     /// Begins a new store, for a restore or an import.
     ///
     /// - Throws: `occupied` unless the directory is empty but for what Martlet leaves there without a store.
-    func beginStore(logFolder: String?) throws(CommandError) -> StoreBuilder {
+    package func beginStore(logFolder: String?) throws(CommandError) -> StoreBuilder {
         try checkConsistent()
         let disk = disk(inheritsFromParent: true)
         // What an older release left unfinished is finished in its layout, and upgraded by the first start.
@@ -166,7 +166,8 @@ extension DataLayout {
             return try StoreBuilder(path: root, logFolder: logFolder, disk: disk)
         }
         let etcd = EtcdFiles(self, walDirectory: "")
-        guard try withDiskErrors(of: root, { () throws(DiskError) in try isUnoccupied(etcd) }) else {
+        guard try withDiskErrors(of: root, { () throws(DiskError) in try isUnoccupied(etcd) })
+        else {
             throw .store(.occupied(directory: root), directory: root)
         }
         try createFolders(for: newFolder, logFolder: logFolder, on: disk)
@@ -179,7 +180,7 @@ extension DataLayout {
     }
 
     /// Throws what `beginStore` would for a directory that is in use, and changes nothing.
-    func checkUnoccupied() throws(CommandError) {
+    package func checkUnoccupied() throws(CommandError) {
         try checkConsistent()
         let store = hasOldStore ? root : newFolder
         let mayBegin = try withDiskErrors(of: root) { () throws(DiskError) in

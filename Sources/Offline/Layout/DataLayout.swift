@@ -19,15 +19,17 @@ internal import Storage
 package struct DataLayout {
     /// The directory that `--data-dir` names.
     package let root: String
-    let marker: LayoutMarker
+    package let marker: LayoutMarker
     /// Whether DATA has files of a store in layout 1.
-    let hasOldStore: Bool
+    package let hasOldStore: Bool
     /// Whether DATA/member/martlet has files of a store.
     let hasNewStore: Bool
 
     static let storeSuffix = "member/martlet"
     /// Files that show that a store was at least begun in a folder.
-    private static let storeFileNames = ["db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED"]
+    private static let storeFileNames = [
+        "db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED",
+    ]
 
     /// Looks at a directory, which need not exist.
     ///
@@ -77,10 +79,10 @@ package struct DataLayout {
         try OverlayDisk().text(of: path, bytesMax: 64).hasPrefix("martlet log ")
     }
 
-    var member: String { "\(root)/member" }
+    package var member: String { "\(root)/member" }
     var markerPath: String { "\(root)/identity" }
     /// Where layout 2 has the store.
-    var newFolder: String { "\(root)/\(Self.storeSuffix)" }
+    package var newFolder: String { "\(root)/\(Self.storeSuffix)" }
     /// Where the store is now, or would be created.
     package var folder: String { hasOldStore ? root : newFolder }
 
@@ -103,7 +105,7 @@ package struct DataLayout {
     }
 
     /// Whether `member` is on another mount than the data directory.
-    var isMemberMounted: Bool { Paths.areOnDifferentMounts(member, root) }
+    package var isMemberMounted: Bool { Paths.areOnDifferentMounts(member, root) }
 
     /// What the marker is to record of that.
     var mountedIn: UInt64? { isMemberMounted ? Paths.inode(of: root) : nil }

@@ -7,7 +7,7 @@ internal import Member
 internal import Storage
 
 /// What DATA/identity holds.
-enum LayoutMarker: Equatable {
+package enum LayoutMarker: Equatable {
     case missing
     /// The identity of a store in layout 1.
     case identity

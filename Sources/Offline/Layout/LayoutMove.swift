@@ -5,10 +5,10 @@
 // the directory, and either direction can be run again, since each file is in one of the two places.
 
 internal import Member
-internal import Storage
+package import Storage
 
 /// An upgrade or downgrade of a data directory's layout.
-struct LayoutMove {
+package struct LayoutMove {
     private let layout: DataLayout
     private let disk: PosixDisk
     private var root: String { layout.root }
@@ -22,7 +22,7 @@ struct LayoutMove {
     private static let spareBytes: UInt64 = 16 << 20
     private static let copyBytes = 1 << 20
 
-    init(_ layout: DataLayout, on disk: PosixDisk) {
+    package init(_ layout: DataLayout, on disk: PosixDisk) {
         (self.layout, self.disk) = (layout, disk)
     }
 
@@ -108,7 +108,7 @@ struct LayoutMove {
     // MARK: downgrade
 
     /// Moves the store back to DATA.
-    func downgrade() throws(CommandError) {
+    package func downgrade() throws(CommandError) {
         let locks = try withDiskErrors(of: root) { () throws(DiskError) in
             (try disk.lock("\(folder)/LOCK"), try disk.lock("\(root)/LOCK"))
         }

@@ -26,7 +26,8 @@ enum EtcdChange {
         guard !cursor.isBucket, let revision = EtcdRevision(cursor.key) else {
             throw corruptionError("a key of \(cursor.key.count) bytes is not a revision")
         }
-        guard revision.main < Self.mainMax, revision.sub < Int64(PackedRevision.changesPerRequestMax)
+        guard revision.main < Self.mainMax,
+            revision.sub < Int64(PackedRevision.changesPerRequestMax)
         else {
             throw corruptionError("revision \(revision.main).\(revision.sub) is too large")
         }
@@ -39,10 +40,12 @@ enum EtcdChange {
         do throws(WireError) {
             record = try WireKeyValue(decoding: Array(cursor.value))
         } catch {
-            throw corruptionError("the record of revision \(revision.main).\(revision.sub): \(error)")
+            throw corruptionError(
+                "the record of revision \(revision.main).\(revision.sub): \(error)")
         }
         guard !record.key.isEmpty else {
-            throw corruptionError("the record of revision \(revision.main).\(revision.sub) has no key")
+            throw corruptionError(
+                "the record of revision \(revision.main).\(revision.sub) has no key")
         }
         if revision.isTombstone {
             self = .deletion(key: record.key, at: packed)

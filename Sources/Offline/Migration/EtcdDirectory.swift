@@ -10,7 +10,7 @@ package import Storage
 /// The data directory of a stopped etcd member.
 package struct EtcdDirectory {
     let database: String
-    let logFolder: String
+    package let logFolder: String
 
     init(database: String, logFolder: String) {
         (self.database, self.logFolder) = (database, logFolder)
@@ -24,7 +24,9 @@ package struct EtcdDirectory {
         // The last is the folder that a migration moved aside; its WAL stayed beside it.
         let isKept = path.split(separator: "/").last?.hasPrefix("snap.etcd") == true
         guard
-            let snap = candidates.prefix(isKept ? 3 : 2).first(where: { InputFile.isFile("\($0)/db") })
+            let snap = candidates.prefix(isKept ? 3 : 2).first(where: {
+                InputFile.isFile("\($0)/db")
+            })
         else {
             throw .refused(
                 try DataLayout(path).hasStore
@@ -65,7 +67,8 @@ package struct EtcdDirectory {
     /// alone.
     ///
     /// From then on etcd can't open the file as long as it is open here.
-    static func checkStandalone(_ database: InputFile, disk: any Disk) throws(CommandError) {
+    package static func checkStandalone(_ database: InputFile, disk: any Disk) throws(CommandError)
+    {
         try lockAgainstEtcd(of: database)
         let folder = DataDirectory.parent(of: database.path)
         let member = folder.hasSuffix("/snap") ? DataDirectory.parent(of: folder) : "\(folder)/.."
@@ -78,7 +81,7 @@ package struct EtcdDirectory {
     }
 
     /// Opens the database; an etcd that is started meanwhile waits until the result is gone.
-    func openStore() throws(CommandError) -> EtcdStore {
+    package func openStore() throws(CommandError) -> EtcdStore {
         try EtcdStore(try openDatabase())
     }
 
@@ -111,7 +114,7 @@ package struct EtcdDirectory {
     }
 
     /// What the log has after the database's last entry.
-    func replay(after store: EtcdStore, disk: any Disk) throws(CommandError) -> EtcdReplay {
+    package func replay(after store: EtcdStore, disk: any Disk) throws(CommandError) -> EtcdReplay {
         try replay(log(after: store, disk: disk), on: store)
     }
 
@@ -171,7 +174,9 @@ package struct EtcdDirectory {
             }
             let file = try InputFile("\(logFolder)/\(name)")
             var bytes: [UInt8] = []
-            try file.forEachChunk(upTo: file.byteCount) { chunk, _ in bytes.append(contentsOf: chunk) }
+            try file.forEachChunk(upTo: file.byteCount) { chunk, _ in
+                bytes.append(contentsOf: chunk)
+            }
             files.append(
                 EtcdLogFile(
                     path: file.path, sequence: numbers.sequence, firstIndex: numbers.index,

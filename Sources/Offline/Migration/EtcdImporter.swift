@@ -9,18 +9,18 @@ internal import Member
 internal import Storage
 
 /// One import, from a verified store into an empty directory.
-final class EtcdImporter {
+package final class EtcdImporter {
     private let source: EtcdStore
     private let builder: StoreBuilder
     private let cluster: NewCluster
 
-    init(_ source: EtcdStore, into builder: StoreBuilder, cluster: NewCluster) {
+    package init(_ source: EtcdStore, into builder: StoreBuilder, cluster: NewCluster) {
         self.source = source
         self.builder = builder
         self.cluster = cluster
     }
 
-    func run() throws(CommandError) {
+    package func run() throws(CommandError) {
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
             try FormatTable(connection: connection).beginCluster()
@@ -53,9 +53,13 @@ final class EtcdImporter {
 
     /// Copies all changes; returns the revision that a record without a change raised the store to.
     private func copyHistory() throws(CommandError) -> Int64? {
-        guard let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") })
+        guard
+            let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") }
+            )
         else {
-            guard source.recordCount == 0 else { throw sourceChangedError("the bucket \"key\" is gone") }
+            guard source.recordCount == 0 else {
+                throw sourceChangedError("the bucket \"key\" is gone")
+            }
             return nil
         }
         let progress = Progress(
@@ -106,7 +110,8 @@ final class EtcdImporter {
         while try cursor.next() {
             let lease: EtcdLease = try cursor.message("a lease")
             let validTTLs = 1...Executor.leaseTTLMax
-            guard lease.id != 0, validTTLs.contains(lease.ttl), lease.remaining <= validTTLs.upperBound
+            guard lease.id != 0, validTTLs.contains(lease.ttl),
+                lease.remaining <= validTTLs.upperBound
             else {
                 throw .corrupt(
                     page: cursor.pageNumber,

@@ -8,7 +8,7 @@ internal import Member
 internal import Storage
 
 /// The entries that a database is behind its log by.
-struct EtcdReplay {
+package struct EtcdReplay {
     /// A request, and whose it is.
     struct Step {
         /// The entry that has it.
@@ -22,7 +22,7 @@ struct EtcdReplay {
     let steps: [Step]
     let entryCount: Int
     let firstIndex: UInt64
-    let lastIndex: UInt64
+    package let lastIndex: UInt64
     /// Entries that were not known to be committed.
     let uncommitted: Int
     /// Of the log.
@@ -108,7 +108,7 @@ struct EtcdReplay {
         + "snapshot save\""
 
     /// Carries the requests out, in the order of the log.
-    func run(on builder: StoreBuilder, cluster: NewCluster) throws(CommandError) {
+    package func run(on builder: StoreBuilder, cluster: NewCluster) throws(CommandError) {
         guard !steps.isEmpty else { return }
         let progress = Progress(
             "replaying the log", total: UInt64(steps.count), isQuiet: builder.isQuiet)

@@ -9,7 +9,7 @@ internal import Member
 internal import Storage
 
 /// An etcd database file of 3.4 to 3.7, open for reading; confined to its thread.
-final class EtcdStore {
+package final class EtcdStore {
     let file: InputFile
     let bolt: BoltDatabase
     /// The last Raft entry whose effect is in the file; 0 if it does not say.
@@ -27,7 +27,7 @@ final class EtcdStore {
 
     private static let metaBucket = "meta"
 
-    init(_ file: InputFile) throws(CommandError) {
+    package init(_ file: InputFile) throws(CommandError) {
         self.file = file
         let bolt = try withFileErrors(file.path) { () throws(BoltError) in try BoltDatabase(file) }
         self.bolt = bolt
@@ -102,7 +102,7 @@ final class EtcdStore {
     }
 
     /// Looks at every page and record, and says what there is.
-    func verify(isQuiet: Bool) throws(CommandError) -> MartletImage.Summary {
+    package func verify(isQuiet: Bool) throws(CommandError) -> MartletImage.Summary {
         let progress = Progress("checking the database", total: bolt.pageCount, isQuiet: isQuiet)
         var stats = EtcdBucketStats()
         try withFileErrors(file.path) { () throws(BoltError) in

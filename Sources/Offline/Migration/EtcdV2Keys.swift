@@ -7,7 +7,7 @@
 internal import CChecksum
 internal import Etcd
 internal import Member
-internal import Storage
+package import Storage
 
 /// What became of the keys of API v2 that an etcd had.
 package enum EtcdV2Outcome: Equatable, Sendable {
@@ -27,14 +27,14 @@ package enum EtcdV2Outcome: Equatable, Sendable {
 }
 
 /// What a member's files have of API v2.
-enum EtcdV2Content {
+package enum EtcdV2Content {
     /// It is of a release without that.
     case none
     case keys(EtcdV2Keys)
     case unreadable(String)
 
     /// Reads what lies beside a database.
-    init(beside database: EtcdStore, logFolder: String, disk: any Disk) {
+    package init(beside database: EtcdStore, logFolder: String, disk: any Disk) {
         guard database.storageVersion == nil else {
             self = .none
             return
@@ -48,7 +48,7 @@ enum EtcdV2Content {
     }
 
     /// Copies the keys into a store that has none.
-    func copy(into target: any TableTarget) throws(CommandError) -> EtcdV2Outcome {
+    package func copy(into target: any TableTarget) throws(CommandError) -> EtcdV2Outcome {
         switch self {
         case .none: .imported(keys: 0)
         case .keys(let keys): .imported(keys: try keys.write(to: target))
@@ -58,7 +58,7 @@ enum EtcdV2Content {
 }
 
 /// The tree of API v2 as a member's files have it.
-struct EtcdV2Keys {
+package struct EtcdV2Keys {
     /// What an entry of the log does to the tree.
     enum Step {
         case request(EtcdV2Request)

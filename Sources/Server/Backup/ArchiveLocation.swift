@@ -4,17 +4,17 @@
 internal import Etcd
 internal import Machine
 internal import Member
-internal import Offline
+package import Offline
 internal import Settings
 
 /// Where archives are.
-enum ArchiveLocation {
+package enum ArchiveLocation {
     /// Below the backup directory, or the bucket's prefix.
     static let folder = "archive/"
 
     /// Lists the archive of a backup directory or bucket; the archive's own folder may be named too.
     @Sendable
-    static func open(_ text: String) throws(CommandError) -> ArchiveCatalog {
+    package static func open(_ text: String) throws(CommandError) -> ArchiveCatalog {
         let makeStore = try stores(at: text)
         let scheduled = scheduledBackups(in: makeStore(""))
         for root in [folder, ""] {

@@ -3,17 +3,17 @@
 
 internal import Calls
 internal import Etcd
-internal import Logging
+package import Logging
 internal import Machine
 internal import Member
 internal import NIOCore
-internal import NIOPosix
+package import NIOPosix
 internal import Storage
 internal import Synchronization
-internal import Transport
+package import Transport
 
 /// Asks members before this one is one of them; must not be used on an event loop.
-struct BootstrapClient {
+package struct BootstrapClient {
     let name: String
     let group: MultiThreadedEventLoopGroup
     let tls: PeerTLS?
@@ -30,6 +30,10 @@ struct BootstrapClient {
     var timeoutSeconds: Int64 = 5
     /// How long a greeting is waited for before a second connection is tried beside the first; then twice as long.
     private static let handshakeRetryDelay = TimeAmount.milliseconds(250)
+
+    package init(name: String, group: MultiThreadedEventLoopGroup, tls: PeerTLS?, logger: Logger) {
+        (self.name, self.group, self.tls, self.logger) = (name, group, tls, logger)
+    }
 
     /// The answer; nil if there was none in time.
     func sendRequest(_ url: EndpointURL, _ kind: PeerFrame, _ bytes: [UInt8]) -> [UInt8]? {
@@ -55,7 +59,8 @@ struct BootstrapClient {
             report: { [logger] in logger.debug("\($0)") })
         var peerURL = PeerURL(url)
         peerURL.address = address
-        Self.dial(peerURL, settings, on: loop, retryDelay: Self.handshakeRetryDelay, for: exchange) {
+        Self.dial(peerURL, settings, on: loop, retryDelay: Self.handshakeRetryDelay, for: exchange)
+        {
             _ = $0.send(kind: kind.rawValue, bytes)
         }
         do {
@@ -69,7 +74,10 @@ struct BootstrapClient {
             failed(explain(error, at: url, address: address))
             switch error as? PeerError {
             case .handshake, .untrusted: onHandshakeFailure(url)
-            case nil: if !exchange.hasCompletedHandshake, !stopping.isTriggered { onHandshakeFailure(url) }
+            case nil:
+                if !exchange.hasCompletedHandshake, !stopping.isTriggered {
+                    onHandshakeFailure(url)
+                }
             default: break
             }
             return nil
@@ -81,7 +89,8 @@ struct BootstrapClient {
     /// A proxy takes connections for a member that does not listen yet, and may leave them silent for ever. A member
     /// that begins meanwhile would be found by the next question only.
     private static func dial(
-        _ peerURL: PeerURL, _ settings: PeerSettings, on loop: any EventLoop, retryDelay: TimeAmount,
+        _ peerURL: PeerURL, _ settings: PeerSettings, on loop: any EventLoop,
+        retryDelay: TimeAmount,
         for exchange: BootstrapExchange, send: @escaping @Sendable (PeerConnection) -> Void
     ) {
         guard exchange.isOpen else { return }

@@ -2,8 +2,8 @@
 // Belongs here: which proof, and the secret's file. Never here: checking one (JoinGate.swift).
 
 internal import Etcd
-internal import Member
-internal import Settings
+package import Member
+package import Settings
 
 extension Configuration {
     /// A secret that can be guessed keeps nobody out.
@@ -16,14 +16,14 @@ extension Configuration {
     }
 
     /// Who is let in by this member, and what this one shows others.
-    func joinGate() throws(ConfigurationError) -> JoinGate {
+    package func joinGate() throws(ConfigurationError) -> JoinGate {
         var generator = SystemRandomNumberGenerator()
         let challengeKey = (0..<32).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
         return JoinGate(try joinKey(), challengeKey: challengeKey)
     }
 
     /// What a command shows members, which lets nobody in itself.
-    func commandJoinGate() throws(ConfigurationError) -> JoinGate {
+    package func commandJoinGate() throws(ConfigurationError) -> JoinGate {
         JoinGate(joinTokenFile.isEmpty ? .certificate : .secret(try joinSecret()), challengeKey: [])
     }
 

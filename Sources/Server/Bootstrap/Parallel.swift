@@ -7,16 +7,18 @@ internal import Storage
 internal import Synchronization
 
 /// Work on one thread each, whose results are collected.
-final class Parallel<Output: Sendable>: Sendable {
+package final class Parallel<Output: Sendable>: Sendable {
     private let slots = Mutex<[Output?]>([])
     /// Held from a waiter's look at the results until it sleeps, so that it misses no signal.
     private let monitor = Monitor()
     private let finished = MonitorCondition()
 
+    package init() {}
+
     /// The results so far, in the order in which the work was started.
     var results: [Output?] { slots.withLock { $0 } }
 
-    func start(_ work: @escaping @Sendable () -> Output) {
+    package func start(_ work: @escaping @Sendable () -> Output) {
         let index = slots.withLock { slots in
             slots.append(nil)
             return slots.count - 1
@@ -33,7 +35,7 @@ final class Parallel<Output: Sendable>: Sendable {
     /// Waits until all work is done, or until a moment of the monotonic clock, in nanoseconds.
     ///
     /// - Parameter follow: sees the results whenever there are new ones, and may start more work.
-    func wait(until deadline: UInt64, follow: ([Output?]) -> Void = { _ in }) -> [Output?] {
+    package func wait(until deadline: UInt64, follow: ([Output?]) -> Void = { _ in }) -> [Output?] {
         var seen = 0
         while MonotonicClock.nanoseconds < deadline {
             let now = results
@@ -51,7 +53,7 @@ final class Parallel<Output: Sendable>: Sendable {
     }
 
     /// The result for each input; nil where it came too late.
-    static func map<Input: Sendable>(
+    package static func map<Input: Sendable>(
         _ inputs: [Input], until deadline: UInt64, _ work: @escaping @Sendable (Input) -> Output
     ) -> [Output?] {
         let parallel = Parallel()

@@ -3,40 +3,50 @@
 // sent.
 
 internal import Calls
-internal import Etcd
-internal import Member
-internal import Settings
+package import Etcd
+package import Member
+package import Settings
 internal import Storage
 
 /// Sends authenticated requests to members.
-struct PeerRequests {
+package struct PeerRequests {
     let client: BootstrapClient
     let gate: JoinGate
+
+    package init(client: BootstrapClient, gate: JoinGate) {
+        (self.client, self.gate) = (client, gate)
+    }
 
     /// Who is there; nil if nobody answers.
     ///
     /// - Parameter failed: told why, with the URL.
-    func probe(at target: MemberSeeds.Target, failed: (String) -> Void) -> ParticipantResponse? {
-        let bytes = client.sendRequest(target.url, at: target.address, .participantRequest, [], failed: failed)
+    package func probe(at target: MemberSeeds.Target, failed: (String) -> Void)
+        -> ParticipantResponse?
+    {
+        let bytes = client.sendRequest(
+            target.url, at: target.address, .participantRequest, [], failed: failed)
         return bytes.flatMap { ParticipantResponse(valid: $0) }
     }
 
     /// Asks what not everybody may; nil if there is no answer.
-    func sendRequest(
+    package func sendRequest(
         _ kind: PeerFrame, _ content: [UInt8], at target: MemberSeeds.Target,
         _ participant: ParticipantResponse, failed: (String) -> Void = { _ in }
     ) -> [UInt8]? {
         let request = gate.request(content, kind, to: participant.challenge)
-        return client.sendRequest(target.url, at: target.address, kind, request.encoded(), failed: failed)
+        return client.sendRequest(
+            target.url, at: target.address, kind, request.encoded(), failed: failed)
     }
 
     /// Asks for something that goes through the log.
-    func propose(
+    package func propose(
         _ kind: PeerFrame, _ content: some WireMessage, at target: MemberSeeds.Target,
         _ participant: ParticipantResponse
     ) -> RequestOutcome {
         var reason = "the response of \(target) cannot be read"
-        guard let bytes = sendRequest(kind, content.encoded(), at: target, participant, failed: { reason = $0 }),
+        guard
+            let bytes = sendRequest(
+                kind, content.encoded(), at: target, participant, failed: { reason = $0 }),
             let response = ForwardedResponseFields(valid: bytes)?.response
         else { return .refused(reason) }
         return response.content

@@ -2,24 +2,24 @@
 // Belongs here: one question, with what every pod has for it. Never here: what follows from the number.
 // Source: Kubernetes, "Accessing the API from a Pod": two variables, and the files of the service account.
 
-internal import Etcd
+package import Etcd
 internal import Settings
 internal import Storage
 internal import Transport
 
 /// The StatefulSet that this process' pod is of.
-struct StatefulSet {
-    struct RequestError: Error {
-        let reason: String
+package struct StatefulSet {
+    package struct RequestError: Error {
+        package let reason: String
     }
 
     private static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
     /// What Kubernetes wants.
-    struct DesiredState {
-        let request: DeclareMembersRequest
+    package struct DesiredState {
+        package let request: DeclareMembersRequest
         /// Whether this pod stays.
-        let keepsThisPod: Bool
+        package let keepsThisPod: Bool
     }
 
     private let target: ClientTarget
@@ -28,7 +28,7 @@ struct StatefulSet {
     private let ordinal: Int64
 
     /// Nil outside of Kubernetes, and in pods that have no number.
-    static var current: StatefulSet? {
+    package static var current: StatefulSet? {
         guard let host = ServiceManager.variable("KUBERNETES_SERVICE_HOST"),
             let port = ServiceManager.variable("KUBERNETES_SERVICE_PORT").flatMap({ Int($0) }),
             let pod = ServiceManager.variable("POD_NAME") ?? ServiceManager.variable("HOSTNAME"),
@@ -43,7 +43,7 @@ struct StatefulSet {
     }
 
     /// What it says now; nil if all pods are to stop, which says nothing of members.
-    func desiredState() throws(RequestError) -> DesiredState? {
+    package func desiredState() throws(RequestError) -> DesiredState? {
         let (namespace, token) = (try Self.file("namespace"), try Self.file("token"))
         let response: HTTPClient.Response
         do throws(ClientError) {

@@ -4,11 +4,11 @@
 internal import CResolver
 internal import Glibc
 internal import Machine
-internal import Settings
+package import Settings
 internal import Storage
 
 /// Asks the system's name servers; blocks, so only for the thread that starts the process.
-struct SystemResolver: NameService {
+package struct SystemResolver: NameService {
     /// After this long no further question is asked; the C library bounds each one by some seconds.
     private static let timeoutNanoseconds: UInt64 = 30_000_000_000
     /// The longest message that DNS has.
@@ -16,11 +16,11 @@ struct SystemResolver: NameService {
 
     private let deadline: UInt64
 
-    init() {
+    package init() {
         deadline = MonotonicClock.nanoseconds + Self.timeoutNanoseconds
     }
 
-    func services(_ name: String) throws(LookupError) -> [ServiceRecord] {
+    package func services(_ name: String) throws(LookupError) -> [ServiceRecord] {
         try checkDeadline()
         var response = [UInt8](repeating: 0, count: Self.responseBytesMax)
         let count = martlet_srv_query(name, &response, Int32(Self.responseBytesMax))
@@ -29,7 +29,7 @@ struct SystemResolver: NameService {
         return try ServiceRecord.list(Array(response.prefix(Int(count))))
     }
 
-    func addresses(_ host: String) throws(LookupError) -> [String] {
+    package func addresses(_ host: String) throws(LookupError) -> [String] {
         try checkDeadline()
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

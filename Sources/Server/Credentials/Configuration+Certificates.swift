@@ -2,13 +2,13 @@
 // Belongs here: reading the configured files. Never here: loading them for TLS (Transport), self-signed ones
 // (OwnCertificates.swift).
 
-internal import Etcd
-internal import Settings
-internal import Transport
+package import Etcd
+package import Settings
+package import Transport
 
 extension Configuration {
     /// The files of TLS, so that a change of any of them can be noticed.
-    var tlsFiles: [String] {
+    package var tlsFiles: [String] {
         [
             certFile, keyFile, trustedCAFile, clientCRLFile, peerTLS.certFile, peerTLS.keyFile,
             peerTLS.clientCertFile, peerTLS.clientKeyFile, peerTLS.trustedCAFile, peerTLS.crlFile,
@@ -16,7 +16,7 @@ extension Configuration {
     }
 
     /// The certificates that others verify, and the CAs; files that cannot be read are left out.
-    func certificateReports() -> [CertificateReport] {
+    package func certificateReports() -> [CertificateReport] {
         var uses: [(use: String, file: String, urls: [EndpointURL])] = []
         let listening = listenClientURLs + listenClientHTTPURLs + listenMetricsURLs
         if listening.contains(where: \.scheme.isSecure) {
@@ -46,7 +46,7 @@ extension CertificateReport {
     private static let hostsMax = 20
 
     /// - Parameter urls: where others expect the certificate.
-    init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
+    package init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
         let mismatched = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
         self.init(
             use: use, file: file, notBefore: certificate.notBefore, notAfter: certificate.notAfter,
@@ -55,7 +55,7 @@ extension CertificateReport {
     }
 
     /// Why others reject it at its own URLs; nil if it fits them.
-    var hostMismatchText: String? {
+    package var hostMismatchText: String? {
         guard !mismatchedURLs.isEmpty else { return nil }
         let names = hosts.isEmpty ? "no host" : hosts.joined(separator: ", ")
         return

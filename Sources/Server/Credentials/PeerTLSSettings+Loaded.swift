@@ -1,14 +1,14 @@
 // PeerTLSSettings+Loaded.swift: the settings of TLS between members, as Transport takes them.
 // Belongs here: the mapping. Never here: what the settings mean (Settings, Transport/Peer).
 
-internal import Settings
-internal import Transport
+package import Settings
+package import Transport
 
 extension Configuration {
     /// Loads the certificates between members; nil if none are set.
     ///
     /// Members speak TLS 1.3 to each other unless `--tls-max-version` forbids it.
-    func loadedPeerTLS(
+    package func loadedPeerTLS(
         report: @escaping @Sendable (PeerEvent) -> Void
     ) throws(TransportError) -> PeerTLS? {
         guard peerTLS.isComplete else { return nil }

@@ -3,13 +3,13 @@
 // The loop is that of the connections between members: what one of them says is read, decided on and answered
 // by one wake-up of one thread. Waking costs more than most of what is done then.
 
-internal import Machine
-internal import Member
+package import Machine
+package import Member
 internal import NIOCore
 
 extension MonotonicClock {
     /// The time as decisions know it.
-    static var now: Tick { Tick(milliseconds: nanoseconds / 1_000_000) }
+    package static var now: Tick { Tick(milliseconds: nanoseconds / 1_000_000) }
 }
 
 /// Runs the replica on an event loop until stopped.

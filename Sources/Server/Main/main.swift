@@ -1,6 +1,7 @@
 // main.swift: the `martlet` process.
-// Belongs here: handing over to Server. Never here: anything that tests should reach.
+// Belongs here: handing over to Commands. Never here: anything that tests should reach.
 
+internal import Commands
 internal import Server
 
 runQueryWorkerIfRequested()

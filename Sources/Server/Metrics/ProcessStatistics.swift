@@ -5,7 +5,7 @@
 import Glibc
 
 /// One reading of the process's figures.
-struct ProcessStatistics: Equatable {
+package struct ProcessStatistics: Equatable {
     var cpuSeconds = 0.0
     var residentBytes = 0.0
     var virtualBytes = 0.0
@@ -58,7 +58,7 @@ struct ProcessStatistics: Equatable {
     }
 
     /// The text of a file of the kernel, which has no length before it is read; empty if it can't be.
-    static func text(of path: String) -> String {
+    package static func text(of path: String) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return "" }
         defer { close(descriptor) }

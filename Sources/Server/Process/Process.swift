@@ -1,6 +1,5 @@
-// Process.swift: the life of the process: settings, signals, exit statuses.
-// Belongs here: what `main` does. Never here: the node's parts (ServerNode.swift).
-// Source: etcd's flags: unknown flags and bad values end with status 2, --version with 0.
+// Process.swift: the life of a server's process: signals, restarts, exit statuses.
+// Belongs here: running nodes until the process ends. Never here: the node's parts (ServerNode.swift).
 
 internal import Etcd
 internal import Glibc
@@ -8,54 +7,17 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import Offline
-internal import Settings
+package import Settings
 internal import Storage
 
-/// Runs the process; returns only by ending it.
-public func runMartlet() -> Never {
+/// Sets the process up for a command or a server. It must run before any file is opened.
+package func prepareProcess() {
     openStandardStreams()
     // A client that hangs up while it is written to is an error of that connection alone.
     signal(SIGPIPE, SIG_IGN)
     MemoryMonitor.configureAllocator()
     DescriptorLimit.raise()
-    let program = ProcessArguments.program
-    var arguments = Array(ProcessArguments.all.dropFirst())
-    let isK8sDqlite = K8sDqliteSettings.isRequested(by: program, arguments)
-    if isK8sDqlite {
-        runK8sDqliteCommand(&arguments)
-    } else {
-        runCommand(&arguments)
-    }
-    let outcome: Configuration.Outcome
-    do throws(ConfigurationError) {
-        outcome = try Configuration.load(
-            arguments: arguments, environment: ProcessArguments.environment)
-    } catch {
-        printLine("martlet: \(error)")
-        exit(2)
-    }
-    switch outcome {
-    case .printVersion:
-        printLine(versionText(calledBy: program), to: STDOUT_FILENO)
-        exit(0)
-    case .printHelp:
-        printLine(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full(), to: STDOUT_FILENO)
-        exit(0)
-    case .run(let configuration, let warnings):
-        run(configuration, warnings, isCalledEtcd: isEtcd(program))
-    }
 }
-
-/// What `--version` prints for a program of this name.
-///
-/// Scripts that call "etcd" cut its release out of the first line.
-func versionText(calledBy path: String) -> String {
-    let own = "martlet Version: \(Product.version)"
-    let served = "etcd Version: \(Product.etcdVersion)"
-    return isEtcd(path) ? "\(served)\n\(own)" : "\(own)\n\(served)"
-}
-
-private func isEtcd(_ program: String) -> Bool { program.split(separator: "/").last == "etcd" }
 
 /// Opens /dev/null in the place of standard input, output and error that the process was started without.
 ///
@@ -66,40 +28,10 @@ private func openStandardStreams() {
     close(descriptor)
 }
 
-/// Runs a command, and ends the process with its status; returns the server's flags if there is none.
-///
-/// Not by exit(3), which takes libraries apart that a command's threads may still use.
-private func runCommand(_ arguments: inout [String]) {
-    if ShellCommand.isDqlite { _exit(ShellCommand.command.execute(arguments)) }
-    do throws(CommandError) {
-        switch try Command.request(arguments) {
-        case .serve(let flags): arguments = flags
-        case .run(let command, let rest): _exit(command.execute(rest))
-        case .help(let text):
-            printLine(text, to: STDOUT_FILENO)
-            exit(0)
-        }
-    } catch {
-        printLine("martlet: \(error)")
-        exit(error.exitStatus)
-    }
-}
-
-/// Does what k8s-dqlite's commands ask for, or has the flags begin with the directory that it uses without any.
-private func runK8sDqliteCommand(_ arguments: inout [String]) {
-    switch K8sDqliteCommand(arguments) {
-    case .serve(let flags): arguments = flags
-    case .output(let text):
-        printLine(text, to: STDOUT_FILENO)
-        exit(0)
-    case .refuse(let text):
-        printLine("martlet: \(text)")
-        exit(2)
-    }
-}
-
-private func run(_ configuration: Configuration, _ warnings: [String], isCalledEtcd: Bool) -> Never
-{
+/// Runs a member; returns only by ending the process.
+package func runServer(
+    _ configuration: Settings.Configuration, _ warnings: [String], isCalledEtcd: Bool
+) -> Never {
     let signals = StopSignals(
         handlesHangup: configuration.writesFiles,
         also: configuration.k8sDqlite.isOn ? [SIGQUIT, SIGPWR] : [])
@@ -170,7 +102,7 @@ private func openLog(_ configuration: Configuration, _ warnings: [String]) -> (L
             configuration.logOutputs, format: configuration.logFormat,
             rotation: configuration.enableLogRotation ? configuration.logRotation : .never)
     } catch {
-        printLine("martlet: \(error)")
+        Console.warn("martlet: \(error)")
         exit(2)
     }
     let logger = configuration.makeLogger(writingTo: sink)
@@ -233,7 +165,7 @@ private func openAudit(
         }
     } catch {
         sink.stop()
-        printLine("martlet: --martlet-audit-log: \(error)")
+        Console.warn("martlet: --martlet-audit-log: \(error)")
         exit(2)
     }
 }
@@ -244,11 +176,6 @@ private func end(_ status: Int32, _ audit: AuditLog?, _ sink: LogSink) -> Never 
     sink.stop()
     // Not exit(3), which takes libraries apart that other threads may still use.
     _exit(status)
-}
-
-private func printLine(_ text: String, to descriptor: Int32 = STDERR_FILENO) {
-    let bytes = Array("\(text)\n".utf8)
-    _ = bytes.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
 }
 
 /// Waits for the signal to stop, or for the node to end by itself.

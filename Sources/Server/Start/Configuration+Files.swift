@@ -2,12 +2,12 @@
 // Belongs here: trying them. Never here: what is in them (Transport/TLS, AuthSettings+Loaded.swift), following files
 // that change (TLSContextSource.swift, JWTKeySource.swift).
 
-internal import Settings
+package import Settings
 internal import Transport
 
 extension Configuration {
     /// Why a start would fail now for a certificate, or for a key of `--auth-token`; nil if it would not.
-    func credentialFilesError() -> String? {
+    package func credentialFilesError() -> String? {
         do throws(TransportError) {
             try checkClientTLS()
             _ = try loadedPeerTLS { _ in }

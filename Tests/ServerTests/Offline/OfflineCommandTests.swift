@@ -4,6 +4,7 @@
 import Storage
 import Testing
 
+@testable import Commands
 @testable import Etcd
 @testable import Offline
 @testable import Server
@@ -208,8 +209,4 @@ import Testing
         #expect(surplus(old + [now] + future, keep: 3) == future + old[..<1])
         #expect(surplus([now] + future, keep: 1) == future)
     }
-}
-
-extension RestoreCommand {
-    static let command = command(openArchive: ArchiveLocation.open)
 }

@@ -7,6 +7,7 @@ import Raft
 import Storage
 import Testing
 
+@testable import Commands
 @testable import Member
 @testable import Offline
 

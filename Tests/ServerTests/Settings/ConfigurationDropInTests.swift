@@ -4,6 +4,7 @@
 
 import Testing
 
+@testable import Commands
 @testable import Etcd
 @testable import Member
 @testable import Server

@@ -4,6 +4,7 @@
 
 import Testing
 
+@testable import Commands
 @testable import Etcd
 @testable import Member
 @testable import Server
@@ -126,7 +127,8 @@ import Testing
                     arguments: words, environment: variables)
             else { preconditionFailure("the test expected a configuration") }
             #expect(
-                loaded.unsupportedSettings.map(\.setting) == words.map { _ in "--proxy" } + variables.keys)
+                loaded.unsupportedSettings.map(\.setting) == words.map { _ in "--proxy" }
+                    + variables.keys)
         }
         #expect(configurationError("--proxy=maybe") != nil)
     }

@@ -2,8 +2,10 @@
 // Belongs here: its files as objects. Never here: signing and sending requests (S3Bucket.swift).
 // Source: Amazon S3 API Reference, ListObjectsV2, GetObject, PutObject, DeleteObject.
 
+internal import Etcd
 internal import Machine
 internal import Member
+internal import Query
 internal import Settings
 internal import Transport
 
@@ -32,8 +34,10 @@ final class S3Archive: ArchiveStore {
         while true {
             let query = [("list-type", "2"), ("prefix", prefix), ("delimiter", "/")] + position
             let body = try withArchiveErrors(folder) { () throws(S3Error) in
-                try bucket.sendRequest("GET", nil, query, expecting: "ListBucketResult", stopping: stopping)
-                    .body
+                try bucket.sendRequest(
+                    "GET", nil, query, expecting: "ListBucketResult", stopping: stopping
+                )
+                .body
             }
             let groups = S3Bucket.elements("CommonPrefixes", of: body).compactMap {
                 S3Bucket.element("Prefix", of: Array($0.utf8))
@@ -90,9 +94,9 @@ final class S3Archive: ArchiveStore {
         } catch .refused(404, let reason, _) where reason.hasPrefix("NoSuchKey") {
             throw .missing(file: location + path)
         } catch .refused(_, let reason, _) where Self.fullCodes.contains(where: reason.hasPrefix) {
-            throw .full("\(location)\(path): \(RowText.line(reason))")
+            throw .full("\(location)\(path): \(readableLine(reason))")
         } catch {
-            throw .unavailable("\(location)\(path): \(RowText.line("\(error)"))")
+            throw .unavailable("\(location)\(path): \(readableLine("\(error)"))")
         }
     }
 
@@ -105,4 +109,11 @@ final class S3Archive: ArchiveStore {
         ]
         return entities.reduce(text) { $0.replacing($1.0, with: $1.1) }
     }
+}
+
+/// A bucket's message on one line, with nothing in it that controls a terminal.
+private func readableLine(_ text: String) -> String {
+    String(
+        decoding: Bytes(text).withUnsafeBytes { ReadableText.of($0, keepsLines: false) },
+        as: UTF8.self)
 }

@@ -3,8 +3,9 @@
 // connections.
 
 /// Why a connection could not be used.
-enum ConnectionFault {
-    case refused, timedOut, unknownName, certificate, scheme, starting, wrongMember, rejected, login,
+package enum ConnectionFault {
+    case refused, timedOut, unknownName, certificate, scheme, starting, wrongMember, rejected,
+        login,
         localFile,
         other
 
@@ -43,7 +44,7 @@ enum ConnectionFault {
         ),
     ]
 
-    init(_ message: String) {
+    package init(_ message: String) {
         let text = message.lowercased()
         self = Self.phrases.first { $0.1.contains { text.contains($0.lowercased()) } }?.0 ?? .other
     }

@@ -1,7 +1,7 @@
 // Diagnosis+JSON.swift: the diagnosis for programs: `martlet status --format=json`, and the status page.
 // Belongs here: the fields and their names, which are a promise to scripts. Never here: text for people.
 
-internal import Etcd
+package import Etcd
 
 extension JSON {
     /// A number with at most three decimals.
@@ -16,7 +16,7 @@ extension JSON {
 
 extension Diagnosis {
     /// The fields of the document; what is not known is null.
-    var jsonFields: [(String, JSON)] {
+    package var jsonFields: [(String, JSON)] {
         [
             ("state", JSON(state.rawValue)), ("verdict", JSON(verdict)),
             ("tolerated_failures", JSON(state == .unknown ? nil : max(0, survey.tolerance))),

@@ -4,9 +4,9 @@
 internal import Etcd
 
 /// Something that an operator should act on.
-struct Finding {
+package struct Finding {
     /// What programs and `--ignore` call it.
-    enum Kind: String, CaseIterable {
+    package enum Kind: String, CaseIterable {
         case unreachable
         case quorumLost = "quorum-lost"
         case differentClusters = "different-clusters"
@@ -48,34 +48,34 @@ struct Finding {
         case critical
     }
 
-    let kind: Kind
+    package let kind: Kind
     let impact: Impact
-    let summary: String
-    var evidence: [String]
-    let fix: String
+    package let summary: String
+    package var evidence: [String]
+    package let fix: String
 
     init(_ kind: Kind, _ impact: Impact, _ summary: String, evidence: [String], fix: String) {
         (self.kind, self.impact, self.summary) = (kind, impact, summary)
         (self.evidence, self.fix) = (evidence, fix)
     }
 
-    var severity: String { impact == .critical ? "critical" : "warning" }
+    package var severity: String { impact == .critical ? "critical" : "warning" }
 }
 
 /// What a survey comes to.
-struct Diagnosis {
+package struct Diagnosis {
     enum State: String {
         case healthy, degraded
         case readOnly = "read-only"
         case unavailable, unknown
     }
 
-    let survey: Survey
+    package let survey: Survey
     /// The most severe first.
-    var findings: [Finding]
+    package var findings: [Finding]
 
     /// - Parameter ignored: kinds of findings to leave out.
-    init(_ survey: Survey, ignoring ignored: [Finding.Kind] = []) {
+    package init(_ survey: Survey, ignoring ignored: [Finding.Kind] = []) {
         self.survey = survey
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
@@ -89,7 +89,9 @@ struct Diagnosis {
                 !isBackupFailing || !$0.evidence[0].contains("backup")
             }
         }
-        for index in all.indices { all[index].evidence = all[index].evidence.map(survey.addingMemberNames) }
+        for index in all.indices {
+            all[index].evidence = all[index].evidence.map(survey.addingMemberNames)
+        }
         findings = [.critical, .degradation, .risk].flatMap { (impact: Finding.Impact) in
             all.filter { $0.impact == impact && !ignored.contains($0.kind) }
         }
@@ -104,7 +106,7 @@ struct Diagnosis {
     }
 
     /// One line, such as "healthy, tolerates 1 failure".
-    var verdict: String {
+    package var verdict: String {
         switch (state, survey.tolerance) {
         case (.unknown, _): "unknown, no member could be asked"
         case (.unavailable, _): "unavailable, no quorum"
@@ -114,7 +116,7 @@ struct Diagnosis {
     }
 
     /// The exit status, as monitoring plugins have it.
-    var exitStatus: Int32 {
+    package var exitStatus: Int32 {
         switch state {
         case .unknown: 3
         case .unavailable, .readOnly: 2
@@ -124,7 +126,7 @@ struct Diagnosis {
     }
 
     /// A few words on whether a member works.
-    func condition(of member: Survey.Member) -> String {
+    package func condition(of member: Survey.Member) -> String {
         guard let report = member.report else {
             return survey.isConnected(member) ? "up, no details" : survey.outage(of: member).label
         }
@@ -134,13 +136,13 @@ struct Diagnosis {
         return member.clientFailure.map { "up, but \(ConnectionFault($0).label)" } ?? "up"
     }
 
-    func role(of member: Survey.Member) -> String {
+    package func role(of member: Survey.Member) -> String {
         member.row.isLearner
             ? "learner" : member.row.id == survey.leader?.row.id ? "leader" : "voter"
     }
 
     /// Which failure detection is in effect; nil if the members do not say.
-    var failureDetection: String? {
+    package var failureDetection: String? {
         let known = survey.reporting.filter { !$0.report.has(.partial) }
         let kinds = Set(known.map(\.report.failureDetection))
         return kinds.count > 1 ? "differs between members" : kinds.first
@@ -157,23 +159,23 @@ extension MemberReport {
             : "fixed election timeout of \(electionMilliseconds) ms (fast failover is off), \(heartbeat)"
     }
 
-    var isEtcd: Bool { release.hasPrefix("etcd") }
+    package var isEtcd: Bool { release.hasPrefix("etcd") }
 
     /// The bytes that count toward the quota; etcd counts its whole file.
-    var quotaUse: Int64 { isEtcd ? databaseBytes : bytesInUse }
+    package var quotaUse: Int64 { isEtcd ? databaseBytes : bytesInUse }
 
     /// The earliest end of its certificates' validity, in seconds since 1970.
-    var certificateExpiry: Int64? { certificates.map(\.notAfter).min() }
+    package var certificateExpiry: Int64? { certificates.map(\.notAfter).min() }
 
     /// The longest round trip to a connected peer.
-    var roundTripMicroseconds: Int64 {
+    package var roundTripMicroseconds: Int64 {
         links.filter(\.isConnected).map(\.roundTripMicroseconds).max() ?? 0
     }
 }
 
 extension LeaderChange {
     /// Why the former leader's term ended.
-    func causeText(in survey: Survey) -> String {
+    package func causeText(in survey: Survey) -> String {
         let name = survey.name(of: former)
         return switch Cause(rawValue: cause) {
         case .transfer: "leadership transfer" + (reason.isEmpty ? "" : " (\(reason))")

@@ -56,13 +56,13 @@ extension Survey {
 
 extension CertificateReport {
     /// As in the alert MartletCertificateExpiring.
-    static let noticeSeconds = 14 * 86_400.0
+    package static let noticeSeconds = 14 * 86_400.0
 
     /// - Parameter now: in seconds since 1970.
-    func isValid(at now: Int64) -> Bool { notBefore <= now && now < notAfter }
+    package func isValid(at now: Int64) -> Bool { notBefore <= now && now < notAfter }
 
     /// What is wrong with its dates, or soon will be; nil if nothing is.
-    func expiryText(now: Int64) -> String? {
+    package func expiryText(now: Int64) -> String? {
         let left = Double(notAfter) - Double(now)
         let subject = "the \(use) certificate \(file)"
         if now < notBefore {

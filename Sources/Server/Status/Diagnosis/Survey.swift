@@ -1,37 +1,44 @@
 // Survey.swift: the reports of a cluster, sorted by member.
 // Belongs here: which reports belong together, who leads, and who works. Never here: findings, and asking.
 
-internal import Etcd
+package import Etcd
 
 /// What is known of a cluster at one moment.
-struct Survey {
+package struct Survey {
     /// What came of asking at a client URL.
-    struct Attempt {
-        let url: EndpointURL
+    package struct Attempt {
+        package let url: EndpointURL
         /// The report of the member there, then those that it relayed; none if it failed.
-        var reports: [MemberReport] = []
+        package var reports: [MemberReport] = []
         var failure = ""
         /// Whether the operator named the URL.
-        var isGiven = false
+        package var isGiven = false
+
+        package init(
+            url: EndpointURL, reports: [MemberReport] = [], failure: String = "",
+            isGiven: Bool = false
+        ) {
+            (self.url, self.reports, self.failure, self.isGiven) = (url, reports, failure, isGiven)
+        }
     }
 
-    struct Member {
+    package struct Member {
         let row: WireMember
-        let report: MemberReport?
+        package let report: MemberReport?
         /// Why none of its client URLs could be used; nil if one could, or none was tried.
         var clientFailure: String?
 
-        var name: String { row.name.isEmpty ? row.id.idText : row.name }
+        package var name: String { row.name.isEmpty ? row.id.idText : row.name }
     }
 
     /// In the order of their names.
-    private(set) var members: [Member] = []
+    package private(set) var members: [Member] = []
     /// Reports of another cluster, or of another incarnation of this one.
     private(set) var foreign: [MemberReport] = []
     /// Failures at URLs that the operator named, and that are no member's.
     private(set) var strayFailures: [String] = []
     /// The report with the newest membership; nil if nobody responded.
-    private(set) var newest: MemberReport?
+    package private(set) var newest: MemberReport?
 
     /// As one member sees the cluster.
     init(reports: [MemberReport]) {
@@ -40,7 +47,9 @@ struct Survey {
         where !distinct.contains(where: { $0.id == report.id && $0.isSameCluster(report) }) {
             distinct.append(report)
         }
-        func agreeingCount(_ report: MemberReport) -> Int { distinct.count { $0.isSameCluster(report) } }
+        func agreeingCount(_ report: MemberReport) -> Int {
+            distinct.count { $0.isSameCluster(report) }
+        }
         guard let most = distinct.map(agreeingCount).max(),
             let reference = distinct.first(where: { agreeingCount($0) == most })
         else { return }
@@ -54,7 +63,7 @@ struct Survey {
     }
 
     /// As a client sees it.
-    init(attempts: [Attempt]) {
+    package init(attempts: [Attempt]) {
         let direct = attempts.compactMap(\.reports.first)
         self.init(reports: direct + attempts.flatMap { $0.reports.dropFirst() })
         func isAt(_ member: Member, _ attempt: Attempt) -> Bool {
@@ -80,7 +89,7 @@ struct Survey {
     }
 
     /// The members that have reported.
-    var reporting: [(name: String, report: MemberReport)] {
+    package var reporting: [(name: String, report: MemberReport)] {
         members.compactMap { member in member.report.map { (member.name, $0) } }
     }
 
@@ -88,7 +97,9 @@ struct Survey {
 
     var quorum: Int { voters.count / 2 + 1 }
 
-    func name(of id: UInt64) -> String { members.first { $0.row.id == id }?.name ?? id.idText }
+    package func name(of id: UInt64) -> String {
+        members.first { $0.row.id == id }?.name ?? id.idText
+    }
 
     /// A message with the name after each member's ID.
     func addingMemberNames(_ text: String) -> String {
@@ -100,7 +111,9 @@ struct Survey {
 
     /// The leader of the newest term in which anybody knows one.
     var leader: Member? {
-        let newestWithLeader = reporting.map(\.report).filter { $0.leader != 0 }.max { $0.term < $1.term }
+        let newestWithLeader = reporting.map(\.report).filter { $0.leader != 0 }.max {
+            $0.term < $1.term
+        }
         return members.first { member in
             guard member.row.id == newestWithLeader?.leader else { return false }
             return member.report.map { $0.leader == $0.id } ?? isConnected(member)
@@ -118,12 +131,13 @@ struct Survey {
         return reporting.contains { _, report in
             guard let link = report.link(to: member.row.id) else { return false }
             // The metrics of etcd count a frozen peer as active.
-            return link.isConnected && !link.sendsReports && !(isUnresponsive && report.has(.partial))
+            return link.isConnected && !link.sendsReports
+                && !(isUnresponsive && report.has(.partial))
         }
     }
 
     /// Log entries that the leader has committed and a member has not applied; nil if that is not known.
-    func lag(of member: Member) -> UInt64? {
+    package func lag(of member: Member) -> UInt64? {
         guard let committed = leader?.report?.committed, let applied = member.report?.applied else {
             return nil
         }
@@ -152,7 +166,7 @@ struct Survey {
     /// The last leader changes, the newest first.
     ///
     /// The new leader knows best how long the outage was, and only the former one knows why it transferred.
-    var leaderChanges: [LeaderChange] {
+    package var leaderChanges: [LeaderChange] {
         var byTerm: [UInt64: LeaderChange] = [:]
         let seen = reporting.flatMap { _, report in report.leaderChanges.map { (report.id, $0) } }
         for (witness, change) in seen where byTerm[change.term] == nil || witness == change.leader {
@@ -169,6 +183,7 @@ extension MemberReport {
     /// Whether two members may have data of the same cluster.
     fileprivate func isSameCluster(_ other: MemberReport) -> Bool {
         clusterID == other.clusterID
-            && (incarnationDigest == other.incarnationDigest || incarnationDigest == 0 || other.incarnationDigest == 0)
+            && (incarnationDigest == other.incarnationDigest || incarnationDigest == 0
+                || other.incarnationDigest == 0)
     }
 }

@@ -5,14 +5,14 @@
 internal import Offline
 
 /// Short texts of quantities.
-enum Units {
+package enum Units {
     /// "1 member", "3 members".
-    static func count(_ count: Int, _ noun: String) -> String {
+    package static func count(_ count: Int, _ noun: String) -> String {
         "\(count) \(noun)\(count == 1 ? "" : "s")"
     }
 
     /// With one decimal below ten.
-    static func number(_ value: Double) -> String {
+    package static func number(_ value: Double) -> String {
         MetricFamily.number(abs(value) < 10 ? (value * 10).rounded() / 10 : value.rounded())
     }
 
@@ -21,14 +21,14 @@ enum Units {
     }
 
     /// "20 kB", "2.1 MB".
-    static func size(_ bytes: Int64) -> String { readableSize(UInt64(clamping: bytes)) }
+    package static func size(_ bytes: Int64) -> String { readableSize(UInt64(clamping: bytes)) }
 
-    static func duration(microseconds: Int64) -> String {
+    package static func duration(microseconds: Int64) -> String {
         microseconds < 100 ? "<0.1 ms" : duration(seconds: Double(microseconds) / 1e6)
     }
 
     /// In the largest unit of which it has at least two, or in milliseconds.
-    static func duration(seconds: Double) -> String {
+    package static func duration(seconds: Double) -> String {
         let units: [(seconds: Double, name: String)] = [
             (86_400, "days"), (3600, "h"), (60, "min"), (1, "s"),
         ]
@@ -37,7 +37,7 @@ enum Units {
     }
 
     /// "2026-01-02T03:04:05Z", of seconds since 1970.
-    static func time(seconds: Int64) -> String {
+    package static func time(seconds: Int64) -> String {
         var bytes: [UInt8] = []
         LogTimestamp(millisecondsSince1970: min(max(seconds, 0), 253_402_300_799) * 1000).write(
             to: &bytes)

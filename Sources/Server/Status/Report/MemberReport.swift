@@ -2,14 +2,14 @@
 // Belongs here: fields and their numbers. Never here: judging them (Status/Diagnosis).
 // Invariant: no key, value, user or client address is in a report, because the status page needs no login.
 
-internal import Etcd
+package import Etcd
 
 /// One member's state; a number that is not known is 0.
-struct MemberReport: FieldMessage {
+package struct MemberReport: FieldMessage {
     /// Something that is true of a member or not.
     ///
     /// Names are used so that a newer release can add some.
-    enum Condition: String {
+    package enum Condition: String {
         case diskFull, corrupt, stalled, receivingSnapshot, hung, atConnectionLimit
         case backupFailing, uploadFailing, skipsFsync, compactsAutomatically, failsOverFast
         /// It has the flags of the continuous backup, or lacks them although the leaders write one.
@@ -19,52 +19,52 @@ struct MemberReport: FieldMessage {
         case partial
     }
 
-    var id: UInt64 = 0
+    package var id: UInt64 = 0
     var clusterID: UInt64 = 0
     /// A digest of the cluster's incarnation, which itself is a credential among members.
     var incarnationDigest: UInt64 = 0
-    var release = ""
+    package var release = ""
     /// The member's clock, in milliseconds since 1970.
-    var time: Int64 = 0
-    var uptimeSeconds: Int64 = 0
-    var members: [WireMember] = []
-    var term: UInt64 = 0
-    var leader: UInt64 = 0
-    var lastTerm: UInt64 = 0
-    var lastIndex: UInt64 = 0
-    var committed: UInt64 = 0
+    package var time: Int64 = 0
+    package var uptimeSeconds: Int64 = 0
+    package var members: [WireMember] = []
+    package var term: UInt64 = 0
+    package var leader: UInt64 = 0
+    package var lastTerm: UInt64 = 0
+    package var lastIndex: UInt64 = 0
+    package var committed: UInt64 = 0
     /// What was committed five to ten seconds ago: a member that lacks it is lagging, however high the load is.
-    var earlierCommitted: UInt64 = 0
-    var applied: UInt64 = 0
-    var revision: Int64 = 0
-    var compactedRevision: Int64 = 0
+    package var earlierCommitted: UInt64 = 0
+    package var applied: UInt64 = 0
+    package var revision: Int64 = 0
+    package var compactedRevision: Int64 = 0
     /// In seconds since 1970, like `lastBackup`.
-    var lastCompaction: Int64 = 0
-    var databaseBytes: Int64 = 0
-    var bytesInUse: Int64 = 0
-    var quotaBytes: Int64 = 0
-    var alarms: [String] = []
+    package var lastCompaction: Int64 = 0
+    package var databaseBytes: Int64 = 0
+    package var bytesInUse: Int64 = 0
+    package var quotaBytes: Int64 = 0
+    package var alarms: [String] = []
     var conditions: [String] = []
     /// The recent mean latency of the WAL's fsync.
-    var fsyncMicroseconds: Int64 = 0
+    package var fsyncMicroseconds: Int64 = 0
     /// For how long the oldest unfinished write to the WAL has waited.
     var diskWaitMilliseconds: Int64 = 0
-    var links: [LinkReport] = []
-    var certificates: [CertificateReport] = []
+    package var links: [LinkReport] = []
+    package var certificates: [CertificateReport] = []
     /// Why the configured certificates or keys cannot be loaded now.
     var fileError = ""
     var leaderChanges: [LeaderChange] = []
     var backupIntervalSeconds: Int64 = 0
     /// The newest scheduled backup, or snapshot that a client fetched.
-    var lastBackup: Int64 = 0
-    var desiredSize: Int64 = 0
+    package var lastBackup: Int64 = 0
+    package var desiredSize: Int64 = 0
     var heartbeatMilliseconds: Int64 = 0
     var electionMilliseconds: Int64 = 0
     /// The threshold of fast failover, if it was set.
     var failoverMilliseconds: Int64 = 0
     var requestsPerSecond: Int64 = 0
     /// Those of the client that sends most, and a digest that is the same for that client on all members.
-    var busiestPerSecond: Int64 = 0
+    package var busiestPerSecond: Int64 = 0
     var busiestClient: UInt64 = 0
     /// The message of an error that was logged in the last minute, without its fields.
     var recentError = ""
@@ -72,24 +72,29 @@ struct MemberReport: FieldMessage {
     /// The names of the memory shortages of the last minute.
     var memoryShortages: [String] = []
     /// Nil if the cluster has no archive.
-    var archive: ArchiveProgress?
+    package var archive: ArchiveProgress?
     /// Which request of a peer it responds to; 0 in one that only tells of the archive.
     var round: UInt64 = 0
 
-    static var empty: Self { Self() }
+    package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
+        (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
+    }
 
-    func has(_ condition: Condition) -> Bool { conditions.contains(condition.rawValue) }
+    package static var empty: Self { Self() }
 
-    mutating func set(_ condition: Condition, if isTrue: Bool = true) {
+    package func has(_ condition: Condition) -> Bool { conditions.contains(condition.rawValue) }
+
+    package mutating func set(_ condition: Condition, if isTrue: Bool = true) {
         if isTrue { conditions.append(condition.rawValue) }
     }
 
     func link(to member: UInt64) -> LinkReport? { links.first { $0.member == member } }
 
     /// Seconds from a moment, in seconds since 1970, to the time of this report.
-    func age(of timestamp: Int64) -> Double { Double(time) / 1000 - Double(timestamp) }
+    package func age(of timestamp: Int64) -> Double { Double(time) / 1000 - Double(timestamp) }
 
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
         try fields.field(1, &id)
         try fields.field(2, &clusterID)
         try fields.field(3, &incarnationDigest)
@@ -136,16 +141,16 @@ struct MemberReport: FieldMessage {
 }
 
 /// The connection that a member opens to another.
-struct LinkReport: FieldMessage {
+package struct LinkReport: FieldMessage {
     var member: UInt64 = 0
-    var isConnected = false
+    package var isConnected = false
     /// Why the last attempt to connect failed.
     var failure = ""
     /// Whether the other member's attempts to connect arrive here, but never complete.
     var isHalfOpen = false
     /// Whether the other member's release sends reports.
     var sendsReports = false
-    var roundTripMicroseconds: Int64 = 0
+    package var roundTripMicroseconds: Int64 = 0
     /// By how much the other member's clock is ahead; 0 if they differ by less than a second.
     var clockLeadMilliseconds: Int64 = 0
     /// Whether it is connected, but the request for a report got no response in time.
@@ -155,9 +160,14 @@ struct LinkReport: FieldMessage {
     /// The peer URL of a second process that claimed to be the other member in the last minute.
     var cloneURL = ""
 
-    static var empty: Self { Self() }
+    package init(member: UInt64 = 0, isConnected: Bool = false) {
+        (self.member, self.isConnected) = (member, isConnected)
+    }
 
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
         try fields.field(1, &member)
         try fields.field(2, &isConnected)
         try fields.field(3, &failure)
@@ -172,7 +182,7 @@ struct LinkReport: FieldMessage {
 }
 
 /// A certificate that a member uses.
-struct CertificateReport: FieldMessage {
+package struct CertificateReport: FieldMessage {
     /// "server", "peer", "peer-client", "client-ca" or "peer-ca".
     var use = ""
     var file = ""
@@ -183,9 +193,10 @@ struct CertificateReport: FieldMessage {
     /// The advertised URLs for whose hosts it is not valid.
     var mismatchedURLs: [String] = []
 
-    static var empty: Self { Self() }
+    package static var empty: Self { Self() }
 
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
         try fields.field(1, &use)
         try fields.field(2, &file)
         try fields.field(3, &notBefore)
@@ -196,7 +207,7 @@ struct CertificateReport: FieldMessage {
 }
 
 /// The start of a new term with a leader, as one member saw it.
-struct LeaderChange: FieldMessage {
+package struct LeaderChange: FieldMessage {
     /// Why the former leader's term ended.
     enum Cause: String {
         case transfer
@@ -206,18 +217,19 @@ struct LeaderChange: FieldMessage {
     }
 
     /// In milliseconds since 1970.
-    var time: Int64 = 0
+    package var time: Int64 = 0
     var term: UInt64 = 0
-    var former: UInt64 = 0
-    var leader: UInt64 = 0
+    package var former: UInt64 = 0
+    package var leader: UInt64 = 0
     var cause = ""
     /// Why leadership was transferred; only the former leader knows that.
     var reason = ""
-    var outageMilliseconds: Int64 = 0
+    package var outageMilliseconds: Int64 = 0
 
-    static var empty: Self { Self() }
+    package static var empty: Self { Self() }
 
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
         try fields.field(1, &time)
         try fields.field(2, &term)
         try fields.field(3, &former)
@@ -229,12 +241,13 @@ struct LeaderChange: FieldMessage {
 }
 
 /// The response of `martletpb.Status/Report`: the member's own report, then those of the peers that responded to it.
-struct ClusterReport: FieldMessage {
-    var reports: [MemberReport] = []
+package struct ClusterReport: FieldMessage {
+    package var reports: [MemberReport] = []
 
-    static var empty: Self { Self() }
+    package static var empty: Self { Self() }
 
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
         try fields.field(1, &reports)
     }
 }

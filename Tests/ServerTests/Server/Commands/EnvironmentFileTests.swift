@@ -3,6 +3,7 @@
 
 import Testing
 
+@testable import Commands
 @testable import Server
 
 @Suite struct EnvironmentFileTests {

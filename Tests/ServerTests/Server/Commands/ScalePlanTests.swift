@@ -4,6 +4,7 @@
 import Storage
 import Testing
 
+@testable import Commands
 @testable import Server
 
 @Suite struct ScalePlanTests {

@@ -3,6 +3,7 @@
 
 import Testing
 
+@testable import Commands
 @testable import Etcd
 @testable import Member
 @testable import Server

@@ -4,6 +4,7 @@
 import Etcd
 import Testing
 
+@testable import Commands
 @testable import Server
 
 @Suite struct DiagnosisTests {
