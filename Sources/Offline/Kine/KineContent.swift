@@ -2,7 +2,7 @@
 // Belongs here: what an importer asks for. Never here: reading (KineRows.swift, MicroK8sBackup.swift).
 
 /// A change of a key, valid as long as the call that passes it.
-struct KineRow {
+package struct KineRow {
     var key: UnsafeRawBufferPointer
     /// Empty on a deletion.
     var value: UnsafeRawBufferPointer
@@ -19,7 +19,7 @@ struct KineRow {
 }
 
 /// The keys of an old store.
-protocol KineContent: AnyObject {
+package protocol KineContent: AnyObject {
     /// The greatest revision that was given; 0 if the source has none.
     var revision: Int64 { get }
     /// Up to which revision the old server had let go of what was before; 0 for none.
@@ -30,9 +30,9 @@ protocol KineContent: AnyObject {
     /// What can't be read, as far as it has come to light.
     var corruption: KineCorruption { get }
     /// Passes the keys as they are now, in the order of their last changes.
-    func forEachKey(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
+    func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
     /// Passes every change that is left, in order.
-    func forEachChange(_ body: (KineRow) throws(OfflineError) -> Void) throws(OfflineError)
+    func forEachChange(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError)
     /// How many keys have each time to live, in seconds.
-    func keyCountsByTTL() throws(OfflineError) -> [(seconds: Int64, keyCount: Int64)]
+    func keyCountsByTTL() throws(CommandError) -> [(seconds: Int64, keyCount: Int64)]
 }

@@ -19,20 +19,22 @@ internal import Storage
 package struct DataLayout {
     /// The directory that `--data-dir` names.
     package let root: String
-    let marker: LayoutMarker
+    package let marker: LayoutMarker
     /// Whether DATA has files of a store in layout 1.
-    let hasOldStore: Bool
+    package let hasOldStore: Bool
     /// Whether DATA/member/martlet has files of a store.
     let hasNewStore: Bool
 
     static let storeSuffix = "member/martlet"
     /// Files that show that a store was at least begun in a folder.
-    private static let storeFileNames = ["db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED"]
+    private static let storeFileNames = [
+        "db.meta", "takeover", "REFUSED", "SUPERSEDED", "UNFINISHED",
+    ]
 
     /// Looks at a directory, which need not exist.
     ///
     /// - Parameter path: the data directory; the folder of its store stands for it too.
-    package init(_ path: String) throws(OfflineError) {
+    package init(_ path: String) throws(CommandError) {
         let root = Self.root(of: DataDirectory.trimmed(path))
         self.root = root
         (marker, hasOldStore, hasNewStore) = try withDiskErrors(of: root) { () throws(DiskError) in
@@ -77,10 +79,10 @@ package struct DataLayout {
         try OverlayDisk().text(of: path, bytesMax: 64).hasPrefix("martlet log ")
     }
 
-    var member: String { "\(root)/member" }
+    package var member: String { "\(root)/member" }
     var markerPath: String { "\(root)/identity" }
     /// Where layout 2 has the store.
-    var newFolder: String { "\(root)/\(Self.storeSuffix)" }
+    package var newFolder: String { "\(root)/\(Self.storeSuffix)" }
     /// Where the store is now, or would be created.
     package var folder: String { hasOldStore ? root : newFolder }
 
@@ -103,7 +105,7 @@ package struct DataLayout {
     }
 
     /// Whether `member` is on another mount than the data directory.
-    var isMemberMounted: Bool { Paths.areOnDifferentMounts(member, root) }
+    package var isMemberMounted: Bool { Paths.areOnDifferentMounts(member, root) }
 
     /// What the marker is to record of that.
     var mountedIn: UInt64? { isMemberMounted ? Paths.inode(of: root) : nil }
@@ -128,7 +130,7 @@ package struct DataLayout {
 /// Runs file operations in a data directory, which an error then names.
 func withDiskErrors<Result>(
     of directory: String, _ body: () throws(DiskError) -> Result
-) throws(OfflineError) -> Result {
+) throws(CommandError) -> Result {
     do throws(DiskError) {
         return try body()
     } catch {

@@ -5,10 +5,10 @@
 // the directory, and either direction can be run again, since each file is in one of the two places.
 
 internal import Member
-internal import Storage
+package import Storage
 
 /// An upgrade or downgrade of a data directory's layout.
-struct LayoutMove {
+package struct LayoutMove {
     private let layout: DataLayout
     private let disk: PosixDisk
     private var root: String { layout.root }
@@ -22,14 +22,14 @@ struct LayoutMove {
     private static let spareBytes: UInt64 = 16 << 20
     private static let copyBytes = 1 << 20
 
-    init(_ layout: DataLayout, on disk: PosixDisk) {
+    package init(_ layout: DataLayout, on disk: PosixDisk) {
         (self.layout, self.disk) = (layout, disk)
     }
 
     // MARK: upgrade
 
     /// Moves the store from DATA to DATA/member/martlet; the marker says "moving" until the store is opened.
-    func upgrade() throws(OfflineError) {
+    func upgrade() throws(CommandError) {
         // Only an older release that was started on the half-filled folder leaves both.
         guard !["\(folder)/identity", parkedIdentity].allSatisfy(InputFile.isFile) else {
             throw .refused(
@@ -108,7 +108,7 @@ struct LayoutMove {
     // MARK: downgrade
 
     /// Moves the store back to DATA.
-    func downgrade() throws(OfflineError) {
+    package func downgrade() throws(CommandError) {
         let locks = try withDiskErrors(of: root) { () throws(DiskError) in
             (try disk.lock("\(folder)/LOCK"), try disk.lock("\(root)/LOCK"))
         }
@@ -153,7 +153,7 @@ struct LayoutMove {
         return Paths.resolved("\(folder)/\(name)") == target
     }
 
-    private func checkNamesAreFree() throws(OfflineError) {
+    private func checkNamesAreFree() throws(CommandError) {
         let (taken, links) = try withDiskErrors(of: root) { () throws(DiskError) in
             var taken = layout.marker == .unknown ? [layout.markerPath] : []
             var links: [String] = []

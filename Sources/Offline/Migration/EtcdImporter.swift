@@ -9,18 +9,18 @@ internal import Member
 internal import Storage
 
 /// One import, from a verified store into an empty directory.
-final class EtcdImporter {
+package final class EtcdImporter {
     private let source: EtcdStore
     private let builder: StoreBuilder
     private let cluster: NewCluster
 
-    init(_ source: EtcdStore, into builder: StoreBuilder, cluster: NewCluster) {
+    package init(_ source: EtcdStore, into builder: StoreBuilder, cluster: NewCluster) {
         self.source = source
         self.builder = builder
         self.cluster = cluster
     }
 
-    func run() throws(OfflineError) {
+    package func run() throws(CommandError) {
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
             try FormatTable(connection: connection).beginCluster()
@@ -47,15 +47,19 @@ final class EtcdImporter {
 
     private func readingSource<Result>(
         _ body: () throws(BoltError) -> Result
-    ) throws(OfflineError) -> Result {
+    ) throws(CommandError) -> Result {
         try withFileErrors(source.file.path, body)
     }
 
     /// Copies all changes; returns the revision that a record without a change raised the store to.
-    private func copyHistory() throws(OfflineError) -> Int64? {
-        guard let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") })
+    private func copyHistory() throws(CommandError) -> Int64? {
+        guard
+            let cursor = try readingSource({ () throws(BoltError) in try source.bolt.bucket("key") }
+            )
         else {
-            guard source.recordCount == 0 else { throw sourceChangedError("the bucket \"key\" is gone") }
+            guard source.recordCount == 0 else {
+                throw sourceChangedError("the bucket \"key\" is gone")
+            }
             return nil
         }
         let progress = Progress(
@@ -79,7 +83,7 @@ final class EtcdImporter {
     }
 
     /// What was checked is not what is read now.
-    private func sourceChangedError(_ reason: String) -> OfflineError {
+    private func sourceChangedError(_ reason: String) -> CommandError {
         .corrupt(file: source.file.path, reason: "it changed while it was read: \(reason)")
     }
 
@@ -106,7 +110,8 @@ final class EtcdImporter {
         while try cursor.next() {
             let lease: EtcdLease = try cursor.message("a lease")
             let validTTLs = 1...Executor.leaseTTLMax
-            guard lease.id != 0, validTTLs.contains(lease.ttl), lease.remaining <= validTTLs.upperBound
+            guard lease.id != 0, validTTLs.contains(lease.ttl),
+                lease.remaining <= validTTLs.upperBound
             else {
                 throw .corrupt(
                     page: cursor.pageNumber,

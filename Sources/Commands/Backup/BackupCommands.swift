@@ -1,0 +1,250 @@
+// BackupCommands.swift: shows and proves what a continuous backup can restore.
+// Belongs here: what is said, and the exit status. Never here: reading the archive (Offline/Archive).
+
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Server
+internal import Storage
+
+/// `martlet backup list` and `martlet backup verify`.
+struct BackupCommands {
+    static let all = [
+        command(
+            "list", "show what a continuous backup can restore",
+            """
+            Prints the timelines of a continuous backup, the revisions and times that each can restore, and what a
+            restore without flags returns. It goes by the names of the files; "martlet backup verify" reads them.
+            A bucket is accessed with the same AWS_* variables as in the server.
+            """
+        ) { (command) throws(CommandError) in try command.list() },
+        command(
+            "verify", "prove that a continuous backup can be restored",
+            """
+            Replays every base and log file of a continuous backup, compares the hashes that the cluster had, and
+            checks the newest database. It exits with status 1 if a file is missing or corrupt, and prints what
+            can still be restored; also if a restore without --to would refuse, as it does when the place holds
+            newer changes. It needs space for one copy of the database in TMPDIR, or in /var/tmp.
+            """
+        ) { (command) throws(CommandError) in try command.verify() },
+    ]
+
+    /// How long the archive is given beyond its objective to reach a scheduled backup.
+    private static let graceSeconds: Int64 = 5
+
+    private let catalog: ArchiveCatalog
+    private let output: OutputFormat
+    /// The value of `--timeline`, and the timeline that it names.
+    private let named: (text: String, timeline: UInt64?)
+
+    private static func command(
+        _ name: String, _ purpose: String, _ summary: String,
+        _ run: @escaping @Sendable (BackupCommands) throws(CommandError) -> Void
+    ) -> Command {
+        let form = CommandSpec(
+            usage: "backup \(name) DIR|s3://BUCKET/PREFIX", purpose: purpose, summary: summary,
+            fileCount: 1,
+            flags: [
+                CommandFlag("timeline", default: "", "The only timeline to look at."),
+                OutputFormat.flag,
+            ],
+            shared: [])
+        return Command(words: ["backup", name], spec: form) { (flags) throws(CommandError) in
+            let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
+            var catalog = try ArchiveLocation.open(flags.files[0])
+            let timeline = try catalog.timeline(named: text)
+            try run(BackupCommands(catalog: catalog, output: output, named: (text, timeline)))
+        }
+    }
+
+    private var timelines: [UInt64] { named.timeline.map { [$0] } ?? catalog.timelines }
+
+    /// What a restore without `--to` returns.
+    private func newest(in catalog: ArchiveCatalog) -> Result<ArchiveTarget, CommandError> {
+        Result { () throws(CommandError) in try catalog.resolve(nil, on: named.timeline) }
+    }
+
+    private static func fields(_ newest: Result<ArchiveTarget, CommandError>) -> [(String, JSON)] {
+        switch newest {
+        case .success(let target): [("default_restore", JSON(target.fields)), ("refusal", .null)]
+        case .failure(let error): [("default_restore", .null), ("refusal", JSON("\(error)"))]
+        }
+    }
+
+    /// Prints the heading of a timeline, and returns its fields.
+    private func printHeading(_ timeline: UInt64) -> [(String, JSON)] {
+        let parent = catalog.chains.parent(of: timeline)
+        let origin = parent.map {
+            ", restored from timeline \($0.id.idText) at revision \($0.revision)"
+        }
+        output.printLine("timeline \(timeline.idText)\(origin ?? "")")
+        return [
+            ("timeline", JSON(timeline.idText)), ("parent", JSON(parent?.id.idText)),
+            ("parent_revision", JSON(parent?.revision)),
+        ]
+    }
+
+    // MARK: list
+
+    private func list() throws(CommandError) {
+        let listed = timelines.map { timeline in
+            let chains = Array(catalog.ownChains(of: timeline).reversed())
+            let fields = printHeading(timeline)
+            describe(chains)
+            return JSON(fields + [("chains", JSON(chains.map(json)))])
+        }
+        // Within a timeline, the revision tells more than a clock.
+        let latest = catalog.scheduled.filter { $0.timeline == catalog.scheduled.last?.timeline }
+        if let last = latest.max(by: { ($0.revision, $0.second) < ($1.revision, $1.second) }) {
+            output.printLine(
+                "\(Units.count(catalog.scheduled.count, "scheduled backup")); the newest is \(last.path)"
+            )
+        }
+        let newest = newest(in: catalog)
+        switch newest {
+        case .success(let target):
+            output.printLine(
+                "a restore returns revision \(target.revision) of chain \(target.chain.name.text)")
+        case .failure(let error): output.printLine("a restore refuses: \(RowText.line("\(error)"))")
+        }
+        let scheduled = catalog.scheduled.map { backup in
+            JSON([
+                ("path", JSON(backup.path)), ("timeline", JSON(backup.timeline?.idText)),
+                ("revision", JSON(backup.revision)),
+                ("time", JSON(CivilTime.timestamp(backup.second))),
+            ])
+        }
+        try output.finish(
+            [("timelines", JSON(listed)), ("scheduled_backups", JSON(scheduled))]
+                + Self.fields(newest))
+    }
+
+    /// - Parameter chains: of one timeline, oldest first.
+    private func describe(_ chains: [ArchiveChain]) {
+        var previous: (chain: ArchiveChain, revision: Int64)?
+        for chain in chains {
+            for window in chain.windows {
+                if let previous,
+                    previous.chain.name == chain.name || chain.supersedes(previous.chain)
+                {
+                    let isRollback = window.base.end.revision < previous.revision
+                    output.printLine(
+                        isRollback ? "  rollback: revision numbers are used again" : "  gap")
+                }
+                output.printLine(
+                    "  \(window.text)\(chains.count > 1 ? " in chain \(chain.name.text)" : "")")
+                previous = (chain, window.end.revision)
+            }
+            for jump in chain.clockJumps {
+                output.printLine(
+                    "  the clock jumped from \(CivilTime.text(jump.from)) to \(CivilTime.text(jump.to)) at revision "
+                        + "\(jump.revision)")
+            }
+        }
+        if previous == nil { output.printLine("  nothing can be restored") }
+        if chains.contains(where: { $0.windows.last?.end.revision != $0.end?.revision }) {
+            output.printLine(
+                "  a file is missing, so later revisions cannot be restored: run \"martlet backup verify\""
+            )
+        }
+        let logBytes = chains.reduce(0) { $0 &+ Self.logBytes(of: $1) }
+        output.printLine(
+            "  \(Units.count(chains.flatMap(\.bases).count, "base")), \(readableSize(logBytes)) of log"
+        )
+    }
+
+    private static func logBytes(of chain: ArchiveChain) -> UInt64 {
+        chain.segments.reduce(0) { $0 &+ UInt64($1.byteCount) }
+    }
+
+    private func json(_ chain: ArchiveChain) -> JSON {
+        let windows = chain.windows.map { window in
+            JSON([
+                ("first_revision", JSON(window.base.end.revision)),
+                ("last_revision", JSON(window.end.revision)),
+                ("first_time", JSON(CivilTime.timestamp(window.base.since))),
+                ("last_time", JSON(CivilTime.timestamp(max(window.end.second, window.base.since)))),
+            ])
+        }
+        let jumps = chain.clockJumps.map { jump in
+            JSON([
+                ("revision", JSON(jump.revision)), ("from", JSON(CivilTime.timestamp(jump.from))),
+                ("to", JSON(CivilTime.timestamp(jump.to))),
+            ])
+        }
+        return JSON([
+            ("chain", JSON(chain.name.text)), ("windows", JSON(windows)),
+            ("bases", JSON(chain.bases.count)),
+            ("log_bytes", JSON(Self.logBytes(of: chain))), ("clock_jumps", JSON(jumps)),
+        ])
+    }
+
+    // MARK: verify
+
+    private func verify() throws(CommandError) {
+        var (verified, faults): ([JSON], [String]) = ([], [])
+        for timeline in timelines {
+            let fields = printHeading(timeline)
+            var ranges: [JSON] = []
+            for chain in catalog.ownChains(of: timeline).reversed() {
+                for (position, base) in chain.bases.enumerated() {
+                    let next = chain.bases.dropFirst(position + 1).first
+                    let rebuild = try ArchiveRebuild(
+                        from: catalog.store, beside: ScratchFile.systemSiblingPath)
+                    let result = try rebuild.verify(base, of: chain, until: next)
+                    if let last = result.lastRevision {
+                        output.printLine(
+                            "  revisions \(base.end.revision) to \(last) can be restored")
+                        ranges.append(
+                            JSON([
+                                ("chain", JSON(chain.name.text)),
+                                ("first_revision", JSON(base.end.revision)),
+                                ("last_revision", JSON(last)),
+                            ]))
+                    }
+                    guard let fault = result.fault else { continue }
+                    output.printLine("  \(RowText.line(fault))")
+                    faults.append(fault)
+                }
+            }
+            verified.append(JSON(fields + [("restorable", JSON(ranges))]))
+        }
+        let newest = try newestOnceCaughtUp()
+        let isIntact = if case .success = newest { faults.isEmpty } else { false }
+        try output.finish(
+            [
+                ("ok", JSON(isIntact)), ("timelines", JSON(verified)),
+                ("faults", JSON(strings: faults)),
+            ]
+                + Self.fields(newest))
+        for warning in try newest.get().warnings { Console.warn("martlet: \(warning)") }
+        guard faults.isEmpty else { throw .refused("the archive has missing or corrupt files") }
+        output.printLine("all files are intact")
+    }
+
+    /// A running cluster's scheduled backup can be ahead of its archive for as long as the objective allows.
+    private func newestOnceCaughtUp() throws(CommandError) -> Result<ArchiveTarget, CommandError> {
+        var catalog = catalog
+        while case .failure = newest(in: catalog), let chain = catalog.chains.first,
+            let base = chain.bases.last,
+            let backup = catalog.scheduledBackup(newerThan: chain, isAnyTimeline: false)
+        {
+            let manifest = try withArchiveErrors { [catalog] () throws(ArchiveError) in
+                try chain.intactManifest(of: base, in: catalog.store)
+            }
+            // Older releases do not record it.
+            let rpo =
+                manifest.flatMap {
+                    $0.rpoMilliseconds == 0 ? nil : Int64($0.rpoMilliseconds / 1000)
+                } ?? 10
+            let age = WallClock.secondsSince1970 - backup.second
+            guard (-Self.graceSeconds...rpo + Self.graceSeconds).contains(age) else { break }
+            sleep(1)
+            catalog = try catalog.refreshed()
+            _ = try catalog.timeline(named: named.text)
+        }
+        return newest(in: catalog)
+    }
+}

@@ -1,0 +1,282 @@
+// ClusterArchiveCommands.swift: the backup commands that talk to a running cluster.
+// Belongs here: their requests, waiting, and what is said. Never here: reading the archive (Offline/Archive).
+// Source: the commands "check" and "backup" of pgBackRest, for what they prove.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Server
+internal import Settings
+internal import Storage
+internal import Transport
+
+/// `martlet backup check`, `backup now` and `backup off`.
+struct ClusterArchiveCommands {
+    static let all = [
+        command(
+            "check [DIR|s3://BUCKET/PREFIX]", "prove that a change made now can be restored",
+            """
+            Makes a change that touches no key, waits until it is in the archive, and replays the state that a
+            restore without flags would return. It exits with status 0 only if that state has the change. Without
+            an operand it reads the place that the cluster names. It needs space for one copy of the database in
+            TMPDIR, or in /var/tmp.
+            """, wait: "1m"
+        ) { (command) throws(CommandError) in try command.check() },
+        command(
+            "now", "write a new base to the archive",
+            """
+            Makes the cluster write a new base, and waits until it is complete. If a copy of the cluster has written
+            to the archive too, the base starts a new chain, which restores then take for the newest.
+            """, wait: "1h"
+        ) { (command) throws(CommandError) in try command.takeBase() },
+        command(
+            "off", "tell the cluster that it has no archive any more",
+            """
+            Ends the alerts of a cluster whose archive is no longer written. First restart every member without
+            --martlet-backup-continuous. The files of the archive stay.
+            """, wait: nil
+        ) { (command) throws(CommandError) in try command.disable() },
+    ]
+
+    private static let pollMicroseconds: UInt32 = 500_000
+
+    /// How long an attempt may go on after `--wait`.
+    private static let attemptMilliseconds: UInt64 = 10_000
+
+    private let flags: CommandFlags
+    private let client: ClusterClient
+    private let output: OutputFormat
+    private let deadline: Tick
+
+    private static func command(
+        _ usage: String, _ purpose: String, _ summary: String, wait: String?,
+        _ run: @escaping @Sendable (ClusterArchiveCommands) throws(CommandError) -> Void
+    ) -> Command {
+        let waitFlags = wait.map {
+            [CommandFlag("wait", default: $0, "How long to wait for the archive.")]
+        }
+        let form = CommandSpec(
+            usage: "backup \(usage)", purpose: purpose,
+            summary: summary
+                + "\nFlags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.",
+            fileCount: 0, takesMoreFiles: usage.contains(" "),
+            flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all, shared: [])
+        return Command(words: ["backup", String(usage.prefix { $0 != " " })], spec: form) {
+            (flags) throws(CommandError) in
+            let text = wait == nil ? "0s" : flags.text("wait")
+            guard let span = GoDuration.parse(text), span >= .zero else {
+                throw .usage("--wait: \"\(text)\" is not valid: expected a duration such as 90s")
+            }
+            try run(
+                ClusterArchiveCommands(
+                    flags: flags, client: ClusterClient(try EndpointFlags(flags)),
+                    output: try OutputFormat(flags),
+                    deadline: MonotonicClock.now.advanced(milliseconds: UInt64(span.milliseconds))))
+        }
+    }
+
+    // MARK: the commands
+
+    private func check() throws(CommandError) {
+        guard flags.operands.count <= 1 else {
+            throw .usage("expected at most one place; see --help")
+        }
+        try requireArchive(try authorizedReports())
+        let location =
+            if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
+        let (record, began) = (try sendRequest(.check), MonotonicClock.now)
+        let (catalog, target) = try retrying {
+            () throws(CommandError) -> (ArchiveCatalog, ArchiveTarget) in
+            let catalog = try ArchiveLocation.open(location)
+            let target = try catalog.resolve(nil, on: nil)
+            guard target.chain.name.timeline == record.timeline else {
+                throw .refused(
+                    "a restore from \(location) would return timeline \(target.chain.name.timeline.idText), and this "
+                        + "cluster has \(record.timeline.idText)")
+            }
+            guard target.chain.end?.index ?? 0 >= record.index else {
+                throw .refused(
+                    "the change has not reached \(location), which ends at revision \(target.revision)"
+                )
+            }
+            // A copy of the cluster has the same timeline, and may have a longer log.
+            let writers = try writers()
+            guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
+                throw .refused(
+                    "a restore from \(location) would return the chain \(target.chain.name.text), which this cluster does "
+                        + "not write. Run \"martlet backup now\", and check again")
+            }
+            guard writers.contains(where: { $0.index >= record.index }) else {
+                throw .refused("no member has archived the change")
+            }
+            return (catalog, target)
+        }
+        let milliseconds = MonotonicClock.now.since(began)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
+        let restored = try rebuild.run(to: target)
+        try rebuild.verifyDatabase()
+        let found = try withFileErrors(location) { () throws(StorageError) in
+            try ArchiveRecord(storedOn: restored.reader.connection)
+        }
+        guard found.checks >= record.checks, found.index >= record.index else {
+            throw .refused(
+                "the state that a restore from \(location) returns lacks the change: a copy of the cluster may write there"
+            )
+        }
+        for name in try membersWithoutFlags() {
+            Console.warn(
+                "martlet: \(name) lacks --martlet-backup-continuous: nothing is archived while it leads"
+            )
+        }
+        output.printLine(
+            "the change reached \(location) within \(Units.duration(seconds: Double(milliseconds) / 1000)), and a "
+                + "restore returns it with revision \(target.revision)")
+        try output.finish([
+            ("place", JSON(location)), ("timeline", JSON(record.timeline.idText)),
+            ("chain", JSON(target.chain.name.text)), ("revision", JSON(target.revision)),
+            ("archived_after_ms", JSON(milliseconds)),
+        ])
+    }
+
+    private func takeBase() throws(CommandError) {
+        let before = try authorizedReports()
+        try requireArchive(before)
+        if before.contains(where: { $0.archive?.hasConflict == true }) {
+            Console.warn(
+                "martlet: the archive also has another cluster's data. Restores will return this cluster's from now "
+                    + "on, and the other's only with --timeline")
+        }
+        let record = try sendRequest(.requestBase)
+        let progress = try retrying { () throws(CommandError) -> ArchiveProgress in
+            let writers = try writers()
+            guard let first = writers.first else {
+                throw .refused("no member writes the archive: \"martlet status\" says why")
+            }
+            guard writers.allSatisfy({ $0.baseRequests >= record.baseRequests }) else {
+                throw .refused(
+                    "the base is not complete; the writer goes on with it, and logs any failure")
+            }
+            return first
+        }
+        guard !progress.hasConflict else {
+            throw .refused(
+                "the base is complete, but another cluster still writes to the archive: stop it first"
+            )
+        }
+        output.printLine(
+            "the chain \(progress.chain) has a new base, and ends at revision \(progress.revision)")
+        try output.finish([("chain", JSON(progress.chain)), ("revision", JSON(progress.revision))])
+    }
+
+    private func disable() throws(CommandError) {
+        let reports = try authorizedReports()
+        let configured = reports.filter { $0.has(.archives) }.map { name(of: $0.id, in: reports) }
+        guard configured.isEmpty else {
+            throw .refused(
+                "restart \(configured.joined(separator: ", ")) without --martlet-backup-continuous first: a leader "
+                    + "with that flag turns the archive on again")
+        }
+        for member in reports.first?.members ?? []
+        where !reports.contains(where: { $0.id == member.id }) {
+            Console.warn(
+                "martlet: \(name(of: member.id, in: reports)) does not respond. If it has --martlet-backup-continuous, "
+                    + "it reports a lag, and turns the archive on again when it leads")
+        }
+        _ = try sendRequest(.disable)
+        output.printLine("the cluster no longer expects an archive")
+        try output.finish([("enabled", JSON(false))])
+    }
+
+    // MARK: the cluster
+
+    private func sendRequest(_ action: ArchiveRequest.Action) throws(CommandError) -> ArchiveRecord
+    {
+        try EndpointFlags.withClientErrors { () throws(ClientError) in
+            do throws(ClientError) {
+                return try client.attempt(.archive, ArchiveRequest(action).encoded())
+            } catch .refused(let status)
+                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
+            {
+                throw .protocolError(reason: Self.unsupportedMessage)
+            } catch .refused(EtcdError.permissionDenied.status) {
+                throw .protocolError(
+                    reason: "etcdserver: permission denied: the role root is needed")
+            }
+        }
+    }
+
+    private static let unsupportedMessage =
+        "the leader or this endpoint runs an older release, or is not Martlet"
+
+    /// Those of the members that respond.
+    private func reports() throws(CommandError) -> [MemberReport] {
+        (try client.call(.report, ClusterReport.empty) as ClusterReport).reports
+    }
+
+    /// The same, after a request through the log has shown that the cluster lets the caller use these commands.
+    private func authorizedReports() throws(CommandError) -> [MemberReport] {
+        _ = try sendRequest(.read)
+        return try reports()
+    }
+
+    /// What the members that write the archive say of it.
+    private func writers() throws(CommandError) -> [ArchiveProgress] {
+        try reports().filter { $0.archive?.writer == $0.id }.compactMap(\.archive)
+    }
+
+    private func requireArchive(_ reports: [MemberReport]) throws(CommandError) {
+        guard !reports.contains(where: { $0.has(.archives) }) else { return }
+        throw .refused("no member that responds has --martlet-backup-continuous")
+    }
+
+    private func clusterArchiveLocation() throws(CommandError) -> String {
+        let response: ChangesResponse = try client.call(
+            .changes, ChangesRequest.with { $0.key = [0] })
+        guard response.archive.isEmpty else { return response.archive }
+        throw .usage("this member does not know where the archive is: name the directory or bucket")
+    }
+
+    private func membersWithoutFlags() throws(CommandError) -> [String] {
+        let reports = try reports()
+        return reports.filter { $0.has(.lacksArchiveFlags) }.map { name(of: $0.id, in: reports) }
+    }
+
+    private func name(of member: UInt64, in reports: [MemberReport]) -> String {
+        RowText.line(reports.first?.members.first { $0.id == member }?.name ?? member.idText)
+    }
+
+    /// Repeats an attempt until it succeeds; after `--wait`, its last error is the command's.
+    private func retrying<Result>(_ attempt: () throws(CommandError) -> Result) throws(CommandError)
+        -> Result
+    {
+        // One attempt can wait much longer for a bucket or a disk that does not respond.
+        let (ended, wait) = (StopSignal(), flags.text("wait"))
+        let limit = (deadline.milliseconds + Self.attemptMilliseconds) * 1_000_000
+        let watchdog = SystemThread {
+            guard ended.pause(until: limit) else { return }
+            Console.warn(
+                "martlet: \(wait) and a grace period have passed: the archive or the cluster does not respond"
+            )
+            _exit(1)
+        }
+        defer {
+            ended.trigger()
+            watchdog.join()
+        }
+        var pause = Self.pollMicroseconds / 4
+        while true {
+            do throws(CommandError) {
+                return try attempt()
+            } catch .refused(let reason) {
+                guard MonotonicClock.now < deadline else {
+                    throw .refused("after \(flags.text("wait")): \(reason)")
+                }
+                usleep(pause)
+                pause = min(2 * pause, Self.pollMicroseconds)
+            }
+        }
+    }
+}

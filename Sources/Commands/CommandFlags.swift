@@ -1,0 +1,290 @@
+// CommandFlags.swift: the words behind a command: its files, its flags, and those it shares with the server.
+// Belongs here: splitting and reading them. Never here: what a command does (…Command.swift).
+// Source: the documentation of Go's flag package: -f v, --f v, --f=v, booleans without value.
+
+internal import Etcd
+internal import Machine
+internal import Offline
+internal import Settings
+
+/// One flag of a command.
+struct CommandFlag: Sendable {
+    let name: String
+    /// One letter that stands for the name.
+    let short: String?
+    let isBoolean: Bool
+    /// Whether repeating it adds to a comma-separated list; otherwise the last value counts.
+    let isList: Bool
+    let defaultText: String
+    let help: String
+
+    init(
+        _ name: String, short: String? = nil, default defaultText: String, isList: Bool = false,
+        _ help: String
+    ) {
+        self.isList = isList
+        self.name = name
+        self.short = short
+        isBoolean = defaultText == "false" || defaultText == "true"
+        self.defaultText = defaultText
+        self.help = help
+    }
+}
+
+/// What a command takes.
+struct CommandSpec: Sendable {
+    /// "snapshot restore FILE".
+    let usage: String
+    /// A few words for the list of commands.
+    let purpose: String
+    let summary: String
+    /// How many words it takes that are no flags.
+    let fileCount: Int
+    /// Whether there may be more.
+    let takesMoreFiles: Bool
+    let flags: [CommandFlag]
+    /// Flags of the server that it takes too, with the same meaning.
+    let shared: [String]
+
+    init(
+        usage: String, purpose: String, summary: String, fileCount: Int,
+        takesMoreFiles: Bool = false, flags: [CommandFlag], shared: [String]
+    ) {
+        self.usage = usage
+        self.purpose = purpose
+        self.summary = summary
+        self.fileCount = fileCount
+        self.takesMoreFiles = takesMoreFiles
+        self.flags = flags
+        self.shared = shared
+    }
+
+    /// The words that call the command.
+    var name: String {
+        usage.split(separator: " ").prefix { $0.first?.isLowercase == true }.joined(separator: " ")
+    }
+
+    /// The flags that say which cluster a new store is of.
+    static let clusterFlags = [
+        "name", "data-dir", "wal-dir", "initial-cluster", "initial-cluster-token",
+        "initial-advertise-peer-urls",
+    ]
+
+    /// The text of `--help`.
+    var help: String {
+        var lines = ["usage: martlet \(usage) [flags]", "", summary, "", "flags:"]
+        for flag in flags {
+            let value = flag.isBoolean ? "" : " VALUE"
+            let suffix = flag.defaultText.isEmpty ? "" : " (default \(flag.defaultText))"
+            let short = flag.short.map { "-\($0), " } ?? ""
+            lines.append("  \(short)--\(flag.name)\(value)\n        \(flag.help)\(suffix)")
+        }
+        if !shared.isEmpty {
+            lines.append("")
+            let names = shared.map { "--\($0)" }.joined(separator: " ")
+            let isAll = shared.count == FlagTable.all.count
+            lines.append("the same as for the server: \(isAll ? "all of its flags" : names)")
+        }
+        return lines.joined(separator: "\n")
+    }
+}
+
+/// The words behind a command, split.
+struct CommandFlags {
+    let files: [String]
+    let wantsHelp: Bool
+    private let spec: CommandSpec
+    private var texts: [String: String] = [:]
+    /// The flags of the server that were given, each as --name=value.
+    private(set) var sharedArguments: [String] = []
+
+    init(_ arguments: [String], spec: CommandSpec) throws(CommandError) {
+        self.spec = spec
+        var files: [String] = []
+        var wantsHelp = false
+        var rest = arguments[...]
+        while let word = rest.popFirst() {
+            guard word.hasPrefix("-"), word != "-" else {
+                files.append(word)
+                continue
+            }
+            let (name, given) = String(word.drop { $0 == "-" }).splitOnce(at: "=")
+            if name == "help" || name == "h" {
+                wantsHelp = true
+                continue
+            }
+            let own = spec.flags.first { $0.name == name || $0.short == name }
+            let full = own?.name ?? name
+            let server = own == nil ? FlagTable.flag(named: name) : nil
+            let isShared = server.map { spec.shared.contains($0.name) } ?? false
+            guard own != nil || isShared else {
+                throw .usage("unknown flag --\(name); see martlet \(spec.name) --help")
+            }
+            let text: String
+            if let given {
+                text = given
+            } else if own?.isBoolean == true {
+                text = "true"
+            } else if server?.value.isBoolean == true, rest.first.flatMap(FlagValue.boolean) == nil
+            {
+                text = "true"
+            } else {
+                guard let next = rest.popFirst() else { throw .usage("--\(name) needs a value") }
+                text = next
+            }
+            if isShared {
+                sharedArguments.append("--\(full)=\(text)")
+            } else {
+                let earlier = own?.isList == true ? texts[full] : nil
+                texts[full] = earlier.map { "\($0),\(text)" } ?? text
+            }
+        }
+        self.files = files
+        self.wantsHelp = wantsHelp
+        let isTooMany = files.count > spec.fileCount && !spec.takesMoreFiles
+        guard wantsHelp || files.count >= spec.fileCount && !isTooMany else {
+            throw .usage("usage: martlet \(spec.usage) [flags]; see --help")
+        }
+    }
+
+    func text(_ name: String) -> String {
+        guard let flag = spec.flags.first(where: { $0.name == name }) else {
+            preconditionFailure("no flag \(name)")
+        }
+        return texts[name] ?? flag.defaultText
+    }
+
+    /// The words that are no flags, without the end of an unquoted `--to 10m ago`.
+    var operands: [String] {
+        let hasAge = ["to", "from", "since"].contains { texts[$0].flatMap(GoDuration.parse) != nil }
+        return hasAge ? files.filter { $0 != "ago" } : files
+    }
+
+    /// Whether a flag stands on the command line.
+    func isGiven(_ name: String) -> Bool {
+        texts[name] != nil || sharedArguments.contains { $0.hasPrefix("--\(name)=") }
+    }
+
+    /// Ends the command if one of these flags asks for anything, and says what they are for.
+    func refuse(_ names: [String], _ reason: String) throws(CommandError) {
+        guard let name = names.first(where: isNonDefault) else { return }
+        throw .usage("--\(name) \(reason)")
+    }
+
+    /// Says that these flags change nothing, if they ask for anything.
+    func warnIneffective(_ names: [String], _ reason: String) {
+        for name in names where isNonDefault(name) {
+            Console.warn("martlet: --\(name) has no effect: \(reason)")
+        }
+    }
+
+    /// Whether a flag is given, and not as it is without.
+    private func isNonDefault(_ name: String) -> Bool {
+        guard let flag = spec.flags.first(where: { $0.name == name }) else { return false }
+        let text = text(name)
+        return flag.isBoolean
+            ? FlagValue.boolean(text) != FlagValue.boolean(flag.defaultText)
+            : text != flag.defaultText
+    }
+
+    func boolean(_ name: String) throws(CommandError) -> Bool {
+        guard let value = FlagValue.boolean(text(name)) else {
+            throw .usage("--\(name): \"\(text(name))\" is not valid: expected true or false")
+        }
+        return value
+    }
+
+    func duration(_ name: String) throws(CommandError) -> Duration {
+        guard let value = GoDuration.parse(text(name)) else {
+            throw .usage(
+                "--\(name): \"\(text(name))\" is not valid: expected a duration such as 30s or 5m")
+        }
+        return value
+    }
+
+    func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(CommandError)
+        -> Int64
+    {
+        guard let value = Int64(text(name)), bounds.contains(value) else {
+            throw .usage(
+                "--\(name): \"\(text(name))\" is not valid: expected a whole number from "
+                    + "\(bounds.lowerBound) to \(bounds.upperBound)")
+        }
+        return value
+    }
+
+    /// The server's settings as far as the command shares them: by its flags, or else by the server's variables.
+    ///
+    /// Says which variables it uses, because they decide which files are changed. They describe one member, so none of
+    /// them counts if --data-dir or --name is not that member's.
+    /// - Returns: also the names of the settings that were given in either way.
+    func settings() throws(CommandError) -> (configuration: Configuration, given: [String]) {
+        let environment = ProcessArguments.environment
+        let other = Configuration.flagOfAnotherMember(in: sharedArguments, environment: environment)
+        let variables = (spec.shared + ["config-file"]).map(Flag.variable)
+        let ignored = variables.filter { environment[$0]?.isEmpty == false }
+        if let other, !ignored.isEmpty {
+            Console.warn(
+                "martlet: ignoring \(ignored.joined(separator: ", ")), because --\(other) names another member"
+            )
+        }
+        do throws(ConfigurationError) {
+            let (configuration, inherited) = try Configuration.load(
+                shared: sharedArguments, environment: other == nil ? environment : [:],
+                only: spec.shared)
+            let labels = spec.shared.compactMap { inherited[$0] }
+            if !labels.isEmpty { Console.warn("martlet: using \(labels.joined(separator: ", "))") }
+            return (configuration, spec.shared.filter { isGiven($0) || inherited[$0] != nil })
+        } catch {
+            throw .usage("\(error)")
+        }
+    }
+
+    /// The same without the names.
+    func configuration() throws(CommandError) -> Configuration { try settings().configuration }
+
+    /// What --bump-revision and --mark-compacted ask for.
+    func bump() throws(CommandError) -> RevisionBump {
+        let amount = try integer("bump-revision", in: 0...RevisionBump.amountMax)
+        // Where both are on by default, the one switches the other off.
+        let marksCompacted =
+            try boolean("mark-compacted") && (amount > 0 || isGiven("mark-compacted"))
+        let bump = RevisionBump(amount: amount, marksCompacted: marksCompacted)
+        guard bump.marksCompacted == (bump.amount > 0) else {
+            throw .usage(
+                "--bump-revision and --mark-compacted must be used together: otherwise clients resume "
+                    + "from revisions that now refer to different data")
+        }
+        return bump
+    }
+
+    /// The flags of `bump`.
+    ///
+    /// - Parameter amount: what is added to the revision if they say nothing; 0 where clients have seen no newer ones.
+    static func bumpFlags(default amount: Int64) -> [CommandFlag] {
+        [
+            CommandFlag(
+                "bump-revision", default: "\(amount)",
+                "Amount to add to the revision, so that none is reused. For clients that cache revisions, "
+                    + "such as Kubernetes, use \(RevisionBump.advisedAmount)."),
+            CommandFlag(
+                "mark-compacted", default: "\(amount > 0)",
+                "Mark all revisions up to the new one as compacted, which makes clients relist."),
+        ]
+    }
+}
+
+extension HistoryPoint {
+    /// Reads the value of a flag; nil if the flag is not given and has no default.
+    init?(_ flag: String, of flags: CommandFlags) throws(CommandError) {
+        guard flags.isGiven(flag) || !flags.text(flag).isEmpty else { return nil }
+        try self.init(flags.text(flag), flag: flag, now: WallClock.secondsSince1970)
+    }
+}
+
+extension ArchiveCatalog {
+    static let timelineFlag = CommandFlag(
+        "timeline", default: "",
+        "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
+    )
+}

@@ -1,0 +1,85 @@
+// CommandOutput.swift: results on standard output, in the forms of etcd's tools.
+// Belongs here: simple, table and json. Never here: what is shown (the commands).
+// Source: etcdutl/README.md of etcd.
+
+internal import Offline
+
+/// How a result is shown: -w.
+enum WriteOutFormat: String, CaseIterable {
+    case simple, table, json
+}
+
+/// A row of named values.
+struct OutputRow {
+    /// A value with its name in JSON and in a table.
+    struct Field {
+        let key: String
+        let title: String
+        let value: Value
+    }
+
+    enum Value: Equatable {
+        case number(Int64)
+        /// Bytes: a person reads "20 kB", a program the number.
+        case size(UInt64)
+        /// A checksum: hexadecimal for people.
+        case hash(UInt32)
+        case text(String)
+    }
+
+    let fields: [Field]
+
+    func rendered(_ format: WriteOutFormat) -> String {
+        switch format {
+        case .simple: fields.map(\.value.text).joined(separator: ", ")
+        case .json:
+            "{" + fields.map { "\"\($0.key)\":\($0.value.json)" }.joined(separator: ",") + "}"
+        case .table: table
+        }
+    }
+
+    private var table: String {
+        let widths = fields.map { max($0.title.count, $0.value.text.count) }
+        let rule = "+" + widths.map { String(repeating: "-", count: $0 + 2) + "+" }.joined()
+        var titles = "|"
+        var values = "|"
+        for (field, width) in zip(fields, widths) {
+            let space = width - field.title.count
+            titles +=
+                " " + String(repeating: " ", count: space / 2) + field.title
+                + String(repeating: " ", count: space - space / 2) + " |"
+            let padding = String(repeating: " ", count: width - field.value.text.count)
+            let value =
+                field.value.isNumber
+                ? padding + field.value.text : field.value.text + padding
+            values += " \(value) |"
+        }
+        return [rule, titles, rule, values, rule].joined(separator: "\n")
+    }
+}
+
+extension OutputRow.Value {
+    fileprivate var isNumber: Bool {
+        if case .number = self { return true }
+        return false
+    }
+
+    fileprivate var text: String {
+        switch self {
+        case .number(let value): "\(value)"
+        case .size(let bytes): readableSize(bytes)
+        case .hash(let value): String(value, radix: 16)
+        case .text(let text): text
+        }
+    }
+
+    fileprivate var json: String {
+        switch self {
+        case .number(let value): "\(value)"
+        case .size(let bytes): "\(bytes)"
+        case .hash(let value): "\(value)"
+        case .text(let text):
+            "\"\(text.filter { $0 != "\"" && $0 != "\\" && !$0.isNewline })\""
+        }
+    }
+}

@@ -1,0 +1,60 @@
+// Commands.swift: the commands besides serving, by name.
+// Belongs here: the table, and finding one in it. Never here: what each does.
+
+internal import Offline
+
+extension Command {
+    /// In the order of `--help`.
+    static let all: [Command] =
+        [
+            StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command,
+            InitCommand.command,
+        ] + MembersCommand.all + CertCommand.all + [
+            SnapshotSaveCommand.command, SnapshotStatusCommand.command,
+            RestoreCommand.command,
+        ] + BackupCommands.all + ClusterArchiveCommands.all + [
+            HistoryCommand.command, DiffCommand.command, UndoCommand.command,
+            RecoverCommand.command, ImportCommand.command, ExportCommand.command,
+            FormatCommand.command, DowngradeCommand.command,
+        ]
+
+    /// The lines of `--help` that name some commands.
+    static func summary(of commands: [Command]) -> String {
+        let rows = commands.map { ["  martlet \($0.spec.usage)", $0.spec.purpose] }
+        return (["Commands (each has its own --help):"] + TextTable.lines(rows)).joined(
+            separator: "\n")
+    }
+
+    /// What a command line asks for.
+    enum Request {
+        case run(Command, arguments: [String])
+        /// A text for standard output.
+        case help(String)
+        /// The server's flags, or what it refuses.
+        case serve([String])
+    }
+
+    /// Reads the first words of a command line.
+    ///
+    /// - Throws: `usage` for words that are no command.
+    static func request(_ arguments: [String]) throws(CommandError) -> Request {
+        guard let first = arguments.first, !first.hasPrefix("-") else { return .serve(arguments) }
+        let rest = Array(arguments.dropFirst())
+        if first == "version", rest.isEmpty { return .serve(["--version"]) }
+        if first == "help" {
+            return try request(rest.drop { ["help", "version"].contains($0) } + ["--help"])
+        }
+        for command in all where arguments.starts(with: command.words) {
+            return .run(command, arguments: Array(arguments.dropFirst(command.words.count)))
+        }
+        for command in all where command.aliases.contains(first) {
+            return .run(command, arguments: rest)
+        }
+        let group = all.filter { $0.words[0] == first }
+        guard !group.isEmpty else { return .serve(arguments) }
+        guard ["--help", "-help", "-h"].contains(rest.first) else {
+            throw .usage(summary(of: group))
+        }
+        return .help(summary(of: group))
+    }
+}

@@ -1,0 +1,352 @@
+// HistorySession.swift: finds a past state for `martlet history`, `diff` and `undo`.
+// Belongs here: choosing between the live history, the archive and a file. Never here: what is done with a state.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Server
+internal import Storage
+internal import Transport
+
+/// A state of the keys.
+struct KeyState {
+    let revision: Int64
+    /// Which revision, from where, for people.
+    let description: String
+    let keys: KeyStream
+}
+
+/// One command's view of a prefix; confined to its thread.
+final class HistorySession {
+    static let sourceHelp =
+        "Backup directory or s3://BUCKET/PREFIX with a continuous backup, a backup file, or an etcd snapshot. "
+        + "By default, the cluster's history is used where it reaches, and otherwise its archive."
+    static let namespaceFlag = CommandFlag(
+        "namespace", short: "n", default: "",
+        "Only this Kubernetes namespace, and the objects in it.")
+    /// How long the archive is given to catch up with a compaction.
+    private static let archivePollsMax = 15
+    /// The tolerance of the members' clocks, and a second each for rounding and for the request.
+    private static let skewSecondsMax = ClockReading.toleranceMilliseconds / 1000 + 2
+
+    let prefix: String
+    let client: ClusterClient
+    private let flags: CommandFlags
+    /// What the flag for a source names; empty for none.
+    private let source: String
+    private let sourceFlag: String
+    let range: (key: Bytes, end: Bytes)
+
+    init(_ flags: CommandFlags, sourceFlag: String) throws(CommandError) {
+        guard flags.operands.count == 1, let prefix = flags.operands.first else {
+            throw .usage(
+                "expected one PREFIX, or \"\" for all keys; a time with spaces needs quotes. See --help"
+            )
+        }
+        guard !prefix.unicodeScalars.contains("\u{fffd}") else {
+            throw .usage("PREFIX is not valid UTF-8: use the part before the first invalid byte")
+        }
+        (self.flags, self.prefix) = (flags, prefix)
+        (source, self.sourceFlag) = (flags.text(sourceFlag), sourceFlag)
+        guard !source.isEmpty || !flags.isGiven(sourceFlag) else {
+            throw .usage("--\(sourceFlag) is empty")
+        }
+        guard source.isEmpty || ArchiveCatalog.isArchive(source) || flags.text("timeline").isEmpty
+        else {
+            throw .usage("--timeline needs an archive, and \(source) is none")
+        }
+        client = ClusterClient(try EndpointFlags(flags))
+        // UTF-8 has no byte 0xff.
+        let bytes = Array(prefix.utf8)
+        range = bytes.last.map { (Bytes(bytes), Bytes(bytes.dropLast() + [$0 + 1])) } ?? ([0], [0])
+    }
+
+    var hasSource: Bool { !source.isEmpty }
+    /// Whether the archive is read even where the cluster's own history has a revision of that number.
+    var namesTimeline: Bool { !flags.text("timeline").isEmpty }
+    var bounds: KeyBounds { KeyBounds(key: range.key, rangeEnd: range.end) }
+
+    // MARK: the cluster
+
+    /// Asks the cluster about its history; nil if it is etcd, or Martlet 0.9.0 or earlier.
+    func changes(_ fill: (inout ChangesRequest) -> Void = { _ in }) throws(CommandError)
+        -> ChangesResponse?
+    {
+        var request = ChangesRequest.with(fill)
+        (request.key, request.rangeEnd) = range
+        return try EndpointFlags.withClientErrors { () throws(ClientError) -> ChangesResponse? in
+            do throws(ClientError) {
+                return try client.attempt(.changes, request.encoded())
+            } catch .refused(let status) where status.code == .unimplemented {
+                return nil
+            }
+        }
+    }
+
+    /// The cluster's ID and revision.
+    func header() throws(CommandError) -> ResponseHeader {
+        let request = RangeRequest.with { ($0.key, $0.countOnly) = (range.key, true) }
+        return (try client.call(.range, request) as ReceivedHeaderResponse).header
+    }
+
+    /// The keys that the cluster has at a revision, read in pages of about 4 MiB.
+    func liveKeys(at revision: Int64) -> KeyStream {
+        var request = RangeRequest.with {
+            ($0.key, $0.rangeEnd, $0.revision, $0.limit) = (range.key, range.end, revision, 32)
+        }
+        var (page, isLast): ([WireKeyValue], Bool) = ([], false)
+        return { [client] () throws(CommandError) in
+            while page.isEmpty, !isLast {
+                let response = try EndpointFlags.withClientErrors {
+                    () throws(ClientError) -> ReceivedRangeResponse? in
+                    do throws(ClientError) {
+                        return try client.attempt(.range, request.encoded())
+                    } catch .protocolError where request.limit > 1 {
+                        return nil
+                    } catch .refused(EtcdError.compacted.status) {
+                        throw .protocolError(
+                            reason:
+                                "revision \(revision) is compacted. Run the command again, or name a backup"
+                        )
+                    }
+                }
+                guard let response else {
+                    // The response was too large.
+                    request.limit = max(1, request.limit / 16)
+                    continue
+                }
+                (page, isLast) = (response.kvs.reversed(), response.kvs.count < request.limit)
+                request.key = Bytes((page.first?.key.array ?? []) + [0])
+                let bytes = page.reduce(1) { $0 + $1.key.count + $1.value.count }
+                request.limit = max(
+                    1, min(10_000, 4 * request.limit, request.limit * (4 << 20) / Int64(bytes)))
+            }
+            return page.popLast()
+        }
+    }
+
+    func liveState(at revision: Int64, named name: String? = nil) -> KeyState {
+        KeyState(
+            revision: revision, description: "\(name ?? "revision \(revision)") of the cluster",
+            keys: liveKeys(at: revision))
+    }
+
+    // MARK: the past
+
+    /// The state at a point; nil stands for the newest state of the source.
+    ///
+    /// - Parameter isOffline: whether only the source is asked, as when the cluster is lost.
+    func state(at point: HistoryPoint?, isOffline: Bool = false) throws(CommandError) -> KeyState {
+        var live =
+            isOffline
+            ? nil : try changes { if case .time(let second) = point?.kind { $0.second = second } }
+        // The cluster's own times know of changes that a backup of it may lack.
+        var exact: HistoryPoint? = if case .revision = point?.kind { point } else { nil }
+        var mayBeDiscarded = false
+        if case .time(let second) = point?.kind, var found = live {
+            try allowForSkew(of: &found, at: second)
+            live = found
+            if let reason = found.discardedPeriod(at: second) {
+                try refuseOwnHistory(found, because: reason)
+                mayBeDiscarded = true
+            } else if found.latest > 0, found.earliest == found.latest {
+                exact = HistoryPoint(revision: found.latest)
+            }
+        }
+        if hasSource, !ArchiveCatalog.isArchive(source) {
+            let file = try PastDatabase.open(source, for: bounds)
+            if case .time(let second) = point?.kind {
+                try refuseDiscardedPeriod(of: file, at: second)
+            }
+            let isOwn = try file.timeline() == live?.timeline
+            if isOwn { try refuseAfterJump(point, live) }
+            return try state(
+                of: file, at: try file.revision(at: isOwn ? exact ?? point : point), point, live)
+        }
+        if !hasSource, !namesTimeline, let point,
+            let state = try liveState(at: point, exact: exact, live)
+        {
+            return state
+        }
+        let (catalog, timeline) = try archive(of: live, reaching: exact)
+        // After a rollback, the cluster's times no longer tell what it had in the discarded period.
+        let namesChain = flags.text("timeline").contains("-")
+        let own = live.flatMap {
+            timeline == $0.timeline && !namesChain && !mayBeDiscarded
+                && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
+        }
+        try refuseAfterJump(point, own)
+        let target = try catalog.resolve(
+            own == nil ? point : exact ?? point, on: timeline, notAfter: own?.latest)
+        for warning in target.warnings { Console.warn("martlet: \(warning)") }
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
+        return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+    }
+
+    /// Refuses a time that the cluster's history would decide, although that history may have been another one then.
+    private func refuseOwnHistory(_ live: ChangesResponse, because reason: String)
+        throws(CommandError)
+    {
+        guard !hasSource, !namesTimeline else { return }
+        // The archive is read for a compacted time, and it has the discarded changes.
+        guard live.archive.isEmpty || live.latest >= max(1, live.compacted) else { return }
+        let revision =
+            live.earliest == live.latest && live.latest > 0
+            ? "revision \(live.latest)" : "a revision"
+        throw .refused(
+            "\(reason). To get the state that it had then, name an archive or an older backup with --\(sourceFlag). To use "
+                + "its present history, name \(revision)")
+    }
+
+    /// Refuses a time that a backup from after a rollback or a restore knows as little about as its cluster.
+    private func refuseDiscardedPeriod(of file: PastDatabase, at second: Int64) throws(CommandError)
+    {
+        let found = try withFileErrors(file.name) { () throws(StorageError) in
+            try ChangesResponse(.with { $0.second = second }, reader: file.reader)
+        }
+        guard let reason = found.discardedPeriod(at: second) else { return }
+        throw .refused(
+            "according to \(file.name), \(reason). Name an archive, an older backup or a revision")
+    }
+
+    /// Widens the revisions of a time if the cluster's clock differs from this machine's: either may be the wrong one.
+    private func allowForSkew(of live: inout ChangesResponse, at second: Int64) throws(CommandError)
+    {
+        let skew = live.clock == 0 ? 0 : live.clock - WallClock.secondsSince1970
+        guard abs(skew) > Self.skewSecondsMax,
+            let shifted = try changes({ $0.second = max(1, second + skew) }),
+            shifted.earliest < live.earliest || shifted.latest > live.latest
+        else { return }
+        Console.warn(
+            "martlet: the cluster's clock is \(Units.duration(seconds: Double(abs(skew)))) "
+                + "\(skew > 0 ? "ahead of" : "behind") this machine's")
+        if live.labeled == 0 { live.labeled = max(1, live.earliest) }
+        (live.earliest, live.latest) = (
+            min(live.earliest, shifted.earliest), max(live.latest, shifted.latest)
+        )
+    }
+
+    /// Refuses a time that the cluster knows to be uncertain, although a backup of it may not.
+    private func refuseAfterJump(_ point: HistoryPoint?, _ live: ChangesResponse?)
+        throws(CommandError)
+    {
+        guard let live, live.labeled > 0 else { return }
+        _ = try point?.revision(from: live.lookup, in: "the cluster")
+    }
+
+    /// The state from the cluster's history; nil if its archive has to be asked.
+    private func liveState(
+        at point: HistoryPoint, exact: HistoryPoint?, _ live: ChangesResponse?
+    ) throws(CommandError) -> KeyState? {
+        guard case .revision(let revision) = exact?.kind else {
+            guard let live else {
+                throw .refused(
+                    "this server records no times: name a revision, or a backup with --\(sourceFlag)"
+                )
+            }
+            // The archive has no times that the cluster lacks, except those of compacted revisions.
+            if live.archive.isEmpty || live.earliest > 0 && live.earliest >= live.compacted {
+                _ = try point.revision(from: live.lookup, in: "the cluster")
+            }
+            return nil
+        }
+        let name = point.explanation(revision: revision)
+        guard let live else { return liveState(at: revision) }
+        guard revision <= live.revision else {
+            throw .refused("\(name) is in the future: the cluster is at \(live.revision)")
+        }
+        guard revision < live.compacted else { return liveState(at: revision, named: name) }
+        guard live.archive.isEmpty else { return nil }
+        throw .refused(
+            "the history is compacted up to revision \(live.compacted), so it does not have \(name). Name a backup or "
+                + "an archive with --\(sourceFlag): the cluster has no archive, or tells only the role root of it"
+        )
+    }
+
+    /// The archive that the flag names, or else the cluster's; and the named timeline, or the cluster's if it is there.
+    ///
+    /// - Parameter point: a revision that the cluster's archive is given some seconds to reach.
+    func archive(
+        of live: ChangesResponse?, reaching point: HistoryPoint? = nil
+    ) throws(CommandError) -> (ArchiveCatalog, timeline: UInt64?) {
+        guard hasSource || live?.archive.isEmpty == false else {
+            throw .refused("the cluster names no archive: name one with --\(sourceFlag)")
+        }
+        var catalog = try ArchiveLocation.open(hasSource ? source : live?.archive ?? "")
+        if let named = try catalog.timeline(named: flags.text("timeline")) {
+            return (catalog, named)
+        }
+        guard let live, !hasSource || catalog.timelines.contains(live.timeline) else {
+            return (catalog, nil)
+        }
+        for _ in 0..<Self.archivePollsMax where !live.archive.isEmpty {
+            let newest = catalog.ownChains(of: live.timeline).first?.end?.revision
+            guard case .revision(let revision) = point?.kind, revision > newest ?? .max,
+                revision <= live.revision
+            else { break }
+            sleep(1)
+            catalog = try catalog.refreshed()
+        }
+        return (catalog, live.timeline)
+    }
+
+    private func state(
+        of database: PastDatabase, at revision: Int64, _ point: HistoryPoint?,
+        _ live: ChangesResponse?
+    ) throws(CommandError) -> KeyState {
+        var description =
+            "\(point?.explanation(revision: revision) ?? "revision \(revision)") of \(database.name)"
+        if let live, let timeline = try database.timeline() {
+            if timeline != live.timeline {
+                description += ", which is of another cluster, or of this one before a restore"
+            } else if try isOfOtherHistory(database, at: revision) {
+                let reason =
+                    "was made at another time than in the cluster, whose data was once put back from a copy"
+                guard hasSource || namesTimeline else {
+                    throw .refused(
+                        "\(description) \(reason). To use it all the same, name it with --\(sourceFlag)"
+                    )
+                }
+                description += ", which \(reason)"
+            }
+        }
+        return KeyState(
+            revision: revision, description: description,
+            keys: try database.keys(in: bounds, at: revision))
+    }
+
+    /// Whether a revision has another time than the cluster's of that number: a rollback reuses the numbers.
+    private func isOfOtherHistory(_ database: PastDatabase, at revision: Int64) throws(CommandError)
+        -> Bool
+    {
+        guard let theirs = try database.second(of: revision),
+            let ours = try changes({ $0.revision = revision })?.second
+        else { return false }
+        return ours != 0 && ours != theirs
+    }
+}
+
+extension ChangesResponse {
+    /// Why the cluster may have discarded changes that it had at the asked time; nil if nothing suggests so.
+    func discardedPeriod(at second: Int64) -> String? {
+        if second <= rollbackSecond {
+            return
+                "at \(CivilTime.text(rollbackSecond)) the archive had changes that the cluster lacks, as after its "
+                + "data was put back from a copy"
+        }
+        guard latest > 0, latest == restoredRevision || latest <= earlierRestoredRevision else {
+            return nil
+        }
+        return
+            "the cluster was restored or recovered later, and may have had changes after revision \(latest) at that time"
+    }
+
+    /// What it says of the asked time.
+    fileprivate var lookup: TimeLookup {
+        TimeLookup(
+            revisions: earliest...max(earliest, latest), labeled: labeled > 0 ? labeled : nil)
+    }
+}

@@ -1,0 +1,119 @@
+// UndoPlanner.swift: turns the differences between now and then into the steps of an undo.
+// Belongs here: which keys are written. Never here: printing (UndoReport.swift), writing (UndoExecution.swift).
+
+internal import Etcd
+internal import Offline
+
+/// Makes one plan; confined to its thread.
+final class UndoPlanner {
+    /// What the flags ask for.
+    struct Options {
+        var isDeletedOnly: Bool
+        var detachesLeases: Bool
+        var isForced: Bool
+
+        init(_ flags: CommandFlags) throws(CommandError) {
+            guard ["skip", "detach"].contains(flags.text("expired-leases")) else {
+                throw .usage(
+                    "--expired-leases: \"\(flags.text("expired-leases"))\" is not valid: expected skip or detach"
+                )
+            }
+            isDeletedOnly = try flags.boolean("deleted-only")
+            detachesLeases = flags.text("expired-leases") == "detach"
+            isForced = try flags.boolean("force")
+        }
+    }
+
+    let options: Options
+    private let leases: LeaseCheck?
+    private let report: UndoReport
+    private let plan: UndoPlan
+    private let owners: OwnerProtection
+
+    /// - Parameter leases: nil leaves it to the execution to find out which leases have ended.
+    init(_ options: Options, leases: LeaseCheck?, report: UndoReport) throws(CommandError) {
+        (self.options, self.leases, self.report) = (options, leases, report)
+        plan = try UndoPlan()
+        owners = try OwnerProtection()
+        (plan.header.detachesLeases, plan.header.isChecked) = (options.detachesLeases, true)
+    }
+
+    /// Plans the return of one key to its earlier state.
+    ///
+    /// - Parameter obstacle: why the key has to be left alone, if the caller knows of a reason.
+    func add(_ difference: KeyDifference, obstacle: UndoProtection? = nil) throws(CommandError) {
+        let (past, now) = (difference.earlier, difference.later)
+        guard now == nil || !options.isDeletedOnly else { return }
+        var step = UndoStep(
+            key: difference.key, expected: now?.modRevision ?? 0, isDeletion: past == nil)
+        if let past { (step.value, step.lease) = (past.value, past.lease) }
+        if let now { (step.previousValue, step.previousLease) = (now.value, now.lease) }
+        let hasLostLease = try leases?.exists(step.lease) == false
+        if hasLostLease {
+            step.lease = 0
+            // As an earlier undo has left it.
+            guard now?.value != step.value || now?.lease != 0 else { return }
+        }
+        let earlier = past == nil ? nil : difference.object
+        let present = past == nil ? difference.object : now.flatMap { KubernetesObject($0.value) }
+        var protection = obstacle
+        if protection == nil, !options.isForced {
+            protection = UndoProtection(step, past: earlier, present: present)
+        }
+        // A missing key would have expired anyway, but an existing one keeps a value that was not asked for.
+        if protection == nil, hasLostLease, now != nil, !options.detachesLeases {
+            protection = .leaseEnded
+        }
+        if let protection {
+            try owners.keep(past: earlier, present: present)
+            return try leaveAlone(step, difference.object, because: protection)
+        }
+        if hasLostLease {
+            report.addLostLease(step, difference.object, isSkipped: !options.detachesLeases)
+            guard options.detachesLeases else { return }
+        }
+        if let present { return try owners.postpone(step, past: earlier, present: present) }
+        if let earlier { try owners.restore(earlier) }
+        try accept(step, difference.object)
+    }
+
+    /// Notes a key that needs no step, because an earlier run may have recreated an object without its owner.
+    func addUnchanged(_ value: Bytes) throws(CommandError) {
+        guard !options.isForced, !options.isDeletedOnly, let object = KubernetesObject(value) else {
+            return
+        }
+        try owners.restore(object)
+    }
+
+    /// Completes the plan, and prints its summary.
+    func finish() throws(CommandError) -> UndoPlan {
+        try owners.forEach { (step, protection) throws(CommandError) in
+            let object = step.object
+            if let protection { return try leaveAlone(step, object, because: protection) }
+            if step.isDeletion || object?.uid != KubernetesObject(step.previousValue)?.uid {
+                report.removedObjectCount += 1
+            }
+            try accept(step, object)
+        }
+        report.summarize(detachesLeases: options.detachesLeases, isForced: options.isForced)
+        return plan
+    }
+
+    private func accept(_ step: UndoStep, _ object: KubernetesObject?) throws(CommandError) {
+        report.addPlanned(step, object)
+        try plan.add(step, object: object)
+    }
+
+    private func leaveAlone(
+        _ step: UndoStep, _ object: KubernetesObject?, because protection: UndoProtection
+    ) throws(CommandError) {
+        let isEvent =
+            step.previousLease != 0
+            && KubernetesObject.isEvent(key: step.key, value: step.previousValue)
+        if !isEvent {
+            plan.header.protectedCount += 1
+            try plan.addUnwritten(step, because: protection)
+        }
+        report.addProtected(step, object, protection, isEvent: isEvent)
+    }
+}

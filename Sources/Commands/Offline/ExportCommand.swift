@@ -1,0 +1,213 @@
+// ExportCommand.swift: the way back to etcd: a snapshot file that etcdutl restores.
+// Belongs here: finding the store. Never here: etcd's records (EtcdExporter.swift).
+
+internal import Bolt
+internal import Member
+internal import Offline
+internal import Storage
+
+/// `martlet export SOURCE`.
+enum ExportCommand {
+    static let command = Command(
+        words: ["export"],
+        spec: CommandSpec(
+            usage: "export SOURCE... --output FILE",
+            purpose: "write a snapshot for etcd",
+            summary: """
+                Writes an etcd snapshot, which "etcdutl snapshot restore FILE" turns into a data directory.
+                SOURCE is the data directory of a stopped member, or a scheduled backup. For a running member,
+                use "etcdctl snapshot save" instead. All revisions, leases, users, roles and alarms are kept,
+                except a NOSPACE alarm that would clear automatically.
+                SOURCE can also be k8s-dqlite or kine data, in any form that "martlet import" reads.
+                etcd's snapshot format cannot hold API v2 keys. --v2 writes them as JSON, in the format of
+                "GET /v2/keys?recursive=true", including hidden keys. With --v2, SOURCE can also be an etcd data
+                directory, and the keys go to standard output unless --output is set.
+                """,
+            fileCount: 1, takesMoreFiles: true,
+            flags: [
+                CommandFlag("output", default: "", "Output file. It must not exist yet."),
+                CommandFlag("v2", default: "false", "Export only the API v2 keys, as JSON."),
+                ImportCommand.logFolder,
+            ] + KineOptions.flags,
+            shared: []),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let target = flags.text("output")
+        let source = flags.files[0]
+        let options = try KineOptions(flags)
+        let isV2 = try flags.boolean("v2")
+        guard !target.isEmpty || options.isDryRun || isV2 else {
+            throw .usage("--output is required")
+        }
+        let isDirectory = InputFile.isDirectory(source)
+        let member = isDirectory ? nil : try MemberDatabase.lock(source)
+        defer { withExtendedLifetime(member) {} }
+        guard !isV2 else {
+            try options.rejectIfSet()
+            return try exportV2(source, flags, to: target)
+        }
+        try flags.refuse(["source-wal-dir"], "requires --v2")
+        let hasStore = isDirectory ? try StoppedStore.exists(in: source) : false
+        if member == nil, !hasStore, let kineSource = try options.open(beside: target) {
+            return try export(kineSource, options, to: target)
+        }
+        try options.rejectIfSet()
+        guard isDirectory else {
+            let snapshot = try SnapshotFile(path: source)
+            if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: false) }
+            guard snapshot.kind == .martlet else { return try copy(snapshot, to: target) }
+            let image = try MartletImage(snapshot.file)
+            try image.verify()
+            return try export(
+                image.connection, from: source, to: OutputFile(target, disk: PosixDisk()))
+        }
+        try withMember(in: source) { (connection) throws(CommandError) in
+            try export(connection, from: source, to: OutputFile(target, disk: PosixDisk()))
+        }
+    }
+
+    private static func exportV2(
+        _ source: String, _ flags: CommandFlags, to target: String
+    ) throws(CommandError) {
+        let isDirectory = InputFile.isDirectory(source)
+        let isEtcd = isDirectory ? try !StoppedStore.exists(in: source) : false
+        if !isEtcd {
+            try flags.refuse(
+                ["source-wal-dir"], "requires an etcd data directory, and \(source) is not one")
+        }
+        let output = try V2Export(target)
+        guard !isEtcd else {
+            return try output.write(ofEtcd: source, logFolder: flags.text("source-wal-dir"))
+        }
+        guard !isDirectory else {
+            return try withMember(in: source) { (connection) throws(CommandError) in
+                try output.write(connection, from: source)
+            }
+        }
+        let snapshot = try SnapshotFile(path: source)
+        guard snapshot.kind == .martlet else {
+            throw .refused(
+                "\(source) is an etcd snapshot, which has no API v2 keys: use the data directory instead"
+            )
+        }
+        if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: true) }
+        let image = try MartletImage(snapshot.file)
+        try image.verify()
+        try output.write(image.connection, from: source)
+    }
+
+    /// Passes everything that a stopped member has to `body`.
+    private static func withMember(
+        in source: String, _ body: (Connection) throws(CommandError) -> Void
+    ) throws(CommandError) {
+        let store = try StoppedStore(source, writes: false)
+        _ = try store.applyUncommitted()
+        try store.checkPages()
+        let reader = try withStorageErrors(in: source) { () throws(StorageError) in
+            try store.opened.pages.openReader()
+        }
+        try body(reader.connection)
+        try warnIfMultiMember(store, at: source)
+    }
+
+    /// Exports the keys of k8s-dqlite or kine, by way of the tables that an import makes.
+    private static func export(
+        _ source: KineSource, _ options: KineOptions, to target: String
+    ) throws(CommandError) {
+        // A name that is taken is told before the work, not after it.
+        let output = options.isDryRun ? nil : try OutputFile(target, disk: PosixDisk())
+        let copied = try options.copy(source) { () throws(CommandError) in
+            try ScratchTables(for: source.path, beside: target)
+        }
+        guard let copied, let output else { return }
+        if let bump = copied.bump {
+            try copied.tables.write { (connection) throws(StorageError) in
+                try bump.write(on: connection)
+            }
+        }
+        try export(copied.tables.openConnection(), from: source.path, to: output)
+        if copied.bump != nil { Console.printLine(RevisionBump.effect) }
+        Console.printLine(KineNextSteps(server: .etcd(target), source: source).text)
+    }
+
+    /// A snapshot that is etcd's already stays as it is, once all of it was looked at.
+    private static func copy(_ snapshot: SnapshotFile, to target: String) throws(CommandError) {
+        _ = try EtcdStore(snapshot.file).verify(isQuiet: false)
+        let output = try OutputFile(target, disk: PosixDisk())
+        let size = snapshot.file.byteCount
+        try snapshot.file.forEachChunk(upTo: size) { (chunk, offset) throws(CommandError) in
+            try withFileErrors(target) { () throws(BoltError) in
+                try output.write(Array(chunk), at: offset)
+            }
+        }
+        try output.finish(byteCount: size)
+        Console.printLine(
+            "wrote \(target): \(snapshot.path) is already in etcd's format and was copied")
+    }
+
+    /// Says what a member of several can't know: whether the others went on without it.
+    private static func warnIfMultiMember(
+        _ store: StoppedStore, at path: String
+    ) throws(CommandError) {
+        let count = try store.read { (connection) throws(StorageError) in
+            try MemberTable(connection: connection).all().count
+        }
+        guard count > 1 else { return }
+        let state = store.opened.pages.committedState
+        Console.warn(
+            """
+            martlet: \(path) is one of \(count) members, and its last entry is of term \(state.term), \
+            index \(state.index).
+            Writes that the other members acknowledged after that entry are not in the file. Run
+            "martlet recover --dry-run" on each member's directory and export the one with the highest term.
+            If the terms are equal, export the one with the highest index.
+            """)
+    }
+
+    private static func export(
+        _ connection: Connection, from source: String, to output: OutputFile
+    ) throws(CommandError) {
+        let target = output.path
+        let exporter = EtcdExporter(connection)
+        let total = try withStorageErrors(in: source) { () throws(StorageError) in
+            try StoreCheck(connection: connection).changeCount()
+        }
+        // Every change is read twice.
+        let progress = Progress("exporting", total: UInt64(2 * total))
+        var size: UInt64 = 0
+        var chunk: [UInt8] = []
+        var hasMore = true
+        while hasMore {
+            hasMore = try withStorageErrors(in: source) { () throws(StorageError) in
+                try exporter.step()
+            }
+            chunk.removeAll(keepingCapacity: true)
+            exporter.takeOutput(into: &chunk)
+            try withFileErrors(target) { () throws(BoltError) in try output.write(chunk, at: size) }
+            size += UInt64(chunk.count)
+            let done = exporter.changeCount + (size > 0 ? Int(total) : 0)
+            progress.update(UInt64(done), "\(exporter.changeCount) revisions")
+        }
+        precondition(size == exporter.byteCount, "\(size) bytes of \(exporter.byteCount ?? 0)")
+        progress.finish("\(exporter.changeCount) revisions")
+        try output.finish(byteCount: size)
+        Console.printLine(
+            "wrote \(target): \(exporter.changeCount) revisions, \(size) bytes and their checksum")
+        if let warning = quotaWarning(byteCount: size) { Console.warn("martlet: \(warning)") }
+        let note = try withStorageErrors(in: source) { () throws(StorageError) in
+            try V2Export.note(onSkippedKeysIn: connection)
+        }
+        if let note { Console.warn("martlet: \(note)") }
+    }
+
+    /// What etcd has to be told to write into a database of some size; nil if it does so by default.
+    static func quotaWarning(byteCount: UInt64) -> String? {
+        guard byteCount >= etcdQuotaBytes else { return nil }
+        return "etcd refuses writes to a database of 2 GiB or more: start its members with "
+            + "--quota-backend-bytes well above \(byteCount)"
+    }
+
+    /// The default of etcd's --quota-backend-bytes, which counts the whole file; Martlet's is 8 GiB.
+    private static let etcdQuotaBytes: UInt64 = 2 << 30
+}

@@ -1,0 +1,209 @@
+// RestoreCommand.swift: a new cluster's data directory from a snapshot.
+// Belongs here: the order of checks, the report. Never here: files (StoreBuilder), etcd's records
+// (Migration/).
+// Source: etcdutl/README.md of etcd, SNAPSHOT RESTORE.
+
+internal import Etcd
+internal import Member
+internal import Offline
+internal import Server
+internal import Settings
+internal import Storage
+
+/// `martlet snapshot restore FILE`, or `--from` an archive.
+enum RestoreCommand {
+    private static let spec = CommandSpec(
+        usage: "snapshot restore [FILE]",
+        purpose: "create a new cluster from a snapshot, a backup or an archive",
+        summary: """
+            Creates the data directory of a new cluster. FILE is the output of "etcdctl snapshot save" (from
+            Martlet or etcd 3.4 to 3.7) or "martlet snapshot save", or a scheduled backup, and may be gzipped.
+            With --from, it restores any point of a continuous backup instead. Restore one member and let the
+            others join it empty; or run the command for each member with the same FILE and --initial-cluster,
+            and with that member's --name and --initial-advertise-peer-urls. The source is verified before
+            anything is written.
+            """,
+        fileCount: 0, takesMoreFiles: true,
+        flags: [
+            CommandFlag(
+                "from", default: "", "Directory or s3://BUCKET/PREFIX of a continuous backup."),
+            CommandFlag(
+                "to", default: "",
+                "The point to restore from it: \(HistoryPoint.acceptedFormats). Defaults to the newest."
+            ),
+            ArchiveCatalog.timelineFlag, skipHashCheck, OutputFormat.flag,
+        ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
+        shared: CommandSpec.clusterFlags)
+
+    static let command = Command(words: ["snapshot", "restore"], spec: spec, run: run)
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let sources = flags.operands + [flags.text("from")].filter { !$0.isEmpty }
+        guard sources.count == 1, let source = sources.first else {
+            throw .usage(
+                "usage: martlet snapshot restore FILE [flags], or --from DIR|s3://BUCKET/PREFIX; see --help"
+            )
+        }
+        guard ArchiveCatalog.isArchive(source) else {
+            return try restore(file: source, flags)
+        }
+        try restore(flags) { () throws(CommandError) in try ArchiveLocation.open(source) }
+    }
+
+    private static func restore(
+        _ flags: CommandFlags, from open: () throws(CommandError) -> ArchiveCatalog
+    ) throws(CommandError) {
+        var plan = try plan(flags)
+        let point = try HistoryPoint("to", of: flags)
+        var catalog = try open()
+        let named = try catalog.timeline(named: flags.text("timeline"))
+        let target = try catalog.resolve(point, on: named)
+        let pointText =
+            point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
+        plan.output.printLine(
+            "restoring \(pointText) of timeline \(target.chain.name.timeline.idText)")
+        for warning in target.warnings { Console.warn("martlet: \(warning)") }
+        // An earlier attempt has raised the revision by as much, and its clients have seen those numbers.
+        let distance = catalog.highestRevision(around: target.chain.name.timeline) - target.revision
+        if plan.bump.amount > 0, distance > plan.bump.amount / 2 {
+            if flags.isGiven("bump-revision") {
+                Console.warn(
+                    "martlet: clients may have seen revisions up to \(target.revision + distance) and beyond: "
+                        + "--bump-revision=\(plan.bump.amount) may use numbers again")
+            } else {
+                plan.bump.amount += distance
+            }
+        }
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: plan.directory)
+        _ = try rebuild.run(to: target)
+        let builder = try plan.adopt(try rebuild.image())
+        try plan.finish(
+            builder, madeFrom: [rebuild.databaseHash, UInt64(target.revision)],
+            point: JSON(target.fields))
+    }
+
+    /// Reads the flags, and refuses a directory that is in use before the source is read.
+    private static func plan(_ flags: CommandFlags) throws(CommandError) -> StorePlan {
+        var plan = try StorePlan(flags)
+        plan.output = try OutputFormat(flags)
+        try DataLayout(plan.directory).checkUnoccupied()
+        return plan
+    }
+
+    private static func restore(file: String, _ flags: CommandFlags) throws(CommandError) {
+        let plan = try plan(flags)
+        try flags.refuse(
+            ["to", "timeline"],
+            "needs the directory or bucket of a continuous backup, and \(file) is none")
+        let member = try MemberDatabase.lock(file)
+        defer { withExtendedLifetime(member) {} }
+        let snapshot = try SnapshotFile(path: file)
+        if try !flags.boolean("skip-hash-check") { try snapshot.checkIntegrity(isQuiet: false) }
+        try plan.make(of: snapshot)
+    }
+
+    /// Restore and import have it.
+    static let skipHashCheck = CommandFlag(
+        "skip-hash-check", default: "false",
+        "Accept a file whose trailing checksum is missing or wrong.")
+}
+
+/// Where a new store goes and whose it will be: what restore and import have in common.
+struct StorePlan {
+    let cluster: NewCluster
+    let directory: String
+    /// Where its log is to lie, if not there.
+    let logFolder: String?
+    var bump: RevisionBump
+    var output = OutputFormat.text
+
+    init(_ flags: CommandFlags) throws(CommandError) {
+        let configuration = try flags.configuration()
+        cluster = try NewCluster(configuration)
+        directory = try DefaultDataDirectory.path(configuration, isForNewStore: true)
+        logFolder = configuration.logFolder
+        bump = try flags.bump()
+    }
+
+    func begin() throws(CommandError) -> StoreBuilder {
+        try DataLayout(directory).beginStore(logFolder: logFolder)
+    }
+
+    /// Checks a database, and copies it into the new directory.
+    func adopt(_ image: MartletImage) throws(CommandError) -> StoreBuilder {
+        let progress = Progress("checking the database", total: 1)
+        try image.verify()
+        progress.finish()
+        let builder = try begin()
+        try builder.adopt(image)
+        return builder
+    }
+
+    /// Makes the store of a file whose checksum was compared, if it has to have one.
+    func make(of snapshot: SnapshotFile) throws(CommandError) {
+        switch snapshot.kind {
+        case .martlet:
+            let builder = try adopt(try MartletImage(snapshot.file))
+            try finish(builder, madeFrom: [try builder.databaseHash()])
+        case .etcd:
+            if snapshot.checksum == nil {
+                try EtcdDirectory.checkStandalone(snapshot.file, disk: PosixDisk())
+            }
+            try make(of: try EtcdStore(snapshot.file), replay: nil)
+        }
+    }
+
+    /// Makes the store of etcd's database, and of what its log has after that.
+    ///
+    /// - Parameter add: writes what neither of them has.
+    func make(
+        of store: EtcdStore, replay: EtcdReplay?,
+        add: (StoreBuilder) throws(CommandError) -> Void = { _ in }
+    ) throws(CommandError) {
+        let summary = try store.verify(isQuiet: false)
+        let builder = try begin()
+        try EtcdImporter(store, into: builder, cluster: cluster).run()
+        try replay?.run(on: builder, cluster: cluster)
+        try add(builder)
+        try finish(
+            builder, madeFrom: [UInt64(summary.hash)] + (replay.map { [$0.lastIndex] } ?? []))
+    }
+
+    /// Gives the store its cluster and makes the directory a member's.
+    ///
+    /// - Parameters:
+    ///   - source: numbers that tell its content.
+    ///   - hasAllRevisions: whether clients can go on from those that they have.
+    ///   - point: the state of an archive that it has.
+    func finish(
+        _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
+        point: JSON = .null
+    ) throws(CommandError) {
+        let seededCluster = cluster.seeded(
+            with: source + [UInt64(bump.amount), bump.marksCompacted ? 1 : 0])
+        var revision: Int64 = 0
+        try builder.write { (connection) throws(StorageError) in
+            try seededCluster.write(on: connection)
+            try FormatTable(connection: connection).beginCluster()
+            try bump.write(on: connection)
+            revision = try KeyReader(connection: connection).currentRevision()
+        }
+        var generator = SystemRandomNumberGenerator()
+        try builder.finish(seededCluster.stored, seed: generator.next())
+        let identity = seededCluster.identity
+        output.printLine(
+            "made \(directory): member \(identity.memberID.idText) of cluster "
+                + "\(identity.clusterID.idText) with \(cluster.members.count) member"
+                + "\(cluster.members.count == 1 ? "" : "s"), revision \(revision)")
+        if bump.amount > 0 {
+            output.printLine(RevisionBump.effect)
+        } else if !hasAllRevisions {
+            output.printLine(RevisionBump.advice)
+        }
+        try output.finish([
+            ("data_dir", JSON(directory)), ("cluster_id", JSON(identity.clusterID.idText)),
+            ("member_id", JSON(identity.memberID.idText)), ("revision", JSON(revision)),
+            ("point", point),
+        ])
+    }
+}

@@ -1,0 +1,63 @@
+// Parallel.swift: blocking requests to several members at once, with one deadline.
+// Belongs here: the threads and the wait. Never here: what is asked.
+// A thread that misses the deadline is left behind; its own timeouts end it, or the end of the process does.
+
+internal import Machine
+internal import Storage
+internal import Synchronization
+
+/// Work on one thread each, whose results are collected.
+package final class Parallel<Output: Sendable>: Sendable {
+    private let slots = Mutex<[Output?]>([])
+    /// Held from a waiter's look at the results until it sleeps, so that it misses no signal.
+    private let monitor = Monitor()
+    private let finished = MonitorCondition()
+
+    package init() {}
+
+    /// The results so far, in the order in which the work was started.
+    var results: [Output?] { slots.withLock { $0 } }
+
+    package func start(_ work: @escaping @Sendable () -> Output) {
+        let index = slots.withLock { slots in
+            slots.append(nil)
+            return slots.count - 1
+        }
+        _ = SystemThread { [self] in
+            let output = work()
+            slots.withLock { $0[index] = output }
+            monitor.lock()
+            finished.signal()
+            monitor.unlock()
+        }
+    }
+
+    /// Waits until all work is done, or until a moment of the monotonic clock, in nanoseconds.
+    ///
+    /// - Parameter follow: sees the results whenever there are new ones, and may start more work.
+    package func wait(until deadline: UInt64, follow: ([Output?]) -> Void = { _ in }) -> [Output?] {
+        var seen = 0
+        while MonotonicClock.nanoseconds < deadline {
+            let now = results
+            let done = now.count { $0 != nil }
+            if done > seen { follow(now) }
+            seen = done
+            if done == results.count { break }
+            monitor.lock()
+            if results.count(where: { $0 != nil }) == done {
+                finished.wait(monitor, untilNanoseconds: deadline)
+            }
+            monitor.unlock()
+        }
+        return results
+    }
+
+    /// The result for each input; nil where it came too late.
+    package static func map<Input: Sendable>(
+        _ inputs: [Input], until deadline: UInt64, _ work: @escaping @Sendable (Input) -> Output
+    ) -> [Output?] {
+        let parallel = Parallel()
+        for input in inputs { parallel.start { work(input) } }
+        return parallel.wait(until: deadline)
+    }
+}
